@@ -1,5 +1,6 @@
 """Operations on servers, and the accidents of docs/reference/recovery.md with their remedies. The clients and the other lanes continue."""
 
+import contextlib
 import json
 import re
 import shutil
@@ -7,11 +8,13 @@ import signal
 import subprocess
 import time
 
+from kazoo.exceptions import NoNodeError
+
 import cluster
 from machines import NUMBERS
 
-from . import probes, settings
-from .site import AFTERMATH_S, MACHINES, OPERATION_WAIT_S, SPARE, SUPERUSER, CommandFailed, find_difference, member_line, require, wait_for
+from . import backups, probes, recovery, settings
+from .site import MACHINES, OPERATION_WAIT_S, SPARE, SUPERUSER, CommandFailed, find_difference, member_line, require, wait_for
 
 YEAR_S = 365 * 86_400
 CHECKPOINT_WAIT_S = 3
@@ -50,23 +53,32 @@ def await_broker(site, machine):
     wait_for(lambda: not probes.ask_view(machine) and f"the broker of machine {machine} does not answer")
 
 
-def give_up_logs(site, machine):
+def give_up_logs(site):
     """Of two replicas in sync, the intact one is no majority. Its partition waits until the operator declares the other log lost."""
     topics = site.view().topics
-    waiting = [f"{topic}/partitions/{number}" for topic in topics for number, state in topics[topic].items() if state.leader < 0]
-    output = site.zk_cli(lines=[f"get /brokers/topics/{path}/state" for path in waiting], statuses=(0, 1)) if waiting else ""
-    states = [json.loads(text) for text in re.findall(r'\{"controller_epoch.*', output)]
-    reports = [state["log_reports"] for state in states if "log_reports" in state and not state["isr"]]
-    if any(len(one["last_isr"]) <= 2 and any(log["log"] == "missing" for log in one["logs"]) for one in reports):
-        site.stop(site.brokers[machine])
-        site.configure_broker(machine, "lost.partitions.start.empty=true")
-        site.start(site.brokers[machine])
-        await_broker(site, machine)
-        site.configure_broker(machine)
+    waiting = [(topic, number) for topic in topics for number, state in topics[topic].items() if state.leader < 0]
+    for (topic, number), state in read_states(site, waiting).items():
+        reports = state.get("log_reports")
+        if reports and not state["isr"] and len(reports["last_isr"]) <= 2:
+            logs = {log["broker"]: log["log"] for log in reports["logs"]}
+            if "missing" in logs.values() and logs.keys() >= set(reports["last_isr"]):
+                recovery.accept_loss(site, topic, number)
+
+
+def read_states(site, partitions):
+    def read(client):
+        states = {}
+        for topic, number in partitions:
+            # Another lane may have deleted the topic.
+            with contextlib.suppress(NoNodeError):
+                states[topic, number] = json.loads(client.get(f"/brokers/topics/{topic}/partitions/{number}/state")[0])
+        return states
+
+    return backups.with_session(site, read) if partitions else {}
 
 
 def remove_leftovers(site, machine):
-    """Moves away the unassigned folders of the topics that the operator deletes, as the failure of a backup would advise.
+    """Removes the unassigned folders of the topics that the operator deletes, as the failure of a backup would advise.
 
     An older disk brings such folders back. As Apache's, a broker also keeps a replica that was reassigned during its absence.
     """
@@ -76,15 +88,12 @@ def remove_leftovers(site, machine):
         states = {f"{topic}-{number}": state for topic, partitions in site.view().topics.items() for number, state in partitions.items()}
         return [folder for folder in folders if folder.name not in states or site.ids[machine] not in states[folder.name].replicas]
 
-    while found := set(find_leftovers()):
-        # Another lane may be creating, moving or deleting these partitions.
-        time.sleep(AFTERMATH_S)
-        if found.intersection(find_leftovers()):
-            site.stop(site.brokers[machine])
-            for folder in found.intersection(find_leftovers()):
-                site.move_away(folder)
-            site.start(site.brokers[machine])
-            site.await_health()
+    def remove():
+        for folder in find_leftovers():
+            recovery.remove_copy(site, folder.name.rpartition("-")[0], folder)
+        return (left := find_leftovers()) and f"kafka-recover.sh does not remove {left}"
+
+    wait_for(remove)
 
 
 def start_on_other_disks(site, machine, are_logs_lost=False):
@@ -93,19 +102,15 @@ def start_on_other_disks(site, machine, are_logs_lost=False):
     for folder in first.glob("*-[0-9]"):
         if (second / folder.name).exists():
             site.move_away(min(folder, second / folder.name, key=lambda one: sum(file.stat().st_size for file in one.glob("*.log"))))
+    refused = set()
     with server.log.open() as log:
 
         def apply_remedies():
             if are_logs_lost:
-                give_up_logs(site, machine)
+                give_up_logs(site)
             lines = [line for line in log.readlines() if "refuses the replica" in line]
-            if names := {name for line in lines for name in re.findall(r"\bjobs-\d+", line)}:
-                site.stop(server)
-                for name in names:
-                    for folder in site.find_folders(name, [machine]):
-                        site.move_away(folder)
-                log.read()
-                site.start(server)
+            refused.update(number for line in lines for number in re.findall(r"\bjobs-(\d+)", line))
+            refused.difference_update([number for number in refused if recovery.accept_loss(site, "jobs", number)])
 
         log.read()
         site.start(server)

@@ -18,6 +18,7 @@ READERS = {"idempotent": GROUPS, "transactional": GROUPS, "jobs": NEW_GROUPS, CO
 RETURNED = "deleted records that are back"
 # These findings are about the host of the test.
 HOST_FINDINGS = {"disk", "files", "fs-errors", "fsync", "oom", "power", "swap", "volatile", "wear"}
+FINDINGS_AFTER = {"set_clock_ahead": {"clock", "future"}, "start_after_a_night": {"clock"}, "lose_two_members": {"dropped-znodes"}}
 
 # `content` has all that a copy must keep, apart from the key.
 Record = collections.namedtuple("Record", "offset name key content")
@@ -109,7 +110,11 @@ def compare_replicas(replicas, is_compacted, end=math.inf):
 
 
 def judge_findings(findings, events):
-    """Returns a problem if the doctor has found one in the cluster. Data keeps the times of a wrong clock, as the manual says."""
-    has_jumped = any(event["kind"] == "set_clock_ahead" for event in ledger.select(events, "operated"))
-    expected = HOST_FINDINGS | ({"clock", "future"} if has_jumped else set())
+    """Returns a problem if the doctor has found one in the cluster, apart from what the manual announces.
+
+    Data keeps the times of a wrong clock. A leader of ZooKeeper that has lost its role keeps a copy of its last proposals.
+    """
+    kinds = {event["kind"] for event in ledger.select(events, "operated")}
+    expected = HOST_FINDINGS.union(*(FINDINGS_AFTER.get(kind, ()) for kind in kinds))
+    findings = [finding for finding in findings if "/dropped.znodes." not in finding["sentence"]]
     return "; ".join(f"{finding['id']}: {finding['sentence']}" for finding in findings if finding["id"] not in expected) or None

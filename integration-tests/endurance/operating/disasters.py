@@ -6,7 +6,7 @@ import re
 import cluster
 from machines import NUMBERS
 
-from . import accidents, backups, placement, settings, topics
+from . import accidents, backups, placement, recovery, settings, topics
 from .site import MACHINES, SUPERUSER, wait_for
 
 
@@ -65,6 +65,7 @@ def read_topic_znode(site, topic):
 def lose_zookeeper(site, _rng):
     site.clients.stop_all()
     former = {topic: read_topic_znode(site, topic) for topic in site.partition_counts}
+    used = {topic for (topic, _), end in topics.ask_offsets(site, ".*", "latest").items() if end > 0}
     stop_servers(site)
     for machine in NUMBERS:
         site.install_zookeeper(machine)
@@ -76,11 +77,9 @@ def lose_zookeeper(site, _rng):
         replicas = [":".join(map(str, znode["partitions"][str(number)])) for _, number in site.partitions_of(topic)]
         topics.create(site, topic, len(replicas), "--replica-assignment", ",".join(replicas))
     site.await_health()
-    site.stop(*site.brokers.values())
-    for topic, znode in former.items():
-        text = json.dumps(read_topic_znode(site, topic) | {"topic_id": znode["topic_id"]}, separators=(",", ":"))
-        site.zk_cli("set", f"/brokers/topics/{topic}", text)
-    start_brokers(site)
+    for topic in sorted(used & former.keys()):
+        recovery.restore(site, topic, former[topic]["topic_id"])
+    site.await_health()
     settings.store_all(site)
     backups.write_znodes(site, site.znodes)
     # A backup belongs to one cluster.
@@ -113,6 +112,3 @@ def lose_two_members(site, rng):
         site.run("curl", "--fail", "-sS", "--noproxy", "*", *request, host=leader)
     start_brokers(site)
     backups.check_znodes(site)
-    for machine in NUMBERS:
-        for file in list(site.zookeeper_disks_of(machine)[0].glob("version-2/dropped.*")):
-            site.move_away(file)

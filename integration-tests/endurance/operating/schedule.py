@@ -27,7 +27,11 @@ LANES = {
 }
 # The manual stops the clients for these, so one of them runs between the two rounds of a plan.
 DISASTERS = ["restore_cluster", "restore_older_zookeeper", "lose_zookeeper", "lose_two_members"]
-KINDS = [*dict.fromkeys(kind for kinds in LANES.values() for kind in kinds), *DISASTERS]
+# Two of these follow the disaster.
+DAYS = ["start_after_a_night", "move_folders", "back_up_at_the_limit", "return_from_kafka_2_7"]
+# One of these ends a plan, after its records have been read.
+WIPES = ["wipe_brokers", "wipe_zookeeper"]
+KINDS = [*dict.fromkeys(kind for kinds in LANES.values() for kind in kinds), *DISASTERS, *DAYS, *WIPES]
 # The mean pause before an operation. The accidents leave calm times, in which no command may fail.
 PAUSE_S = {"topics": 0.3, "settings": 0.3, "placement": 0.3, "backups": 1.5, "accidents": 5}
 ROUND_S = 80
@@ -40,6 +44,8 @@ class OperatorPlan:
     lanes: dict
     # Without a disaster the plan has one round, in which each lane does each of its kinds once.
     disaster: str = ""
+    days: tuple = ()
+    wipe: str = ""
 
     def draw(self, lane):
         """Yields the operations of a lane: the pause before it, its kind, and the source of its choices."""
@@ -51,7 +57,8 @@ class OperatorPlan:
                 return
 
     def __str__(self):
-        rounds = f"two rounds of {ROUND_S} s, and {self.disaster} between them" if self.disaster else "one round"
+        between = ", ".join([self.disaster, *self.days])
+        rounds = f"two rounds of {ROUND_S} s with {between} between them, and {self.wipe}" if self.disaster else "one round"
         return f"operator's plan {self.name}: machines with {self.cores} cores, {rounds}"
 
 
@@ -59,4 +66,5 @@ def make_plan(name):
     """Returns the plan of a seed, or the short plan for the name "short"."""
     if name == "short":
         return OperatorPlan(name, 2, LANES | {"accidents": ["reconfig", "change_broker_id", "empty_disk"]})
-    return OperatorPlan(str(name), random.Random(int(name)).choice([2, 4]), LANES, DISASTERS[int(name) % len(DISASTERS)])
+    rng, disaster = random.Random(int(name)), DISASTERS[int(name) % len(DISASTERS)]
+    return OperatorPlan(str(name), rng.choice([2, 4]), LANES, disaster, tuple(rng.sample(DAYS, 2)), rng.choice(WIPES))

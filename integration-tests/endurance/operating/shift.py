@@ -16,7 +16,7 @@ import cluster
 import ledger
 from workload import Journal
 
-from . import accidents, audit, backups, disasters, placement, schedule, segments, settings, topics
+from . import accidents, audit, backups, days, disasters, placement, recovery, schedule, segments, settings, topics
 from .site import MACHINES, SPARE, Site, find_difference, wait_for
 from .users import Users
 
@@ -46,7 +46,7 @@ def set_up(site, rng, java_command):
 
 
 def operate(site, module, kind, rng):
-    began, disturbs = time.monotonic(), module in (accidents, disasters)
+    began, disturbs = time.monotonic(), module in (accidents, disasters, days)
     site.log(f"BEGIN {kind}")
     try:
         with site.disturbance() if disturbs else contextlib.nullcontext():
@@ -135,13 +135,12 @@ def inspect(site):
         topics.check_notes(site, topic)
 
 
-def remove_spare_copies(site, plan):
-    """Moves away the two kinds of copies that docs/reference/recovery.md announces. The ledger does not count their records as stored."""
-    patterns = [f"{topic}-[0-9]/set-aside/*" for topic in [audit.COMPACTED, *cluster.INTERNAL_TOPICS]]
-    patterns += ["*-stray"] if plan.disaster == "lose_zookeeper" else []
-    for pattern in patterns:
-        for folder in site.find_folders(pattern):
-            site.move_away(folder)
+def remove_spare_copies(site):
+    """Removes the two kinds of copies that docs/reference/recovery.md announces. The doctor reports any other one."""
+    for topic in [audit.COMPACTED, *cluster.INTERNAL_TOPICS]:
+        recovery.remove_copies(site, topic, f"{topic}-[0-9]/set-aside/[0-9]*")
+    for topic in site.deleted_topics:
+        recovery.remove_copies(site, topic, f"{topic}-[0-9].*-stray")
 
 
 def read_final_logs(site):
@@ -170,27 +169,26 @@ def run_plan(folder, order):
     if plan.disaster:
         await_equal_replicas(site, topics.ask_offsets(site, ".*", "latest"))
         operate(site, disasters, plan.disaster, rng)
+        for day in plan.days:
+            operate(site, days, day, rng)
         inspect(site)
         site.clients.start_all()
         site.clients.await_service()
         run_round(site, lanes, schedule.ROUND_S)
-    # The doctor reports a drained broker, and the folders of deleted topics that an older disk has brought back.
+    # The doctor reports a drained broker.
     site.kafka("reassign-partitions", "--balance", "--execute")
-    for stray in [folder for topic in site.deleted_topics for folder in site.find_folders(f"{topic}-*-stray")]:
-        site.move_away(stray)
     site.clients.finish()
     logs = read_final_logs(site)
     (folder / "stored.txt").write_text("\n".join(audit.names_of(logs)) + "\n")
     inspect(site)
     settings.remove_differences(site)
-    remove_spare_copies(site, plan)
-    # A leader that has lost its role keeps its last proposals. The doctor asks to move them away when no znode is missing.
+    remove_spare_copies(site)
     for machine in MACHINES:
-        for file in list(site.zookeeper_disks_of(machine)[0].glob("version-2/dropped.znodes.*")):
-            site.move_away(file)
         wait_for(lambda machine=machine: ask_doctor(site, machine), SETTLE_WAIT_S)
-    events = list(journal.events)
     site.clients.kill()
+    if plan.wipe:
+        operate(site, days, plan.wipe, rng)
+    events = list(journal.events)
     site.stop(*site.brokers.values(), *site.members(), ending=signal.SIGKILL)
     operations = collections.Counter(event["kind"] for event in ledger.select(events, "operated"))
     times = {"seconds": time.monotonic() - began, "processor_seconds": sum(os.times()[:4])}

@@ -93,6 +93,7 @@ class Site:
         self.numbers = itertools.count(1)
         self.clients = None
         self.ids = {machine: machine for machine in MACHINES}
+        self.disk_names = {machine: ["disk1", "disk2"] for machine in MACHINES}
         self.partition_counts, self.created_at, self.deleted_topics = {}, {}, set()
         # The records of the topics that only the operator uses, and the data of the children of /application.
         self.notes, self.znodes = {}, {}
@@ -128,7 +129,7 @@ class Site:
             state.write(struct.pack("i", ahead_s))
 
     def disks_of(self, machine):
-        return [self.machines.card_of(machine) / "data" / name for name in ["disk1", "disk2"]]
+        return [self.machines.card_of(machine) / "data" / name for name in self.disk_names[machine]]
 
     def zookeeper_disks_of(self, machine):
         return [self.machines.card_of(machine) / "data" / name for name in ["zookeeper", "zookeeper-log"]]

@@ -31,10 +31,12 @@ fn is_before(found: &BatchHeader, retry: &BatchHeader) -> bool {
         || sequence_distance(found.base_sequence, retry.base_sequence).is_some()
 }
 
-fn has_same_numbers(found: &BatchHeader, retry: &BatchHeader) -> bool {
+/// A new producer may have got the id of a former one, so equal sequence numbers alone do not show a retry.
+fn is_same_batch(found: &BatchHeader, retry: &BatchHeader) -> bool {
     found.producer_epoch == retry.producer_epoch
         && found.base_sequence == retry.base_sequence
         && found.last_sequence() == retry.last_sequence()
+        && found.base_timestamp == retry.base_timestamp
 }
 
 impl Log {
@@ -73,7 +75,7 @@ impl Log {
             let middle = range.start + (range.end - range.start) / 2;
             let probe = middle.max(range.end.saturating_sub(step));
             match self.first_batch_of(retry.producer_id, probe..range.end, &mut headers_left)? {
-                Some(found) if has_same_numbers(&found, retry) => {
+                Some(found) if is_same_batch(&found, retry) => {
                     return Ok(Some(BatchMeta {
                         last_sequence: found.last_sequence(),
                         last_offset: found.last_offset(),

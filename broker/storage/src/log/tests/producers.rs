@@ -101,6 +101,20 @@ fn retry_of_any_batch_in_the_log_gets_its_offset_before_and_after_a_restart() {
 }
 
 #[test]
+fn new_producer_with_a_former_ones_id_is_not_taken_for_a_retry() {
+    let (_dir, mut log) = fresh(config());
+    for sequence in 0..20 {
+        send_numbered(&mut log, 7, sequence, 1).unwrap();
+    }
+
+    let options =
+        BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let bytes = batch(&[vec![2]], NOW + 1, options);
+    let sent = log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
+    assert!(matches!(sent, Err(LogError::OutOfOrderSequence(_))), "{sent:?}");
+}
+
+#[test]
 fn earlier_batch_that_is_not_in_the_log_is_refused() {
     let (dir, mut log) = fresh(config());
     for sequence in (10..40).step_by(2) {

@@ -148,10 +148,24 @@ pub enum Order {
     /// Creates an empty log, unless the broker has this topic's log. A folder of another topic is set aside.
     EnsureLog { name: PartitionName, leader_epoch: i32 },
     /// Makes the folder with the id `source` the log of a held partition, or else an empty one. `topic_id` is the id that the
-    /// topic has now. The present log is set aside, with `spare_id` if it has the topic's id.
-    UseFolder { name: PartitionName, source: String, topic_id: Option<String>, spare_id: String },
-    /// Makes a replica the leader and the only member of the ISR. No log has a record after `latest_epoch`.
-    Elect { name: PartitionName, leader_epoch: i32, leader: i32, latest_epoch: i32 },
+    /// topic has now. The present log is set aside, with `spare_id` if it has the topic's id. The broker refuses
+    /// the step if that log has grown beyond `seen_end`.
+    UseFolder {
+        name: PartitionName,
+        source: String,
+        topic_id: Option<String>,
+        spare_id: String,
+        seen_end: i64,
+    },
+    /// Makes a replica the leader and the only member of the ISR. No log has a record after `latest_epoch`. With
+    /// `is_in_sync`, the broker refuses the step if that replica has left the ISR.
+    Elect {
+        name: PartitionName,
+        leader_epoch: i32,
+        leader: i32,
+        latest_epoch: i32,
+        is_in_sync: bool,
+    },
     /// Removes a copy that the broker's report lists.
     Remove { name: PartitionName, path: String },
 }

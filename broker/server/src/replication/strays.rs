@@ -180,10 +180,12 @@ impl ReplicaManager {
                 stored.topic_id = hosted_id.map(|id| id.to_string()).or(stored.topic_id);
                 // ZooKeeper has lost the topic's id if a controller has assigned this log without one, or the id is a late one.
                 let has_other_id = stored.topic_id.as_deref().is_some_and(|id| id != topic_id);
-                let has_void_id = has_other_id
-                    && hosted_id.is_none()
-                    && (hosted.is_some()
-                        || may_have_former_id(logs, partition, assigned.topic_id).await);
+                // A late id does not rule out a deleted topic's folder. So a replica that can fetch again does not trust it.
+                let can_fetch_again = state.leader.get() >= 0 && !state.isr.contains(&self.id());
+                let trusts_late_id = !can_fetch_again
+                    && may_have_former_id(logs, partition, assigned.topic_id).await;
+                let has_void_id =
+                    has_other_id && hosted_id.is_none() && (hosted.is_some() || trusts_late_id);
                 if has_void_id {
                     stored.topic_id = None;
                 }

@@ -32,6 +32,8 @@ enum RecoveryError {
     UnknownPartition,
     #[error("the partition is not held: a controller or an earlier version has elected a leader")]
     NotHeld,
+    #[error("the partition has got records that the plan has not shown")]
+    HasGrown,
     #[error("the controller has not sent the topic's id")]
     OtherTopicId,
     #[error("the order has an invalid topic id")]
@@ -190,13 +192,17 @@ impl Execution<'_> {
                     &format!("{name} has no leader until {COMMAND} has restored it."),
                 );
             }
-            Order::Elect { name, leader_epoch, leader, latest_epoch } => {
+            Order::Elect { name, leader_epoch, leader, latest_epoch, is_in_sync } => {
                 let partition = name.to_partition();
                 let leader = BrokerId(*leader);
                 if !self.replicas_of(&partition)?.contains(&leader) {
                     return Err(RecoveryError::NotAssigned(leader));
                 }
-                let decision = Decision::Elect { leader, latest_epoch: LeaderEpoch(*latest_epoch) };
+                let decision = Decision::Elect {
+                    leader,
+                    latest_epoch: LeaderEpoch(*latest_epoch),
+                    is_in_sync: *is_in_sync,
+                };
                 self.decide(&partition, &decision, *leader_epoch).await?;
                 let sentence = format!(
                     "An operator has made broker {leader} the leader of {name} with {COMMAND}."
@@ -207,9 +213,11 @@ impl Execution<'_> {
             Order::EnsureLog { name, leader_epoch } => {
                 self.ensure_log(name.to_partition(), LeaderEpoch(*leader_epoch)).await?;
             }
-            Order::UseFolder { name, source, topic_id, spare_id } => {
+            Order::UseFolder { name, source, topic_id, spare_id, seen_end } => {
                 let topic_id = topic_id.as_deref().map_or(Ok(Uuid::ZERO), parse_id)?;
                 let assigned = self.await_held(name.to_partition(), topic_id).await?;
+                self.check_end(&assigned, *seen_end).await?;
+
                 let config = self.broker.log_config(&name.topic);
                 let replicas = &self.broker.replicas;
                 replicas
@@ -280,6 +288,17 @@ impl Execution<'_> {
         self.check_assigned(&partition)?;
         let leader_epoch = self.check_held(&partition).await?;
         Ok(Assigned { partition, topic_id, leader_epoch })
+    }
+
+    /// Fails if producers have appended records that the operator's plan has not shown.
+    async fn check_end(&self, assigned: &Assigned, seen_end: i64) -> Result<(), RecoveryError> {
+        let logs = describe_logs(self.broker, std::slice::from_ref(assigned)).await?;
+        match logs.first() {
+            Some(ReplicaLog::Present(extent)) if extent.end > seen_end => {
+                Err(RecoveryError::HasGrown)
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn check_held(&self, partition: &TopicPartition) -> Result<LeaderEpoch, RecoveryError> {

@@ -39,6 +39,12 @@ pub(super) enum Obstacle {
     Elsewhere(PartitionName, i32),
     #[error("the partition waits, and may need this copy")]
     Waiting,
+    #[error(
+        "a restore has not ended, so the replicas may have different topics' records: run --restore again"
+    )]
+    Held,
+    #[error("broker {0} leads it, and has records that a replica out of sync may not have")]
+    HasLeader(i32),
 }
 
 /// The orders that run one after another. Within a phase, only the orders of one broker depend on each other.
@@ -121,8 +127,27 @@ pub(super) fn accept_loss(
     partition: &Partition,
     wanted: Option<i32>,
 ) -> Result<Plan, Obstacle> {
+    if partition.election.is_held {
+        return Err(Obstacle::Held);
+    }
+    elect_replica(facts, name, partition, wanted)
+}
+
+fn elect_replica(
+    facts: &Facts,
+    name: &PartitionName,
+    partition: &Partition,
+    wanted: Option<i32>,
+) -> Result<Plan, Obstacle> {
     let leader = wanted.map_or_else(|| choose_leader(partition), Ok)?;
     let state = partition.state_of(leader).ok_or(Obstacle::CannotLead(leader))?;
+
+    let is_in_sync = partition.isr.contains(&leader);
+    let is_serving =
+        |state: ReplicaState| state.extent().is_some() || state == ReplicaState::Silent;
+    if !is_in_sync && partition.state_of(partition.leader).is_some_and(is_serving) {
+        return Err(Obstacle::HasLeader(partition.leader));
+    }
 
     // An older ZooKeeper does not know that the partition has moved.
     let own_end = state.extent().map_or(0, |extent| extent.end);
@@ -149,7 +174,7 @@ pub(super) fn accept_loss(
         return Err(Obstacle::CannotLead(leader));
     };
     let latest_epoch = partition.extents().map(|one| one.epoch).max().unwrap_or(-1);
-    let elect = Order::Elect { name: name.clone(), leader_epoch, leader, latest_epoch };
+    let elect = Order::Elect { name: name.clone(), leader_epoch, leader, latest_epoch, is_in_sync };
     plan.push(Phase::Leaders, broker, elect);
 
     plan.effects.push((name.clone(), describe_loss(partition, leader, state)));
@@ -158,7 +183,7 @@ pub(super) fn accept_loss(
 
 /// Says which records the other replicas may have beyond those of the leader.
 fn describe_loss(partition: &Partition, leader: i32, state: ReplicaState) -> String {
-    let (mut sentence, further) = match state.extent().filter(|extent| extent.end > 0) {
+    let (mut sentence, mut further) = match state.extent().filter(|extent| extent.end > 0) {
         Some(extent) => (
             format!("broker {leader} leads with {}.", describe_extent(extent)),
             format!("the records from offset {} on", extent.end),
@@ -180,6 +205,11 @@ fn describe_loss(partition: &Partition, leader: i32, state: ReplicaState) -> Str
         let is_replacement = partition.election.missing.contains(id);
         let known = other.extent().or(partition.reported_extent(*id));
         match (known, own) {
+            // The logs may differ below both ends.
+            (Some(known), Some(own)) if own.epoch >= 0 && known.epoch > own.epoch => {
+                further = "the records of later leaders".to_owned();
+                holders.push(format!("broker {id} has them up to offset {}", known.end - 1));
+            }
             (Some(known), Some(own)) if known.end > own.end => {
                 holders.push(format!("broker {id} has them up to offset {}", known.end - 1));
             }
@@ -273,6 +303,7 @@ pub(super) fn restore(
             source: source.to_owned(),
             topic_id: topic_id.clone(),
             spare_id: spare_id.to_string(),
+            seen_end: partition.extents().map(|one| one.end).max().unwrap_or(0),
         };
         plan.append(restore_partition(name, partition, &folders, &use_folder)?);
     }
@@ -296,7 +327,7 @@ fn restore_partition(
         && partition.election.is_held
         && partition.extents().any(|one| one.end > 0)
     {
-        return accept_loss(&Facts::default(), name, partition, None);
+        return elect_replica(&Facts::default(), name, partition, None);
     }
 
     let rank = ranking(folders.iter().map(|one| extent_of(one)));
@@ -316,7 +347,8 @@ fn restore_partition(
         plan.push(phase, *id, use_folder.clone());
     }
     let latest_epoch = folders.iter().map(|one| extent_of(one).epoch).max().unwrap_or(-1);
-    let elect = Order::Elect { name: name.clone(), leader_epoch, leader, latest_epoch };
+    let elect =
+        Order::Elect { name: name.clone(), leader_epoch, leader, latest_epoch, is_in_sync: false };
     plan.push(Phase::Leaders, leader, elect);
 
     let extent = best.map_or(Extent::EMPTY, |best| extent_of(best));

@@ -59,6 +59,26 @@ fn most_complete_running_log_leads() {
 }
 
 #[test]
+fn shorter_log_of_a_later_epoch_is_named_as_a_loss() {
+    let facts = cluster(-1, &[&[log(3, 120), log(4, 110)]]);
+    let plan = plan::accept_loss(&facts, &name(0), &facts.partitions[&name(0)], Some(1)).unwrap();
+    assert!(plan.effects[0].1.ends_with("later leaders: broker 2 has them up to offset 109."));
+}
+
+#[test]
+fn working_leader_and_unfinished_restore_allow_no_loss() {
+    let facts = cluster(1, &[&[log(3, 120), log(3, 110)]]);
+    let mut partition = facts.partitions[&name(0)].clone();
+    let obstacle = |partition: &Partition| {
+        plan::accept_loss(&facts, &name(0), partition, Some(2)).unwrap_err()
+    };
+    assert_eq!(obstacle(&partition), Obstacle::HasLeader(1));
+
+    partition.election.is_held = true;
+    assert_eq!(obstacle(&partition), Obstacle::Held);
+}
+
+#[test]
 fn running_log_of_unknown_length_is_not_given_up() {
     let recovering = ReplicaState::Reported(ReplicaLog::Recovering);
     assert_eq!(effect_of_loss(&[log(2, 7), ReplicaState::Silent]), Err(Obstacle::Silent(2)));
@@ -76,7 +96,13 @@ fn topic_keeps_its_id_while_another_partition_has_records() {
 
         assert_eq!(plan.steps.iter().any(|step| step.phase == Phase::SetTopicId), changes_id);
         assert_eq!(plan.effects.len(), 1 + usize::from(changes_id));
-        let elect = Order::Elect { name: name(0), leader_epoch: 0, leader: 2, latest_epoch: 3 };
+        let elect = Order::Elect {
+            name: name(0),
+            leader_epoch: 0,
+            leader: 2,
+            latest_epoch: 3,
+            is_in_sync: false,
+        };
         assert!(plan.steps.iter().any(|step| step.order == elect));
     }
 }

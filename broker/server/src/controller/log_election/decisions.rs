@@ -39,8 +39,8 @@ pub(crate) enum DecisionError {
 pub(crate) enum Decision {
     /// Takes the leader and the ISR away, and suspends the elections.
     Hold { replicas: Vec<BrokerId> },
-    /// No replica has a record after `latest_epoch`.
-    Elect { leader: BrokerId, latest_epoch: LeaderEpoch },
+    /// No replica has a record after `latest_epoch`. `is_in_sync`: the operator was told that `leader` is in the ISR.
+    Elect { leader: BrokerId, latest_epoch: LeaderEpoch, is_in_sync: bool },
 }
 
 impl Decision {
@@ -69,7 +69,11 @@ impl Decision {
                 next.reports.extend_last_isr(replicas);
                 next.reports.is_held = true;
             }
-            Self::Elect { leader, latest_epoch } => {
+            // A leader shrinks its ISR within its epoch.
+            Self::Elect { leader, is_in_sync: true, .. } if !now.isr.contains(leader) => {
+                return Err(DecisionError::Changed);
+            }
+            Self::Elect { leader, latest_epoch, .. } => {
                 next.leader = *leader;
                 next.isr = vec![*leader];
                 // The logs of a held partition have the epochs of another topic, which clients may know too.
@@ -168,7 +172,11 @@ mod tests {
     }
 
     fn elect(leader: i32) -> Decision {
-        Decision::Elect { leader: BrokerId(leader), latest_epoch: LeaderEpoch(2) }
+        Decision::Elect {
+            leader: BrokerId(leader),
+            latest_epoch: LeaderEpoch(2),
+            is_in_sync: false,
+        }
     }
 
     #[test]
@@ -177,6 +185,13 @@ mod tests {
         assert_eq!((next.leader_epoch, next.isr), (LeaderEpoch(5), vec![BrokerId(1)]));
         assert!(matches!(elect(1).apply(&state(3, 5), SEEN), Err(DecisionError::Changed)));
         assert!(matches!(elect(3).apply(&state(3, 5), SEEN), Ok(None)));
+    }
+
+    #[test]
+    fn replica_that_has_left_the_isr_is_not_elected_as_in_sync() {
+        let decision =
+            Decision::Elect { leader: BrokerId(1), latest_epoch: SEEN, is_in_sync: true };
+        assert!(matches!(decision.apply(&state(3, 4), SEEN), Err(DecisionError::Changed)));
     }
 
     #[test]

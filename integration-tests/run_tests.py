@@ -84,6 +84,7 @@ def find_jobs(options):
         command = [HERE / "suites" / suite / "run", *(further if options.all else [])]
         jobs.append(Job("clients", f"suites::{suite}", command, HERE.parent))
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
+    jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
     # No seed repeats the races between its lanes.
     if options.all:
         jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))

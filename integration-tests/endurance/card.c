@@ -1,4 +1,4 @@
-// A slow memory card, as a library that is preloaded into a server.
+// A slow memory card that may have a bad sector, as a library that is preloaded into a server.
 //
 // The folder CARD_FOLDER is on the card. The test changes the file CARD_STATE while the server runs.
 // The server sees CARD_CORES processors, so it has the same threads on every host.
@@ -12,15 +12,21 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
 #define POLL_MS 20
+#define SECTOR_BYTES 4096
 
 struct state {
     int32_t sync_ms;
     int32_t is_stalled;
+    // The file with an unreadable sector, or 0, and the position of that sector.
+    uint64_t bad_inode;
+    int64_t bad_position;
 };
 
 static const volatile struct state *state;
@@ -75,6 +81,28 @@ STALLING(pwrite64, (int fd, const void *data, size_t size, off64_t offset), data
 STALLING(writev, (int fd, const struct iovec *parts, int count), parts, count)
 STALLING(pwritev, (int fd, const struct iovec *parts, int count, off_t offset), parts, count, offset)
 STALLING(pwritev64, (int fd, const struct iovec *parts, int count, off64_t offset), parts, count, offset)
+
+static int is_unreadable(int fd, off64_t offset, size_t size) {
+    struct stat status;
+    if (!state || !state->bad_inode || fstat(fd, &status) != 0 || status.st_ino != state->bad_inode) return 0;
+    return offset < state->bad_position + SECTOR_BYTES && state->bad_position < offset + (off64_t)size && is_on_card(fd);
+}
+
+#define READING(name, parameters, position, length, ...)                  \
+    ssize_t name parameters {                                             \
+        static ssize_t(*real) parameters;                                 \
+        if (!real) real = dlsym(RTLD_NEXT, #name);                        \
+        if (!is_unreadable(fd, position, length)) return real(__VA_ARGS__); \
+        errno = EIO;                                                      \
+        return -1;                                                        \
+    }
+
+READING(pread, (int fd, void *data, size_t size, off_t offset), offset, size, fd, data, size, offset)
+READING(pread64, (int fd, void *data, size_t size, off64_t offset), offset, size, fd, data, size, offset)
+READING(preadv2, (int fd, const struct iovec *parts, int count, off_t offset, int flags), offset, parts->iov_len,
+        fd, parts, count, offset, flags)
+READING(sendfile, (int to, int fd, off_t *offset, size_t size), offset ? *offset : 0, size, to, fd, offset, size)
+READING(sendfile64, (int to, int fd, off64_t *offset, size_t size), offset ? *offset : 0, size, to, fd, offset, size)
 
 int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set) {
     CPU_ZERO_S(size, set);

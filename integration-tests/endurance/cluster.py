@@ -171,6 +171,11 @@ def read_stored():
     return stored
 
 
+def command_of(commands, service, machine):
+    """Returns the command of a service, unless the machine has one of its own."""
+    return commands.get(f"{service}-{machine}", commands[service])
+
+
 def start_servers(machines, commands, tick_ms, further_settings, journal):
     """Starts a healthy cluster with its topics, and returns its servers by service and machine."""
     servers = {}
@@ -183,7 +188,7 @@ def start_servers(machines, commands, tick_ms, further_settings, journal):
             ("broker", card / "server.properties", broker_settings(card / "data/broker", machine)),
         ]:
             file.write_text("\n".join(settings + further_settings.get(service, [])) + "\n")
-            command = machines.command_on(machine, [*commands[service], file])
+            command = machines.command_on(machine, [*command_of(commands, service, machine), file])
             servers[service, machine] = Server(f"{service}-{machine}", command, card / f"{service}.log", journal)
     # This order gives both sides the same roles: machine 3 leads the ensemble, and machine 1 is the controller.
     for service, added, find_problem in [

@@ -15,8 +15,8 @@ LINK_FIELDS = {"narrow": "mbit", "delay": "delay_ms", "loss": "loss_percent"}
 
 
 class Round:
-    def __init__(self, machines, servers, clients, roles):
-        self.machines, self.servers, self.clients, self.roles = machines, servers, clients, roles
+    def __init__(self, machines, servers, clients, roles, rot=None):
+        self.machines, self.servers, self.clients, self.roles, self.rot = machines, servers, clients, roles, rot
 
     def run(self, steps):
         """Returns when all steps are undone."""
@@ -31,6 +31,8 @@ class Round:
             self.roll(step.service)
         elif step.kind == "move":
             self.clients.move_leader(step.seconds)
+        elif step.kind == "rot":
+            self.rot.run(step.seconds)
         elif step.kind == "bulk":
             self.clients.write_bulk(step.service, self.roles["leader"][0], step.seconds)
         else:
@@ -43,12 +45,14 @@ class Round:
         return [self.servers[service, machine] for service in services for machine in self.roles[step.role]]
 
     def switch(self, step, is_on):
-        if step.kind == "kill":
+        if step.kind in ("kill", "power"):
             for server in self.servers_of(step):
                 if is_on:
                     server.stop(signal.SIGKILL)
                 else:
                     server.start()
+            if is_on and step.kind == "power":
+                self.rot.lose_unflushed(*self.roles[step.role])
         elif step.kind == "pause":
             for server in self.servers_of(step):
                 server.set_paused("pause", is_on)

@@ -13,11 +13,14 @@ import sys
 
 NUMBERS = [1, 2, 3]
 CLIENT_HOST = 9
+# No plan damages this machine's card, so each record keeps an intact copy. In a mixed cluster it has Apache's broker.
+SPARED_MACHINE = 2
 # These get the names of the namespaces, and the servers' entries for jps. Only the caller's mount namespace sees the files.
 PRIVATE_FOLDERS = ["/run", "/tmp/hsperfdata_root"]
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x1, 0x1000
 # The offsets in `struct state` of card.c.
 CARD_FIELDS = {"sync_ms": 0, "is_stalled": 4}
+BAD_SECTOR_FIELD, CARD_STATE_BYTES = 8, 24
 
 
 def address_of(host):
@@ -55,7 +58,7 @@ class Machines:
         self.connect(numbers)
         for machine in numbers:
             self.card_of(machine).mkdir()
-            self.card_state_of(machine).write_bytes(bytes(8))
+            self.card_state_of(machine).write_bytes(bytes(CARD_STATE_BYTES))
 
     def connect(self, numbers):
         devices = {host: plug_in(host) for host in [*numbers, CLIENT_HOST]}
@@ -83,6 +86,12 @@ class Machines:
         with self.card_state_of(machine).open("r+b") as state:
             state.seek(CARD_FIELDS[field])
             state.write(struct.pack("i", round(value)))
+
+    def set_unreadable(self, machine, inode, position):
+        """Makes one sector of a file unreadable, in place of the former one."""
+        with self.card_state_of(machine).open("r+b") as state:
+            state.seek(BAD_SECTOR_FIELD)
+            state.write(struct.pack("Qq", inode, position))
 
     def set_link(self, host, field, value):
         self.switch.stdin.write(json.dumps([host, field, value]).encode() + b"\n")

@@ -29,6 +29,8 @@ DESCRIPTIONS = {
     "cut": "cut {machine} from the other machines",
     "mute": "drop the packets from {machine} to the other machines",
     "unplug": "cut {machine} from the other machines and the clients",
+    "rot": "old segments of two brokers are damaged",
+    "power": "the broker loses power on {machine}",
     "roll": "restart {service} on one machine after another",
     "move": "move a partition's leader again and again under a busy Java producer",
 }
@@ -62,6 +64,9 @@ class Plan:
     tick_ms: int
     rounds: list
 
+    def has_damage(self):
+        return any(step.kind == "rot" for steps in self.rounds for step in steps)
+
     def __str__(self):
         lines = [f"plan {self.name}: machines with {self.cores} cores, tickTime={self.tick_ms}"]
         for number, steps in enumerate(self.rounds, 1):
@@ -93,7 +98,19 @@ UPGRADE_PLAN = Plan(
     rounds=[[Step("roll", 10, 0, service="broker")], [Step("roll", 2, 0, service="zookeeper")]],
 )
 
-NAMED_PLANS = {plan.name: plan for plan in [SHORT_PLAN, MOVES_PLAN, UPGRADE_PLAN]}
+# Apache's brokers repair nothing, so no seed draws these steps. In the mixed plan, the undamaged broker is Apache's.
+DAMAGE_PLAN = Plan(
+    "damage",
+    cores=2,
+    tick_ms=2000,
+    rounds=[
+        [Step("rot", 5, 20), Step("kill", 15, 2, "controller", service="broker")],
+        [Step("rot", 0, 15), Step("power", 8, 2, "leader", service="broker")],
+    ],
+)
+MIXED_DAMAGE_PLAN = dataclasses.replace(DAMAGE_PLAN, name="mixed-damage")
+
+NAMED_PLANS = {plan.name: plan for plan in [SHORT_PLAN, MOVES_PLAN, UPGRADE_PLAN, DAMAGE_PLAN, MIXED_DAMAGE_PLAN]}
 
 # failover.py lets each of these faults last until the other machines have taken over.
 FAILOVER_PLAN = Plan(

@@ -18,8 +18,9 @@ import time
 import failover
 import programs
 import report
+from machines import SPARED_MACHINE
 from operating import schedule, summary
-from plan import FAILOVER_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_plan
+from plan import FAILOVER_PLAN, MIXED_DAMAGE_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_plan
 from report import SIDE_NAMES
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
@@ -128,7 +129,7 @@ def draw_seeds(minutes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or short, moves, upgrade or failover")
+    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or a plan's name")
     parser.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
@@ -136,7 +137,7 @@ def main():
     is_named = is_short if options.operator else minutes in NAMED_PLANS
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named else "both")
     if side not in [*SIDE_NAMES, "both"] or not (is_named or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
-        parser.error("the argument is a number, short, moves, upgrade or failover, and ENDURANCE_SIDE is ours, apache or both")
+        parser.error(f"the argument is a number, {', '.join(NAMED_PLANS)} or failover, and ENDURANCE_SIDE is ours, apache or both")
     former_prefix = os.environ.get("TEST_FORMER_PREFIX")
     if minutes == UPGRADE_PLAN.name and not (former_prefix and side == "ours"):
         parser.error("an upgrade runs on our side alone, and needs the former version in TEST_FORMER_PREFIX")
@@ -161,6 +162,8 @@ def main():
         orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
         if minutes == UPGRADE_PLAN.name:
             orders["ours"]["former_servers"] = programs.find_servers("ours", former_prefix)
+        if minutes == MIXED_DAMAGE_PLAN.name:
+            orders["ours"]["servers"][f"broker-{SPARED_MACHINE}"] = programs.find_servers("apache")["broker"]
     outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
     has_sum_passed = reporter.report_sum(outcomes, sides)
     failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]

@@ -13,6 +13,7 @@ import time
 import traceback
 
 import cluster
+import damage
 import disk_limit
 import failover
 import ledger
@@ -57,11 +58,12 @@ def run_plan(folder, order):
     journal = Journal(folder / "events.jsonl")
     machines = Machines(folder, order["card"], plan.cores)
     limit_mb = order["limit_mb"]
-    settings = {"broker": disk_limit.broker_settings(limit_mb)} if limit_mb else {}
+    rot = damage.Rot(machines) if plan.has_damage() else None
+    settings = {"broker": (disk_limit.broker_settings(limit_mb) if limit_mb else []) + (damage.BROKER_SETTINGS if rot else [])}
     servers = cluster.start_servers(machines, order.get("former_servers", order["servers"]), plan.tick_ms, settings, journal)
     # After an upgrade's start with the former version, each further start runs the current one.
     for (service, machine), server in servers.items():
-        server.command = machines.command_on(machine, [*order["servers"][service], server.command[-1]])
+        server.command = machines.command_on(machine, [*cluster.command_of(order["servers"], service, machine), server.command[-1]])
     filler = disk_limit.Filler(limit_mb) if limit_mb else None
     clients = Clients(folder, order["java_clients"], journal)
     for number, steps in enumerate(plan.rounds, 1):
@@ -70,13 +72,17 @@ def run_plan(folder, order):
         await_other_sides(folder, number)
         roles = cluster.find_roles()
         journal.note("round", number=number, roles=roles, clock=time.strftime("%T"))
-        Round(machines, servers, clients, roles).run(steps)
+        Round(machines, servers, clients, roles, rot).run(steps)
         journal.note("undone")
+        if rot:
+            cluster.wait_for(rot.find_problem, RECOVERY_WAIT_S)
         await_health(clients)
         journal.note("recovered")
     clients.finish_producers(RECOVERY_WAIT_S)
     stored = drain(journal)
     events = list(journal.events)
+    if rot:
+        rot.finish()
     if filler:
         filler.finish(must_delete=folder.name == "ours")
     # The end of the namespaces would kill them too, but the parent would not learn their processor time.

@@ -357,10 +357,10 @@ fn three_replicas_with_damage_in_different_places_become_whole() {
     }
     for (topic, expected) in topics.iter().zip(&expected) {
         for id in 0..3 {
-            wait_for_content(brokers.addrs[id], topic, expected);
             wait_until(&format!("{topic} to be whole on broker {id}"), || {
                 is_whole(&brokers.folder(id, topic))
             });
+            wait_for_content(brokers.addrs[id], topic, expected);
         }
         wait_for_isr(&brokers.addrs, topic, &[0, 1, 2]);
     }

@@ -93,6 +93,7 @@ fn machine(id: i32) -> Machine {
         free_inodes: Some(1 << 20),
         is_volatile: false,
         dropped_znodes: Vec::new(),
+        scrub: None,
         foreign: None,
         sync_ms: Some(20),
         card: Some(("mmcblk0p2".into(), 2 << 30)),

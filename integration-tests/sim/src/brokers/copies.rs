@@ -151,6 +151,13 @@ impl World {
     ) {
         let is_missing = self.nodes[broker].accidents.lacks.contains(partition);
         self.see(&Seen::Accident(AccidentEvent::Leads { broker, partition, epoch, is_missing }));
+
+        // A lost ZooKeeper has elected the empty log that the operator had asked for, and the role has arrived only now.
+        let is_late = self.facts.accidents.outdated.contains(&broker)
+            && !self.facts.states.contains_key(partition);
+        if is_late && self.nodes[broker].volume.read_segments(partition).0.is_empty() {
+            self.facts.accidents.forked.insert(partition.clone());
+        }
         if self.facts.states.get(partition).is_none_or(|now| now.leader != id_of(broker).get()) {
             return;
         }

@@ -328,11 +328,14 @@ impl World {
         }
         for (partition, offsets) in process.shard.offsets() {
             let sole_isr_epoch = |hosted: &mut Partition| Ok(hosted.log.sole_isr_epoch());
+            // As in Kafka, the file has only a start that lies inside the first segment.
+            let first_segment = process.shard.log_mut(&partition).map(|log| log.first_segment());
+            let is_inside = first_segment.is_some_and(|base| offsets.log_start > base);
             let checkpoint = Checkpoint {
                 sole_isr_epoch: process.shard.run_on(&partition, sole_isr_epoch).ok().flatten(),
                 recovery_point: offsets.recovery_point,
                 high_watermark: offsets.high_watermark,
-                log_start: offsets.log_start,
+                log_start: if is_inside { offsets.log_start } else { 0 },
             };
             node.volume.checkpoints.insert(partition, checkpoint);
         }

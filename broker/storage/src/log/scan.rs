@@ -66,7 +66,9 @@ pub(super) struct Scanner<'a> {
     source: Source<'a>,
     position: u64,
     end: u64,
-    chunk: Vec<u8>,
+    buffer: Vec<u8>,
+    /// The part of the buffer that has the file's bytes from `chunk_at` on.
+    chunk: Range<usize>,
     chunk_at: u64,
     /// bytes per read, if the caller needs all bytes
     piece: Option<usize>,
@@ -77,6 +79,14 @@ pub(super) struct Scanner<'a> {
 }
 
 impl Source<'_> {
+    /// A read whose position, length and address are multiples of this needs no further copy.
+    fn alignment(&self) -> usize {
+        match self {
+            Self::Cached(..) => 1,
+            Self::Direct(_) => SECTOR_BYTES as usize,
+        }
+    }
+
     fn read(
         &mut self,
         out: &mut [u8],
@@ -111,7 +121,8 @@ impl<'a> Scanner<'a> {
             source,
             position,
             end,
-            chunk: Vec::new(),
+            buffer: Vec::new(),
+            chunk: 0..0,
             chunk_at: 0,
             piece: None,
             checks_unconfirmed_sizes: true,
@@ -155,26 +166,42 @@ impl<'a> Scanner<'a> {
     /// Returns the bytes of the chunk from `position` on.
     fn buffered_from(&self, position: u64) -> &[u8] {
         let start = position.checked_sub(self.chunk_at).and_then(|at| usize::try_from(at).ok());
-        start.and_then(|start| self.chunk.get(start..)).unwrap_or_default()
+        start.and_then(|start| self.buffer[self.chunk.clone()].get(start..)).unwrap_or_default()
     }
 
     /// Returns at least `need` bytes from the position on, unless the file ends before. A read asks for `read` bytes.
     fn fill_buffer(&mut self, need: usize, read: usize) -> io::Result<&[u8]> {
         let kept = self.buffered_from(self.position).len();
         if kept < need {
-            // The bytes that are there already are not read again.
-            self.chunk.drain(..self.chunk.len() - kept);
-            self.chunk_at = self.position;
-
             let left = self.end.saturating_sub(self.position);
             let wanted = left.min(need.max(read) as u64) as usize;
-            self.chunk.resize(wanted.max(kept), 0);
-            let from = self.position + kept as u64;
-            let result = self.source.read(&mut self.chunk[kept..], from, &mut self.unreadable);
-            self.chunk.truncate(kept + result.as_ref().map_or(0, |count| *count));
-            result?;
+            self.read_chunk(kept, wanted.max(kept))?;
         }
         Ok(self.buffered_from(self.position))
+    }
+
+    /// Lets the chunk have `wanted` bytes from the position on. The first `kept` of them are the end of the present chunk.
+    fn read_chunk(&mut self, kept: usize, wanted: usize) -> io::Result<()> {
+        let alignment = self.source.alignment();
+        let lead = (self.position % alignment as u64) as usize;
+        let capacity = (lead + wanted).next_multiple_of(alignment);
+        if self.buffer.len() < capacity + alignment {
+            self.buffer.resize(capacity + alignment, 0);
+        }
+
+        // Each byte lies in the buffer as it lies in its sector.
+        let base = self.buffer.as_ptr().align_offset(alignment);
+        let start = base + lead;
+        self.buffer.copy_within(self.chunk.end - kept..self.chunk.end, start);
+        self.chunk = start..start + kept;
+        self.chunk_at = self.position;
+
+        let skipped = (lead + kept) / alignment * alignment;
+        let from = self.position - lead as u64 + skipped as u64;
+        let out = &mut self.buffer[base + skipped..base + capacity];
+        let count = self.source.read(out, from, &mut self.unreadable)?;
+        self.chunk.end = (base + skipped + count).clamp(start + kept, start + wanted);
+        Ok(())
     }
 
     /// The next batch's header and position; `None` at the end or where the rest is not a whole batch.

@@ -111,7 +111,9 @@ pub(super) struct DirectFile {
 impl DirectFile {
     /// Opens a file, or returns `None` if there is none. A file system without direct reads serves ordinary ones.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
-        let direct = OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(path);
+        // A new access time would cost a write for each file, but only the file's owner may prevent it.
+        let open = |flags| OpenOptions::new().read(true).custom_flags(flags).open(path);
+        let direct = open(libc::O_DIRECT | libc::O_NOATIME).or_else(|_| open(libc::O_DIRECT));
         let file = match direct.or_else(|_| File::open(path)) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -131,31 +133,39 @@ impl DirectFile {
         let alignment = SECTOR_BYTES as usize;
         let skipped = (position % SECTOR_BYTES) as usize;
         let len = (skipped + out.len()).next_multiple_of(alignment);
+        if skipped == 0 && len == out.len() && out.as_ptr().align_offset(alignment) == 0 {
+            return read_sectors(&self.file, out, position);
+        }
+
         if self.buffer.len() < len + alignment {
             self.buffer.resize(len + alignment, 0);
         }
         let start = self.buffer.as_ptr().align_offset(alignment);
         let aligned = &mut self.buffer[start..start + len];
-        let from = position - skipped as u64;
-
-        #[cfg(debug_assertions)]
-        simulated::check(&self.file, from..from + len as u64)?;
-
-        let mut done = 0;
-        // A read that ends within a sector has reached the end of the file.
-        while done < len && done % alignment == 0 {
-            match self.file.read_at(&mut aligned[done..], from + done as u64) {
-                Ok(0) => break,
-                Ok(count) => done += count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
+        let done = read_sectors(&self.file, aligned, position - skipped as u64)?;
 
         let count = done.saturating_sub(skipped).min(out.len());
         out[..count].copy_from_slice(&aligned[skipped..skipped + count]);
         Ok(count)
     }
+}
+
+/// Fills an aligned buffer from an aligned position, unless the file ends before. Returns the number of bytes.
+fn read_sectors(file: &File, out: &mut [u8], position: u64) -> io::Result<usize> {
+    #[cfg(debug_assertions)]
+    simulated::check(file, position..position + out.len() as u64)?;
+
+    let mut done = 0;
+    // A read that ends within a sector has reached the end of the file.
+    while done < out.len() && done % SECTOR_BYTES as usize == 0 {
+        match file.read_at(&mut out[done..], position + done as u64) {
+            Ok(0) => break,
+            Ok(count) => done += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(done)
 }
 
 /// Unreadable sectors for tests and simulators. They concern the reads of one thread, and only builds with assertions.

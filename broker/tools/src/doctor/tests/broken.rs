@@ -156,6 +156,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "disk",
         |f| {
             kafka(f).log_dirs.push(LogDir {
+                scrub: None,
                 broker: 9,
                 path: "/opt/kafka_data".into(),
                 has_failed: false,

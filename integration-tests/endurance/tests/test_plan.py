@@ -18,7 +18,8 @@ class Plans(unittest.TestCase):
         self.assertEqual(len({repr(one.rounds) for one in PLANS}), len(PLANS))
 
     def test_every_kind_and_role_is_drawn_and_described(self):
-        self.assertEqual({step.kind for step in STEPS}, set(plan.DESCRIPTIONS))
+        of_damage = [step for steps in plan.DAMAGE_PLAN.rounds for step in steps]
+        self.assertEqual({step.kind for step in [*STEPS, *of_damage]}, set(plan.DESCRIPTIONS))
         self.assertEqual({step.role for step in STEPS}, set(plan.MACHINE_NAMES))
         self.assertEqual(len({str(step) for step in STEPS}), len(set(STEPS)))
 

@@ -383,6 +383,10 @@ impl View<'_> {
             Some(id) if *id == self.id && is_current => {}
             _ => return News::Nothing,
         }
+        // Starting brokers with equal logs would take the election from each other, and none would get to register.
+        if !self.is_registered() && next.isr.iter().any(|id| best.contains(id)) {
+            return News::Nothing;
+        }
         next.isr = vec![self.id];
         // This machine may lose power again before the others have caught up.
         let leader_epoch = next.leader_epoch.next();

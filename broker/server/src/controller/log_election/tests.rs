@@ -129,6 +129,20 @@ impl Partition {
 }
 
 #[test]
+fn starting_brokers_with_equal_logs_stop_writing() {
+    let equal = log(Unsynced, 4, 500);
+    let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+    let is_quiet = |partition: &mut Partition| {
+        [1, 2, 3].map(|id| partition.look(BrokerId(id), equal)) == [false; 3]
+    };
+    assert!((0..3).any(|_| is_quiet(&mut partition)));
+
+    // The elected broker never registers.
+    let other = if partition.state.isr == [BrokerId(1)] { 2 } else { 1 };
+    assert_eq!(partition.start(other, equal), other);
+}
+
+#[test]
 fn most_complete_log_leads_after_a_power_cut_in_any_order() {
     let logs = [log(Unsynced, 3, 900), log(Unsynced, 4, 500), log(Older, 2, 100)];
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {

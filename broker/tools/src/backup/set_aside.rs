@@ -63,7 +63,11 @@ fn find_cuts(dir: &Path) -> io::Result<Vec<Cut>> {
 }
 
 fn print_cut(cut: &Cut) {
-    let kind = if cut.is_committed() { "possibly acknowledged" } else { "uncommitted" };
+    let kind = match (cut.is_committed(), cut.cause()) {
+        (true, _) => "possibly acknowledged",
+        (false, set_aside::Cause::Repair) => "which the log has again",
+        (false, _) => "uncommitted",
+    };
     let line = format!(
         "{}: {}, {kind}, {}, cut at {} because {}",
         cut.path.display(),

@@ -103,9 +103,11 @@ pub(super) fn check_set_aside(facts: &Facts) -> Vec<Finding> {
         for ((dir, is_committed), (count, bytes)) in others {
             let (level, noun, remark) = match is_committed {
                 true => (Level::Warning, "further cut", "that may have been acknowledged"),
-                false => {
-                    (Level::Note, "cut", "not known to be committed, as is usual after a failover")
-                }
+                false => (
+                    Level::Note,
+                    "cut",
+                    "that a repair has replaced, or that a failover has left uncommitted",
+                ),
             };
             let (count, size) = (format_count(count, noun), format_size(bytes));
             let sentence = format!("{dir} keeps {count} ({size}) of records {remark}");

@@ -14,7 +14,7 @@ use crate::errors::Failure;
 /// The reason why a broker's damage is unknown.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unanswered {
-    #[error("it has replicas, but is not registered")]
+    #[error("it has replicas, but is not registered: it is stopped, or is still starting")]
     NotRegistered,
     #[error("it has no scrub, which Apache's brokers and our earlier releases do not have")]
     Unsupported,

@@ -194,7 +194,8 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError
     let verified = verify_and_report(backup)?;
     if let Some(time_ms) = verified.end_time_ms {
         out!(
-            "The last transaction is of {}. For a Kafka cluster, this backup must have been made after that of the topics.",
+            "The last transaction is of {}, and the backup itself may be much newer. For a Kafka cluster, this backup must \
+             have been made after that of the topics.",
             format_time(time_ms)
         );
     }

@@ -241,8 +241,9 @@ impl Drop for Place {
 fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<String> {
     let earlier = version != "3.9.5";
     let printed = |left: &Left| {
-        // Ours can do one thing more.
-        let stderr = left.stderr.iter().filter(|line| !line.contains("--check"));
+        // Ours has two further commands.
+        let is_ours = |line: &String| line.contains("--check") || line.contains(" scrub ");
+        let stderr = left.stderr.iter().filter(|line| !is_ours(line));
         (left.stdout.clone(), stderr.cloned().collect::<Vec<_>>())
     };
     let exception = theirs.stderr.iter().any(|line| line.contains("Exception in thread"));

@@ -10,8 +10,10 @@ import time
 import cluster
 from machines import NUMBERS, SPARED_MACHINE
 
-BROKER_SETTINGS = ["log.segment.bytes=8000", "log.scrub.interval.ms=1000"]
+BROKER_SETTINGS = ["log.segment.bytes=5000", "log.scrub.interval.ms=1000"]
 DAMAGE_INTERVAL_S = 0.5
+# On a slow machine the clients fill segments late, so a round lasts until it has had this much damage.
+MIN_WOUNDS_PER_ROUND, MAX_ROUND_S = 16, 240
 SECTOR_BYTES = 4096
 # The first byte of each field of a batch's header, and of its first record.
 FIELD_STARTS = [0, 8, 12, 16, 17, 21, 23, 27, 35, 43, 51, 53, 57, 61, 68]
@@ -67,8 +69,8 @@ class Rot:
 
     def run(self, seconds):
         """Damages segments faster than the brokers find them, so that damage also comes during repairs."""
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
+        start, former = time.monotonic(), len(self.wounds)
+        while time.monotonic() < start + (seconds if len(self.wounds) >= former + MIN_WOUNDS_PER_ROUND else MAX_ROUND_S):
             with self.lock:
                 self.damage_one(self.rng.choice([machine for machine in NUMBERS if machine != SPARED_MACHINE]))
             time.sleep(DAMAGE_INTERVAL_S)

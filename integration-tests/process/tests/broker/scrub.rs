@@ -77,9 +77,15 @@ impl Node {
     }
 
     fn metric(&self, name: &str) -> f64 {
-        let metrics = self.get("/metrics");
-        let line = metrics.lines().find(|line| line.starts_with(name)).expect(name);
-        line.rsplit(' ').next().unwrap().parse().unwrap()
+        // A starting broker serves its clients a moment before its metrics.
+        let mut value = None;
+        wait_until(name, || {
+            let metrics = self.get("/metrics");
+            let line = metrics.lines().find(|line| line.starts_with(name));
+            value = line.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap());
+            value.is_some()
+        });
+        value.unwrap()
     }
 
     /// Runs a tool that reads the broker's file.
@@ -237,7 +243,9 @@ fn background_pass_continues_at_its_place_after_a_restart() {
     node.flip_bit(7);
     let mut node = Node::start(dir.path(), 0, &connect, &["log.scrub.interval.ms=5000"]);
     wait_until("the end of the pass", || node.process.log().contains("The scrub has read 1 log"));
-    assert!(!log_dirs(node.config.addr(), "--damage").stdout.contains("offset 7 of"));
+    let log = node.process.log();
+    let (first_pass, _) = log.split_once("The scrub has read 1 log").unwrap();
+    assert!(!first_pass.contains("is missing the offset 7"), "{log}");
 
     wait_until("the next pass", || {
         log_dirs(node.config.addr(), "--damage").stdout.contains("offset 7 of")

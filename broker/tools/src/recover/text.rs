@@ -23,7 +23,7 @@ pub(super) fn describe_copy(Located { broker, copy }: &Located) -> String {
         CopyKind::Stray => "a log that was set aside",
         CopyKind::Refused => "a log of another topic",
         CopyKind::Unassigned => "a log that is not assigned to this broker",
-        CopyKind::Cut => "records that were cut from the log, or a file that a repair has replaced",
+        CopyKind::Cut => "a file that a repair has replaced, or records that were cut from the log",
     };
     let extent = copy.extent.map_or_else(|| "unknown offsets".to_owned(), describe_extent);
     format!("{} on broker {broker}: {kind}, {extent}, {}", copy.path, format_size(copy.bytes))

@@ -234,6 +234,23 @@ impl<'a> Scanner<'a> {
         Ok(BatchHeader::parse(&bytes[..count]).ok().flatten())
     }
 
+    /// Reads a batch together with the header after it. Past the page cache, that header would cost a request to the disk.
+    fn read_ahead(&mut self, batch: &Range<u64>) -> io::Result<()> {
+        let (Source::Direct(_), Some(piece)) = (&self.source, self.piece) else {
+            return Ok(());
+        };
+        let end = self.end.min(batch.end + V2_OVERHEAD as u64);
+        let need = (end - batch.start) as usize;
+        if need > MAX_UNCONFIRMED_BATCH_BYTES {
+            return Ok(());
+        }
+
+        self.position = batch.start;
+        self.fill_buffer(need, piece)?;
+        self.position = batch.end;
+        Ok(())
+    }
+
     /// Judges the next batch. `needs_checksum` gets its header and the following one, and decides whether its records are read.
     pub(super) fn judge_next(
         &mut self,
@@ -253,6 +270,7 @@ impl<'a> Scanner<'a> {
         };
 
         let bytes = position..self.position;
+        self.read_ahead(&bytes)?;
         let following = self.peek_header(bytes.end)?;
         let is_size_confirmed =
             bytes.end == self.end || following.is_some_and(|next| next.offset > header.offset);

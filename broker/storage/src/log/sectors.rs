@@ -60,11 +60,17 @@ pub(super) fn read_around_damage(
 
 /// Reads until `out` is full or the file ends, and returns the number of bytes.
 pub(super) fn read_fully(file: &File, out: &mut [u8], position: u64) -> io::Result<usize> {
+    read_units(file, out, position, 1)
+}
+
+/// Fills `out` from a file that is read in multiples of `unit` bytes, unless it ends before. Returns the number of bytes.
+fn read_units(file: &File, out: &mut [u8], position: u64, unit: usize) -> io::Result<usize> {
     #[cfg(debug_assertions)]
     simulated::check(file, position..position + out.len() as u64)?;
 
     let mut done = 0;
-    while done < out.len() {
+    // A read that ends within a unit has reached the end of the file.
+    while done < out.len() && done % unit == 0 {
         match file.read_at(&mut out[done..], position + done as u64) {
             Ok(0) => break,
             Ok(count) => done += count,
@@ -134,7 +140,7 @@ impl DirectFile {
         let skipped = (position % SECTOR_BYTES) as usize;
         let len = (skipped + out.len()).next_multiple_of(alignment);
         if skipped == 0 && len == out.len() && out.as_ptr().align_offset(alignment) == 0 {
-            return read_sectors(&self.file, out, position);
+            return read_units(&self.file, out, position, alignment);
         }
 
         if self.buffer.len() < len + alignment {
@@ -142,30 +148,12 @@ impl DirectFile {
         }
         let start = self.buffer.as_ptr().align_offset(alignment);
         let aligned = &mut self.buffer[start..start + len];
-        let done = read_sectors(&self.file, aligned, position - skipped as u64)?;
+        let done = read_units(&self.file, aligned, position - skipped as u64, alignment)?;
 
         let count = done.saturating_sub(skipped).min(out.len());
         out[..count].copy_from_slice(&aligned[skipped..skipped + count]);
         Ok(count)
     }
-}
-
-/// Fills an aligned buffer from an aligned position, unless the file ends before. Returns the number of bytes.
-fn read_sectors(file: &File, out: &mut [u8], position: u64) -> io::Result<usize> {
-    #[cfg(debug_assertions)]
-    simulated::check(file, position..position + out.len() as u64)?;
-
-    let mut done = 0;
-    // A read that ends within a sector has reached the end of the file.
-    while done < out.len() && done % SECTOR_BYTES as usize == 0 {
-        match file.read_at(&mut out[done..], position + done as u64) {
-            Ok(0) => break,
-            Ok(count) => done += count,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(done)
 }
 
 /// Unreadable sectors for tests and simulators. They concern the reads of one thread, and only builds with assertions.

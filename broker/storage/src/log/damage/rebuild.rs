@@ -89,10 +89,6 @@ impl Rebuild {
         Self { plan, cursor, writer: None, open_flaw: None, accepted: Vec::new() }
     }
 
-    pub(super) fn epochs(&self) -> &[EpochEntry] {
-        &self.plan.epochs
-    }
-
     /// Returns the offset after the last batch that is written.
     pub(super) fn written_end(&self) -> Option<i64> {
         self.writer.as_ref().map(|writer| writer.end_offset)
@@ -263,7 +259,8 @@ impl Rebuild {
         Ok(())
     }
 
-    fn epoch_at(&self, offset: i64) -> i32 {
+    /// Returns the recorded leader epoch of an offset, or -1.
+    pub(super) fn epoch_at(&self, offset: i64) -> i32 {
         let epochs = Continuity::new(0, 0).with_epochs(&self.plan.epochs);
         epochs.recorded_epoch(offset).unwrap_or(-1)
     }

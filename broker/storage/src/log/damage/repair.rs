@@ -28,6 +28,16 @@ use crate::log::segment::Segment;
 const RESERVE_DISK_PARTS: u64 = 10;
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 
+/// The plan of a repair reads the batch after up to this many holes. The next repair continues with the others.
+const MAX_SUCCESSORS: usize = 16;
+
+/// The batch of this log that follows a hole.
+#[derive(Debug, Clone, Copy)]
+struct Successor {
+    offset: i64,
+    leader_epoch: i32,
+}
+
 /// The part of a log that a repair concerns, as its owner recognizes it later.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
@@ -109,6 +119,7 @@ pub struct Repair {
     attempts: Option<Attempts>,
     search: Search,
     rebuild: Rebuild,
+    successors: Vec<Successor>,
     /// Compaction may have removed offsets from the other replicas' batches.
     are_gaps_lawful: bool,
     widening: Widening,
@@ -297,6 +308,7 @@ impl Log {
 
         let mut repair = Repair {
             attempts,
+            successors: self.successors_of(&holes),
             widening,
             has_producers: false,
             has_filled_hole: false,
@@ -314,6 +326,16 @@ impl Log {
         };
         repair.begin_next_attempt();
         Ok(repair)
+    }
+
+    fn successors_of(&mut self, holes: &[DamagedRange]) -> Vec<Successor> {
+        let read_successor = |hole: &DamagedRange| {
+            let offset = hole.offsets.end;
+            let index = self.segment_index_of(offset)?;
+            let leader_epoch = self.segments[index].epoch_of_batch(offset)?;
+            Some(Successor { offset, leader_epoch })
+        };
+        holes.iter().take(MAX_SUCCESSORS).filter_map(read_successor).collect()
     }
 
     /// Returns the entries of those segments' transaction indexes that are not known to be wrong.
@@ -402,18 +424,14 @@ impl Repair {
     fn verify<'a>(&self, bytes: &'a [u8], wanted: &Range<i64>) -> Result<Supply<'a>, Option<i64>> {
         let mut supply =
             Supply { batches: Vec::new(), next_offset: wanted.start, is_thinned: false };
-        let mut continuity = Continuity::new(0, i64::MAX).with_epochs(self.rebuild.epochs());
+        let mut continuity = Continuity::new(0, i64::MAX);
         let mut resume_offset = None;
         let mut batches = Batches::new(bytes);
         while let Some(Ok(batch)) = batches.next() {
             let header = batch.header;
             let following = BatchHeader::parse(&bytes[batches.position()..]).ok().flatten();
-            // Two logs with the same epoch at an offset have the same records there.
-            let is_own_history = header.leader_epoch == NO_LEADER_EPOCH
-                || continuity
-                    .recorded_epoch(header.offset)
-                    .is_none_or(|e| e == header.leader_epoch);
-            if continuity.judge(&batch, following.as_ref()).is_err() || !is_own_history {
+            let is_intact = continuity.judge(&batch, following.as_ref()).is_ok();
+            if !is_intact || !self.is_own_history(&header, following.as_ref()) {
                 break;
             }
             if header.last_offset() < wanted.start {
@@ -453,6 +471,26 @@ impl Repair {
             return Err(resume_offset);
         }
         Ok(supply)
+    }
+
+    /// Returns whether another replica's batch is the one that this log had at its offset.
+    fn is_own_history(&self, header: &BatchHeader, following: Option<&BatchHeader>) -> bool {
+        // Two logs with the same epoch at an offset have the same records there.
+        let epoch = header.leader_epoch;
+        let recorded = self.rebuild.epoch_at(header.offset);
+        if epoch == recorded || epoch == NO_LEADER_EPOCH || recorded == NO_LEADER_EPOCH {
+            return true;
+        }
+
+        // The other replica's epoch may have a flipped bit.
+        if following.is_some_and(|following| following.leader_epoch < epoch) {
+            return false;
+        }
+
+        // The file of epochs has no checksum. A later batch of the same leader also shows that this log had the earlier one.
+        self.successors
+            .iter()
+            .any(|later| later.leader_epoch == epoch && later.offset > header.offset)
     }
 
     fn take(&mut self, supply: &Supply<'_>, wanted: &Range<i64>) -> Result<(), Stop> {

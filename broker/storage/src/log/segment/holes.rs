@@ -85,6 +85,12 @@ impl Segment {
         })
     }
 
+    /// Returns the leader epoch of the batch that begins at this offset, if its header can be read.
+    pub(in crate::log) fn epoch_of_batch(&mut self, offset: i64) -> Option<i32> {
+        let (_, header) = self.locate_header(offset, Disk::Wait).ok()??;
+        (header.offset == offset).then_some(header.leader_epoch)
+    }
+
     /// Returns the position of the last index entry at or below an offset.
     pub(in crate::log) fn lookup(&mut self, offset: i64, disk: Disk) -> io::Result<u64> {
         self.offsets.lookup(offset, disk)

@@ -535,3 +535,21 @@ fn repair_that_finds_no_room_writes_nothing() {
     replica.heal(&mut [&mut peer]);
     assert_eq!(replica.rows(), peer.rows());
 }
+
+#[test]
+fn wrong_file_of_epochs_refuses_no_intact_copy() {
+    let [mut replica, mut peer] = pair(&History::plain(20));
+    replica.restart(|replica| {
+        std::fs::write(replica.dir.path().join(epoch::FILE), "0\n1\n2 0\n").unwrap();
+    });
+    replica.flip(20, 100);
+    replica.scrub();
+
+    let mut other_history = History { epoch: 1, ..History::default() };
+    (0..20).for_each(|_| other_history.add_records(None));
+    replica.heal(&mut [&mut Replica::new(&other_history, config())]);
+    assert_eq!(replica.damaged().len(), 1);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}

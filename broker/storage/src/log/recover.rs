@@ -4,6 +4,7 @@
 //! been written is damage instead. The batches after it stay, and the segment becomes suspect.
 
 use std::io;
+use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::{Continuity, EpochEntry, Flaw};
@@ -11,6 +12,7 @@ use proto::records::{BatchHeader, EndTxnMarker};
 
 use super::append::marker_of;
 use super::checkpoint::PARTITION_METADATA;
+use super::damage::shows_compaction;
 use super::error::LogError;
 use super::file;
 use super::load::Observer;
@@ -327,7 +329,7 @@ impl Log {
             let has_later_records = rest.iter().any(|later| later.size() > 0);
             let is_torn = end.position < segment.size() && end.flaw != Some(Flaw::Unreadable);
             let has_lost_end = end.position == segment.size()
-                && self.has_lost_end(&end, next_base, has_later_records);
+                && self.has_lost_end(segment.base_offset..next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
                 self.segments.push_back(segment);
                 continue;
@@ -349,14 +351,35 @@ impl Log {
     }
 
     /// Returns whether a power cut explains that a segment ends before the next one begins. A later file may reach the disk first.
-    fn has_lost_end(&self, end: &SoundEnd, next_base: i64, has_later_records: bool) -> bool {
+    /// `offsets` reach from the segment's base offset to that of the next one.
+    fn has_lost_end(
+        &self,
+        offsets: Range<i64>,
+        end: &SoundEnd,
+        has_later_records: bool,
+    ) -> io::Result<bool> {
         let is_unflushed = end.offset >= self.recovery_point.max(self.cleaned_to.unwrap_or(0));
-        let is_deleted = next_base <= self.log_start;
+        let is_deleted = offsets.end <= self.log_start;
+        if end.offset >= offsets.end || !is_unflushed || is_deleted {
+            return Ok(false);
+        }
+        if self.recovery_point > 0 {
+            return Ok(true);
+        }
 
         // Without checkpoints, nothing shows how far Apache's cleaner has come.
-        let is_compacted = end.has_gaps || (has_later_records && self.may_be_compacted(end.offset));
-        let may_be_lawful = self.recovery_point == 0 && is_compacted;
-        end.offset < next_base && is_unflushed && !is_deleted && !may_be_lawful
+        if end.has_gaps {
+            return Ok(false);
+        }
+        if !has_later_records {
+            return Ok(true);
+        }
+
+        // The topic's settings may have changed since its last compaction.
+        let is_compacted = self.may_be_compacted(end.offset)
+            || shows_compaction(&self.dir, offsets.start)?
+            || shows_compaction(&self.dir, offsets.end)?;
+        Ok(!is_compacted)
     }
 
     fn remove_behind_gap(&self, segment: Segment) -> io::Result<()> {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use broker_common::log_files::{Continuity, EpochEntry, Flaw, first_offset};
 use proto::records::BatchHeader;
@@ -17,7 +17,7 @@ use crate::log::segment::file_name;
 
 const READ_BYTES: usize = 1 << 20;
 
-/// Bytes of the next segment that are searched for signs of compaction.
+/// Bytes of a segment that are searched for signs of compaction.
 const MAX_EVIDENCE_BYTES: u64 = 4 << 20;
 
 /// A segment to be read.
@@ -151,7 +151,8 @@ impl Inspection {
         }
 
         if !findings.holes.is_empty() && !findings.shows_compaction && self.is_closed {
-            findings.shows_compaction = self.is_next_segment_compacted()?;
+            // Compaction begins at a log's start, so its signs in the next segment show that it has passed this one.
+            findings.shows_compaction = shows_compaction(&self.dir, self.offsets.end)?;
         }
         Ok(findings)
     }
@@ -231,28 +232,27 @@ impl Inspection {
         let touches_damage = follows_hole || following_offset.is_none();
         touches_damage && judged.has_gap_before && !is_continued && !self.may_be_compacted
     }
+}
 
-    /// Compaction begins at a log's start, so its signs in the next segment show that it has passed this one.
-    fn is_next_segment_compacted(&self) -> io::Result<bool> {
-        let base = self.offsets.end;
-        let Some(mut data) = DirectFile::open(&self.path(base, ".log"))? else {
-            return Ok(false);
+/// Returns whether the first batches of a segment show that it was compacted.
+pub(in crate::log) fn shows_compaction(dir: &Path, base: i64) -> io::Result<bool> {
+    let Some(mut data) = DirectFile::open(&dir.join(file_name(base, ".log")))? else {
+        return Ok(false);
+    };
+
+    let mut scanner = Scanner::direct(&mut data).with_read_size(READ_BYTES);
+    let mut continuity = Continuity::new(base, i64::MAX);
+    while scanner.position() < MAX_EVIDENCE_BYTES {
+        let Step::Intact(judged) = scanner.judge_next(&mut continuity, |_, _| true)? else {
+            break;
         };
-
-        let mut scanner = Scanner::direct(&mut data).with_read_size(READ_BYTES);
-        let mut continuity = Continuity::new(base, i64::MAX);
-        while scanner.position() < MAX_EVIDENCE_BYTES {
-            let Step::Intact(judged) = scanner.judge_next(&mut continuity, |_, _| true)? else {
-                break;
-            };
-            // Only a following batch confirms an offset after a gap.
-            let is_confirmed_gap = judged.has_gap_before && judged.following.is_some();
-            if is_confirmed_gap || is_thinned(&judged.header) {
-                return Ok(true);
-            }
+        // Only a following batch confirms an offset after a gap.
+        let is_confirmed_gap = judged.has_gap_before && judged.following.is_some();
+        if is_confirmed_gap || is_thinned(&judged.header) {
+            return Ok(true);
         }
-        Ok(false)
     }
+    Ok(false)
 }
 
 fn new_hole(offsets: Range<i64>, bytes: Range<u64>, flaw: Flaw) -> Hole {

@@ -34,6 +34,7 @@ use super::segment::Segment;
 
 pub(crate) use checked_read::ReadLimits;
 pub(super) use checked_read::{CheckedRange, Span};
+pub(super) use inspection::shows_compaction;
 pub use inspection::{Findings, Inspection};
 pub use repair::{Repair, RepairOutcome, Repaired};
 pub use search::PeerAnswer;

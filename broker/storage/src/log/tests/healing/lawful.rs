@@ -52,3 +52,21 @@ fn truncation_in_a_gap_of_compaction_is_not_damage() {
     replica.catch_up(&history);
     assert_eq!((replica.scrub(), replica.rows().len()), (0, 4));
 }
+
+#[test]
+fn formerly_compacted_log_without_checkpoints_survives_a_crash() {
+    // Apache's cleaner has removed the end of the first segment, and one batch of the second.
+    let history = History::plain(10);
+    let dir = tempfile::tempdir().unwrap();
+    for (base, kept) in [(0, [0, 1, 2]), (12, [6, 8, 9])] {
+        let bytes = kept.map(|index: usize| history.batches[index].clone()).concat();
+        std::fs::write(dir.path().join(segment::file_name(base, ".log")), bytes).unwrap();
+    }
+
+    let after_crash = LoadOptions { clean: false, whole: false, ..options(config()) };
+    let log = Log::load(dir.path(), after_crash).unwrap();
+    let mut replica = Replica { dir, log };
+    replica.log.set_high_watermark(history.end);
+    assert_eq!(replica.scrub(), 0);
+    assert_eq!(replica.rows().len(), 12);
+}

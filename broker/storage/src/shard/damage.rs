@@ -126,9 +126,13 @@ impl Partition {
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
         let offsets = repaired.describe_offsets();
+        let is_own_damage = !self.log.fills_inherited_gap(&repaired);
         let outcome = self.log.finish_repair(repaired, now_ms)?;
+
         if outcome == RepairOutcome::Healed {
             self.context.damage.repairs.fetch_add(1, Ordering::Relaxed);
+        }
+        if outcome == RepairOutcome::Healed && is_own_damage {
             let log_dir = self.log.dir().parent().unwrap_or(self.log.dir());
             self.context.scrubber.add_repair(log_dir, &format!("{offsets} of {}", self.name));
         }

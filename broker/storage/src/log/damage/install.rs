@@ -44,6 +44,15 @@ impl Repaired {
 }
 
 impl Log {
+    /// Returns whether a repair only fills offsets that this log never had, because its leader was missing them.
+    pub(crate) fn fills_inherited_gap(&self, repaired: &Repaired) -> bool {
+        let Some(gaps) = &self.damage.inherited_gaps else {
+            return false;
+        };
+        let damaged = &repaired.target.damaged;
+        !damaged.is_empty() && without(damaged, std::slice::from_ref(gaps)).is_empty()
+    }
+
     /// Ends a repair. One whose part of the log has changed meanwhile is dropped.
     pub(crate) fn finish_repair(
         &mut self,
@@ -146,6 +155,9 @@ impl Log {
             self.damage.replay_due_from = Some(due_from);
         }
         self.replay_if_whole(now_ms)?;
+        if !self.has_damage() {
+            self.damage.inherited_gaps = None;
+        }
 
         let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
         Ok(if has_healed { RepairOutcome::Healed } else { RepairOutcome::Changed })

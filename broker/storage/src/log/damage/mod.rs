@@ -142,6 +142,8 @@ pub(super) struct LogDamage {
     replay_due_from: Option<i64>,
     /// The last repair has found that the next one must replace the compacted part of the log.
     is_prefix_due: bool,
+    /// The span of the gaps that this log has taken over from its leader. They say nothing about its own disk.
+    inherited_gaps: Option<Range<i64>>,
     /// The number of calls of [`Log::age_checks`].
     ticks: u64,
     /// The log's end at the last two of these calls, the older one first.
@@ -156,6 +158,7 @@ impl Default for LogDamage {
             replayed_from: i64::MAX,
             replay_due_from: None,
             is_prefix_due: false,
+            inherited_gaps: None,
             ticks: 0,
             ends_at_ticks: [0; 2],
         }
@@ -539,6 +542,9 @@ impl Log {
             self.name,
             describe_offsets(&offsets)
         ));
+
+        let first = self.damage.inherited_gaps.as_ref().map_or(offsets.start, |gaps| gaps.start);
+        self.damage.inherited_gaps = Some(first.min(offsets.start)..offsets.end);
 
         let size = self.segments[index].size();
         let range = DamagedRange { offsets, flaw: Flaw::Missing, state: RepairState::Pending };

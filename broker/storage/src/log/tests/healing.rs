@@ -553,3 +553,20 @@ fn wrong_file_of_epochs_refuses_no_intact_copy() {
     replica.heal(&mut [&mut peer]);
     assert_eq!(replica.rows(), peer.rows());
 }
+
+#[test]
+fn gap_of_the_leader_does_not_count_against_the_followers_disk() {
+    let history = History::plain(20);
+    let mut peer = Replica::new(&history, config());
+    let mut follower = Replica::new(&History::plain(9), config());
+    follower.log.skip_missing(20, &[], NOW).unwrap();
+    follower.catch_up(&history);
+    let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
+    assert!(follower.log.fills_inherited_gap(&repaired));
+    follower.log.finish_repair(repaired, NOW).unwrap();
+
+    follower.flip(18, 100);
+    follower.scrub();
+    let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
+    assert!(!follower.log.fills_inherited_gap(&repaired));
+}

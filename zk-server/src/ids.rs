@@ -149,7 +149,9 @@ mod tests {
 
     #[test]
     fn ids_are_formatted_as_bare_numbers() {
-        let (server, session, zxid) = (ServerId(12), SessionId(-2), Epoch(1).zxid(10));
+        let server = ServerId(12);
+        let session = SessionId(-2);
+        let zxid = Epoch(1).zxid(10);
         assert_eq!(
             format!("{server} {:?} {session:x} {zxid:#x} {zxid:?}", [server]),
             "12 [12] fffffffffffffffe 0x10000000a 4294967306"

@@ -287,8 +287,7 @@ impl ParsedArgs {
 
     /// Names of options with each of their values.
     pub fn values(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.values.iter();
-        all.map(|(name, value)| (name.as_str(), value.as_str()))
+        self.values.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub fn has(&self, name: &str) -> bool {

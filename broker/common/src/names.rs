@@ -76,10 +76,8 @@ mod tests {
     fn znode_name_keeps_only_the_characters_of_topics() {
         for byte in 0..128_u8 {
             let name = char::from(byte).to_string();
-            let expected = match is_legal_in_topics(byte) {
-                true => name.clone(),
-                false => format!("%{byte:02X}"),
-            };
+            let expected =
+                if is_legal_in_topics(byte) { name.clone() } else { format!("%{byte:02X}") };
             assert_eq!(encode(&name), expected);
         }
         assert_eq!(encode("zoë *"), "zo%C3%AB%20%2A");

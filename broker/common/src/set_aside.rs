@@ -261,7 +261,9 @@ impl CutReader {
                 };
                 let file = File::open(path)?;
                 let size = file.metadata()?.len();
-                (self.file, self.position, self.buffer_at) = (Some((file, size)), 0, 0);
+                self.file = Some((file, size));
+                self.position = 0;
+                self.buffer_at = 0;
                 self.buffer.clear();
                 continue;
             }

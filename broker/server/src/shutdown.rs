@@ -35,7 +35,8 @@ pub(crate) async fn shut_down(
         fetchers.close();
     }
     if let Some(logs) = broker.replicas.take_logs().await {
-        let (epoch, inventory) = (broker.epoch(), broker.replicas.inventory().cloned());
+        let epoch = broker.epoch();
+        let inventory = broker.replicas.inventory().cloned();
         let close = move || {
             let unsettled = inventory.map(|one| one.unsettled_dirs()).unwrap_or_default();
             logs.close_with_unsettled(epoch, &unsettled);
@@ -127,8 +128,11 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     if answer.error_code != proto::kafka::ErrorCode::NONE {
         return Err(format!("{:?}", answer.error_code));
     }
-    let left = answer.remaining_partitions.iter();
-    Ok(left.map(|one| TopicPartition::new(&one.topic_name, one.partition_index)).collect())
+    Ok(answer
+        .remaining_partitions
+        .iter()
+        .map(|one| TopicPartition::new(&one.topic_name, one.partition_index))
+        .collect())
 }
 
 async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {

@@ -81,8 +81,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
     let of_machine = |line: String| ProblemKind::Setting.on_machine(line);
     let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
     others.extend(ignored.into_iter().map(of_machine));
-    let dirs = config.log_dirs.iter();
-    let volatile = dirs.filter_map(|dir| volatile_warning(dir, config));
+    let volatile = config.log_dirs.iter().filter_map(|dir| volatile_warning(dir, config));
     [others, volatile.chain(old_log_dir_warnings(config).into_iter().map(of_machine)).collect()]
 }
 
@@ -94,7 +93,8 @@ fn power_cut_line(config: &KafkaConfig) -> String {
             "{what} nothing that acks=all has acknowledged here is lost (log.flush.before.ack=true)"
         );
     }
-    let (messages, ms) = (config.topic_defaults.flush_messages, config.topic_defaults.flush_ms);
+    let messages = config.topic_defaults.flush_messages;
+    let ms = config.topic_defaults.flush_ms;
     let every_ms = config.log_flush_scheduler_interval_ms;
     match (messages, ms.max(every_ms)) {
         (1, _) => {
@@ -377,7 +377,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
-    let (groups, transactions) = (attach_groups(&broker), attach_transactions(&broker));
+    let groups = attach_groups(&broker);
+    let transactions = attach_transactions(&broker);
     broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
     let fetchers =
         Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
@@ -573,7 +574,8 @@ async fn open_logs(
     overrides: &BTreeMap<String, TopicOverrides>,
 ) -> Result<LogManager, StartError> {
     let settings = LogManagerSettings::from_config(config, BrokerId(id));
-    let (config, overrides) = (config.clone(), overrides.clone());
+    let config = config.clone();
+    let overrides = overrides.clone();
     let opening = tokio::task::spawn_blocking(move || {
         LogManager::start(log_dirs, &settings, |topic| {
             let values = overrides.get(topic).map(|overrides| config.topic_config(overrides));
@@ -607,9 +609,10 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
         live.len()
     );
     // One broker of a new cluster is always the first. A group that has to wait causes a warning of its own.
-    match config.zookeeper_connect.contains(',') {
-        true => info!(target: proto_runtime::logging::STARTUP, "{text}"),
-        false => warn!(target: proto_runtime::logging::STARTUP, "{text}"),
+    if config.zookeeper_connect.contains(',') {
+        info!(target: proto_runtime::logging::STARTUP, "{text}")
+    } else {
+        warn!(target: proto_runtime::logging::STARTUP, "{text}")
     }
 }
 

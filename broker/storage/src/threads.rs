@@ -127,8 +127,7 @@ impl Threads {
     /// The runtimes' metrics, which show how busy the threads are.
     pub fn runtime_metrics(&self) -> Vec<RuntimeMetrics> {
         let pool = self.lock();
-        let threads = pool.threads.iter();
-        threads.map(|t| t.seat.runtime.metrics()).collect()
+        pool.threads.iter().map(|t| t.seat.runtime.metrics()).collect()
     }
 
     /// Waits until all tasks have ended. Blocks: not for async code.

@@ -64,7 +64,8 @@ pub fn main() -> ExitCode {
         match claim.take_folder(folder) {
             Ok(None) => {}
             Ok(Some(former)) => {
-                let (folder, uid) = (folder.display(), claim.uid.as_raw());
+                let folder = folder.display();
+                let uid = claim.uid.as_raw();
                 let note =
                     format!("The user {uid} has taken over {folder} from the user {former}.");
                 let _ = writeln!(io::stdout(), "{note}");
@@ -117,10 +118,11 @@ fn select_data(entries: Entries, is_on_volume: bool, is_readable: bool) -> Resul
         .into_iter()
         .partition(|(name, _)| is_of_broker || has_data && is_one_of(name, ZOOKEEPER_NAMES));
     let may_stay = |(name, found): &(OsString, Stat)| {
-        let is_harmless = match name.as_bytes().starts_with(b".") {
-            true => is_one_of(name, PLACEHOLDERS),
+        let is_harmless = if name.as_bytes().starts_with(b".") {
+            is_one_of(name, PLACEHOLDERS)
+        } else {
             // Docker also creates the bind folders of other services, which may be inside this one.
-            false => kind_of(found) == FileType::Directory,
+            kind_of(found) == FileType::Directory
         };
         (is_readable || name == "lost+found") && (has_data || is_on_volume && is_harmless)
     };
@@ -140,7 +142,8 @@ impl Claim {
         if !is_allowed(path, &self.mounts) {
             return Err(Errno::PERM);
         }
-        let (mut folder, mut is_new) = (open_folder(CWD, OsStr::new("/"))?, false);
+        let mut folder = open_folder(CWD, OsStr::new("/"))?;
+        let mut is_new = false;
         for name in path.iter().skip(1) {
             if !self.owns_or_has_access(&fstat(&folder)?, ENTER) {
                 return Err(Errno::ACCESS);
@@ -188,7 +191,8 @@ impl Claim {
                 _ => continue,
             }
             if is_taken {
-                let (uid, gid) = (Some(self.uid), Some(self.gid));
+                let uid = Some(self.uid);
+                let gid = Some(self.gid);
                 chownat(folder, &*name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
                 former = Some(found.st_uid);
             }
@@ -272,9 +276,10 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             for name in names.split_whitespace() {
-                match name.ends_with('/') {
-                    true => fs::create_dir(dir.path().join(name)).unwrap(),
-                    false => fs::write(dir.path().join(name), "").unwrap(),
+                if name.ends_with('/') {
+                    fs::create_dir(dir.path().join(name)).unwrap()
+                } else {
+                    fs::write(dir.path().join(name), "").unwrap()
                 }
             }
             let entries = list(&open_folder(CWD, dir.path().as_os_str()).unwrap()).unwrap();

@@ -109,8 +109,8 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
         let notes = String::from_utf8_lossy(&claimed.stdout);
         plan.notes.extend(notes.lines().map(str::to_owned));
     }
-    let folders = plan.data_folders.iter();
-    let checked: Vec<_> = folders.map(|it| check_writable(it, data_name)).collect();
+    let checked: Vec<_> =
+        plan.data_folders.iter().map(|it| check_writable(it, data_name)).collect();
     if plan.is_one_folder_enough && checked.iter().any(Result::is_ok) {
         return Ok(());
     }
@@ -183,10 +183,7 @@ pub fn write_files(plan: &Plan, config_dir: &str) -> Result<()> {
 }
 
 fn write_failure(path: &str, error: &io::Error) -> Refusal {
-    let advice = match path.starts_with("/dev/shm/") {
-        true => " Mount a tmpfs at /dev/shm.",
-        false => "",
-    };
+    let advice = if path.starts_with("/dev/shm/") { " Mount a tmpfs at /dev/shm." } else { "" };
     Refusal(format!("{path} cannot be written: {error}.{advice}"))
 }
 

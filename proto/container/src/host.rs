@@ -80,8 +80,8 @@ impl Host for FakeHost {
 
     fn list(&self, folder: &str) -> Vec<String> {
         let prefix = format!("{folder}/");
-        let below = self.files.keys();
-        let below = below.filter_map(|file| file.strip_prefix(&prefix)?.split('/').next());
+        let below =
+            self.files.keys().filter_map(|file| file.strip_prefix(&prefix)?.split('/').next());
         let mut names: Vec<String> = below.map(str::to_owned).collect();
         names.dedup();
         names

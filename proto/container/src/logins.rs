@@ -11,7 +11,8 @@ pub struct Login {
 impl Login {
     /// Reads `PREFIX_USER` and `PREFIX_PASSWORD`.
     pub fn read(variables: &Variables, prefix: &str) -> Result<Self> {
-        let (user, password) = (format!("{prefix}_USER"), format!("{prefix}_PASSWORD"));
+        let user = format!("{prefix}_USER");
+        let password = format!("{prefix}_PASSWORD");
         match (variables.get(&user), variables.get(&password)) {
             (Some(user), Some(password)) => Ok(Self::new(user, password)),
             _ => refuse(format!("The login needs both {user} and {password}.")),
@@ -68,9 +69,10 @@ pub fn digest_section(name: &str, options: &str) -> Result<String> {
 }
 
 fn option(name: &str, value: &str) -> String {
-    match name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
-        true => format!(" {name}={}", quote(value)),
-        false => format!(" {}={}", quote(name), quote(value)),
+    if name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+        format!(" {name}={}", quote(value))
+    } else {
+        format!(" {}={}", quote(name), quote(value))
     }
 }
 

@@ -37,7 +37,8 @@ impl Mounts {
         let parse_line = |line: &str| {
             let (mount, file_system) = line.split_once(" - ")?;
             let mut fields = mount.split(' ').skip(3);
-            let (source, point) = (fields.next()?, fields.next()?.replace("\\040", " "));
+            let source = fields.next()?;
+            let point = fields.next()?.replace("\\040", " ");
             // A bind folder on the host's tmpfs outlives the container.
             let storage = if file_system.starts_with("tmpfs ") && source == "/" {
                 Storage::Memory
@@ -62,8 +63,7 @@ impl Mounts {
 
     /// Returns the storage of the mount that has this path, or `None` for the container's own files.
     pub fn covering(&self, path: impl AsRef<Path>) -> Option<Storage> {
-        let above = self.0.iter();
-        let above = above.filter(|(point, _)| path.as_ref().starts_with(point));
+        let above = self.0.iter().filter(|(point, _)| path.as_ref().starts_with(point));
         let deepest = above.max_by_key(|(point, _)| point.len());
         deepest.map(|(_, storage)| *storage)
     }

@@ -13,15 +13,13 @@ pub struct Variables {
 
 impl Variables {
     pub fn new(all: impl IntoIterator<Item = (String, String)>) -> Self {
-        let all = all.into_iter();
-        let (links, values) = all.partition(|(name, value)| is_link(name, value));
+        let (links, values) = all.into_iter().partition(|(name, value)| is_link(name, value));
         Self { values, links }
     }
 
     /// Reads one `NAME=VALUE` from each line.
     pub fn from_lines(lines: &str) -> Self {
-        let pairs = lines.lines();
-        let pairs = pairs.filter_map(|line| line.trim_start().split_once('='));
+        let pairs = lines.lines().filter_map(|line| line.trim_start().split_once('='));
         Self::new(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
     }
 
@@ -63,8 +61,7 @@ impl Variables {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.values.iter();
-        all.map(|(name, value)| (name.as_str(), value.as_str()))
+        self.values.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     /// Returns `HOST:PORT` of a linked container.

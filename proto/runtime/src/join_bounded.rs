@@ -33,7 +33,8 @@ async fn join_until<F: Future>(
         loop {
             let room = MAX_CONCURRENT - under_way.len();
             under_way.extend(waiting.by_ref().take(room).map(|(at, one)| (at, Box::pin(one))));
-            let (before, mut is_over) = (under_way.len(), under_way.is_empty());
+            let before = under_way.len();
+            let mut is_over = under_way.is_empty();
             under_way.retain_mut(|(at, one)| match one.as_mut().poll(context) {
                 Poll::Pending => true,
                 Poll::Ready(result) => {

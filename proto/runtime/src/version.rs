@@ -17,9 +17,10 @@ mod tests {
     #[test]
     fn line_has_the_version_and_the_commit() {
         let version = env!("CARGO_PKG_VERSION");
-        let expected = match COMMIT == version {
-            true => format!("{version} (unknown commit)"),
-            false => format!("{version} (commit {})", &COMMIT[..12]),
+        let expected = if COMMIT == version {
+            format!("{version} (unknown commit)")
+        } else {
+            format!("{version} (commit {})", &COMMIT[..12])
         };
         assert_eq!(line(), expected);
     }

@@ -205,7 +205,8 @@ impl Protection {
         let checks_revocation =
             self.has_tls() && is_on(CHECK_REVOCATION) || self.ports.iter().any(has_lists);
         for entry in file.iter() {
-            let (name, value) = (entry.key.as_str(), trim(&entry.value));
+            let name = entry.key.as_str();
+            let value = trim(&entry.value);
             let why = match name {
                 "ocsp.enable" => {
                     (checks_revocation && is_word(value, "true")).then_some(Restriction::Ocsp)

@@ -135,7 +135,8 @@ pub fn decode(encoded: &str, secret: &str) -> Result<String, Error> {
     };
     let is_gcm = parameters.is_gcm()?;
     let length = number("passwordLength")? as usize;
-    let (iv, mut data) = (bytes("initializationVector")?, bytes("encryptedPassword")?);
+    let iv = bytes("initializationVector")?;
+    let mut data = bytes("encryptedPassword")?;
     let key = parameters.derive_key(secret, &bytes("salt")?)?;
     let plain = match key.len() {
         _ if is_gcm => {

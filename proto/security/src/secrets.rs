@@ -104,10 +104,7 @@ fn embedded_secret(value: &str) -> Option<&str> {
 
 /// Returns a value as messages show it.
 pub fn shown_value(key: &str, value: &str) -> String {
-    match is_secret(key) {
-        true => HIDDEN.to_owned(),
-        false => hide_embedded(value, [value]),
-    }
+    if is_secret(key) { HIDDEN.to_owned() } else { hide_embedded(value, [value]) }
 }
 
 /// Returns a message about a configuration without the secrets that are embedded in its `values`.

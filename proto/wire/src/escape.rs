@@ -20,10 +20,7 @@ fn replace(
     }
     let mut escaped = String::with_capacity(text.len() + 8);
     for c in text.chars() {
-        match is_replaced(c) {
-            true => write(c, &mut escaped),
-            false => escaped.push(c),
-        }
+        if is_replaced(c) { write(c, &mut escaped) } else { escaped.push(c) }
     }
     Cow::Owned(escaped)
 }
@@ -55,9 +52,10 @@ pub fn json(serialized: &str) -> Cow<'_, str> {
 /// One word of a shell command. The text around it must have no unmatched quote, such as an apostrophe.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/@=,+".contains(c);
-    match !text.is_empty() && text.chars().all(is_plain) {
-        true => Cow::Borrowed(text),
-        false => Cow::Owned(format!("'{}'", text.replace('\'', r"'\''"))),
+    if !text.is_empty() && text.chars().all(is_plain) {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(format!("'{}'", text.replace('\'', r"'\''")))
     }
 }
 
@@ -65,9 +63,10 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
 /// text that a program would take for an option.
 pub fn name_or<'a>(name: &'a str, placeholder: &'a str) -> &'a str {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
-    match !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed) {
-        true => name,
-        false => placeholder,
+    if !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed) {
+        name
+    } else {
+        placeholder
     }
 }
 

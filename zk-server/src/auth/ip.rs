@@ -51,7 +51,8 @@ fn v6(address: &str) -> Option<[u8; 16]> {
         _ => part.split(':').count(),
     };
     let mut parts = address.split("::");
-    let (head, tail) = (parts.next()?, parts.next());
+    let head = parts.next()?;
+    let tail = parts.next();
     if parts.next().is_some() {
         return None;
     }

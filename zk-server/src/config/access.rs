@@ -150,9 +150,10 @@ fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError
         }
         (true, true) => return Ok(()),
     };
-    let key = match set.bool("sessionRequireClientSASLAuth") {
-        true => "sessionRequireClientSASLAuth",
-        false => "enforce.auth.schemes",
+    let key = if set.bool("sessionRequireClientSASLAuth") {
+        "sessionRequireClientSASLAuth"
+    } else {
+        "enforce.auth.schemes"
     };
     Err(ConfigError::security(format!(
         "{}: Authentication scheme sasl is not available: {missing}.",

@@ -343,7 +343,8 @@ fn warn_of_wildcards(set: &mut Settings, quorum: &QuorumConfig, me: i64) {
         hosts.any(|host| is_wildcard(host))
     };
     for server in quorum.servers.iter().filter(has_wildcard) {
-        let (id, place) = (server.id, &server.place);
+        let id = server.id;
+        let place = &server.place;
         if id != me {
             set.warn(ProblemKind::Members.on_machine(format!(
                 "{place}: server.{id}={server}: this server looks for server {id} on its own machine: write the address \

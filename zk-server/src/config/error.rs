@@ -30,7 +30,8 @@ pub struct ConfigError {
 
 impl ConfigError {
     fn new(kind: ConfigErrorKind, message: String) -> Self {
-        let (subject, scope) = (ProblemKind::Setting, Scope::File);
+        let subject = ProblemKind::Setting;
+        let scope = Scope::File;
         Self { kind, message, warnings: Vec::new(), subject, scope, next: None }
     }
 
@@ -64,7 +65,8 @@ impl ConfigError {
     /// operators see the last line first.
     pub(super) fn with_warnings(mut self, warnings: &[Problem]) -> Self {
         let (place, rest) = self.message.split_once(": ").unwrap_or_default();
-        let (place, key) = (format!("{place}: "), rest.split('=').next().unwrap_or_default());
+        let place = format!("{place}: ");
+        let key = rest.split('=').next().unwrap_or_default();
         let of_value = |warning: &&Problem| {
             let what = warning.message.strip_prefix(&place);
             what.is_some_and(|what| !key.is_empty() && what.contains(key))

@@ -94,10 +94,7 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
     }
     let key =
         ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| set.bool(key))?;
-    let client_auth = match needs_certificate {
-        true => ClientAuth::Need,
-        false => ClientAuth::None,
-    };
+    let client_auth = if needs_certificate { ClientAuth::Need } else { ClientAuth::None };
     Some(AdminTls {
         is_unified: !is_forced,
         settings: TlsSettings { client_auth, ..quorum.clone() },
@@ -114,16 +111,18 @@ pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, Con
         _ => Some(read_port(set, SECURE)?),
     };
     // The default of the plain port applies only without TLS.
-    let plain = match secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
-        true => None,
-        false => Some(read_port(set, PLAIN)?),
+    let plain = if secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
+        None
+    } else {
+        Some(read_port(set, PLAIN)?)
     };
     let mut settings = read_tls_settings(set, METRICS_PREFIX, ClientAuth::Need)?;
     if !set.bool("metricsProvider.ssl.need.client.auth") {
         let is_wanted = set.bool("metricsProvider.ssl.want.client.auth");
-        settings.client_auth = match is_wanted && settings.trust_store.is_some() {
-            true => ClientAuth::Want,
-            false => ClientAuth::None,
+        settings.client_auth = if is_wanted && settings.trust_store.is_some() {
+            ClientAuth::Want
+        } else {
+            ClientAuth::None
         };
     }
     Ok(MetricsPorts {

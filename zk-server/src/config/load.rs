@@ -102,7 +102,8 @@ pub fn read_value(path: &Path, key: &str) -> Result<Option<String>, ConfigError>
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
 fn old_folder_warning(cfg: &Properties, key: &str) -> Option<String> {
-    let (place, text) = (cfg.location_of(key)?, cfg.trimmed_value(key)?);
+    let place = cfg.location_of(key)?;
+    let text = cfg.trimmed_value(key)?;
     let former = text.trim();
     let has_data = former != text && Path::new(former).join("version-2").exists();
     has_data.then(|| {

@@ -259,7 +259,8 @@ impl Settings {
         for property in file.iter() {
             let meant = intended_key(property).filter(|key| keys::find(key).is_some());
             if let Some(key) = meant {
-                let (source, line) = (file.source(), property.line);
+                let source = file.source();
+                let line = property.line;
                 let what = invisible_key_warning(property, &key);
                 self.warn(format!("{source}, line {line}: {what}."));
             }
@@ -310,10 +311,8 @@ impl Settings {
             _ => return Ok(()),
         };
         // to Java it is part of the value too
-        let comment = match text.contains('#') {
-            true => ", and the comment on a line of its own",
-            false => "",
-        };
+        let comment =
+            if text.contains('#') { ", and the comment on a line of its own" } else { "" };
         Err(ConfigError::invalid(format!(
             "{}: {name}={text}: {problem}{}{comment}{}.",
             value.place,
@@ -326,7 +325,8 @@ impl Settings {
         let property = self.cfg.iter().find(|p| trim(&p.key) == name);
         let meant = property.and_then(|p| Some((p, intended_key(p)?)));
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
-            let (source, line) = (self.cfg.source(), property.line);
+            let source = self.cfg.source();
+            let line = property.line;
             let what = invisible_key_warning(property, &key);
             self.warn(format!("{source}, line {line}: {what}."));
             return;
@@ -454,11 +454,9 @@ pub(super) fn lint_warnings(file: &Properties) -> Vec<String> {
         if is_secret(name) || keys::find(name).filter(is_text).is_none() {
             continue;
         }
-        let shape = match LISTS.contains(&name) {
-            true => Shape::Words,
-            false => Shape::One,
-        };
-        let (source, line) = (file.source(), property.line);
+        let shape = if LISTS.contains(&name) { Shape::Words } else { Shape::One };
+        let source = file.source();
+        let line = property.line;
         let found = lint_value(property, shape).into_iter();
         warnings.extend(found.map(|what| format!("{source}, line {line}: {what}.")));
     }

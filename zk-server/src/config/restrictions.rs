@@ -33,7 +33,8 @@ fn check_providers(set: &Settings) -> Result<(), ConfigError> {
 }
 
 fn protection(config: &Config) -> Protection {
-    let (clients, quorum) = (&config.tls, &config.quorum_tls);
+    let clients = &config.tls;
+    let quorum = &config.quorum_tls;
     let has_quorum_tls = config.members.distributed && (quorum.is_dialled || quorum.is_unified);
     let metrics = &config.metrics.ports;
     let ports = [
@@ -42,7 +43,8 @@ fn protection(config: &Config) -> Protection {
         (metrics.secure.is_some(), &metrics.settings),
     ];
     let ports = ports.into_iter().filter(|(is_open, _)| *is_open);
-    let (logins, members) = (&config.access.logins, config.quorum_auth.as_deref());
+    let logins = &config.access.logins;
+    let members = config.quorum_auth.as_deref();
     let mut mechanisms = Vec::new();
     if logins.users.is_some() || members.is_some_and(|auth| auth.kerberos.is_none()) {
         mechanisms.push("DIGEST-MD5");

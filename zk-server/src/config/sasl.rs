@@ -215,21 +215,23 @@ pub(super) fn read_quorum_auth(
     let (server_section, server) = module("quorum.auth.server.saslLoginContext")?;
     let (section, learner) = module("quorum.auth.learner.saslLoginContext")?;
     let learner = learner.first;
-    let login = match Account::is_module(&learner) {
-        true => Account::for_client(&learner).map(|account| PeerLogin::Kerberos {
+    let login = if Account::is_module(&learner) {
+        Account::for_client(&learner).map(|account| PeerLogin::Kerberos {
             account,
             service: Service::parse(&set.text("quorum.auth.kerberos.servicePrincipal")),
-        }),
-        false => Login::from_module(&learner).map(PeerLogin::Password),
+        })
+    } else {
+        Login::from_module(&learner).map(PeerLogin::Password)
     };
-    let login = match set.bool(LEARNER) {
-        true => Some(login.map_err(|why| {
+    let login = if set.bool(LEARNER) {
+        Some(login.map_err(|why| {
             ConfigError::security(format!(
                 "{}: the section {section} {why}.",
                 set.describe_key(LEARNER)
             ))
-        })?),
-        false => None,
+        })?)
+    } else {
+        None
     };
     Ok(Some(Arc::new(QuorumAuth {
         kerberos: server_account(&server_section, Some(&server.first), set)?,

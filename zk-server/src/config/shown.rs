@@ -24,10 +24,7 @@ fn is_harmless(key: &str) -> bool {
 pub fn property_value(name: &str, value: &str) -> String {
     let key = name.strip_prefix("zookeeper.").unwrap_or(name);
     let is_of_scripts = OF_SCRIPTS.iter().any(|start| name.starts_with(start));
-    match is_harmless(key) || is_of_scripts {
-        true => shown_value(key, value),
-        false => HIDDEN.to_owned(),
-    }
+    if is_harmless(key) || is_of_scripts { shown_value(key, value) } else { HIDDEN.to_owned() }
 }
 
 /// Returns the settings of a `zoo.cfg`, one a line. Comments may have former passwords, so they are left out.

@@ -198,10 +198,7 @@ pub(super) fn read_quorum_tls(
     is_member: bool,
 ) -> Result<QuorumTls, ConfigError> {
     let is_dialled = set.bool("sslQuorum");
-    let asking = match is_dialled {
-        true => "sslQuorum",
-        false => "portUnification",
-    };
+    let asking = if is_dialled { "sslQuorum" } else { "portUnification" };
     // fips-mode does not count: it turns the check off in Apache's 3.9.1 to 3.9.5, which is CVE-2026-59969.
     let checks_names = set.bool("ssl.quorum.hostnameVerification");
     let incoming = "ssl.quorum.clientHostnameVerification";
@@ -301,10 +298,8 @@ fn read_secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigErro
     Ok(Some(ClientPort {
         key: "secureClientPort",
         // To Java no name is the name of the loopback address.
-        host: host.map(|value| match value.text.is_empty() {
-            true => "localhost".to_owned(),
-            false => value.text,
-        }),
+        host: host
+            .map(|value| if value.text.is_empty() { "localhost".to_owned() } else { value.text }),
         port: read_port(set, "secureClientPort")?,
         backlog: backlog.filter(|&backlog| backlog > 0),
         place: port.place,

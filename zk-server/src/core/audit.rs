@@ -83,7 +83,8 @@ fn create_mode_name(flags: i32) -> &'static str {
 
 fn acl_text(acl: &[Acl<'_>]) -> String {
     let entry = |acl: &Acl<'_>| {
-        let (scheme, id) = (acl.id.scheme, acl.id.id);
+        let scheme = acl.id.scheme;
+        let id = acl.id.id;
         format!("{scheme}:{id}:{}", format_permissions(acl.perms))
     };
     acl.iter().map(entry).collect()
@@ -109,7 +110,9 @@ impl Server {
         self.settings.audit.as_ref()?;
         let operation = operation_name(write.op().code())?;
         let conn = self.conns.get(slot)?;
-        let (mut path, mut acl, mut modes) = (None, None, Vec::new());
+        let mut path = None;
+        let mut acl = None;
+        let mut modes = Vec::new();
         match write {
             Write::Create(create) => {
                 path = Some(create.path);
@@ -179,10 +182,7 @@ impl Server {
             }
             return;
         }
-        let path = match refused {
-            true => asked.path.as_deref().unwrap_or_default(),
-            false => applied.path,
-        };
+        let path = if refused { asked.path.as_deref().unwrap_or_default() } else { applied.path };
         self.write_audit(&Fields {
             operation: asked.operation,
             path,

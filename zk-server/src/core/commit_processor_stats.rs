@@ -56,7 +56,8 @@ impl Server {
         if reads == 0 && commits == 0 {
             return;
         }
-        let (held, writes) = (self.held as u64, self.outstanding_writes() as u64);
+        let held = self.held as u64;
+        let writes = self.outstanding_writes() as u64;
         let turns = &mut self.stats.turns;
         turns.reads_waiting.add(held);
         turns.writes_waiting.add(writes);

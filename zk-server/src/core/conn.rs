@@ -264,7 +264,8 @@ mod tests {
         assert!(conns.take_output(slots[0]).is_none());
         let mut sent = Vec::new();
         for n in 0..3000usize {
-            let (slot, id) = (slots[n % 2], ConnId(n as u64 % 2 + 1));
+            let slot = slots[n % 2];
+            let id = ConnId(n as u64 % 2 + 1);
             let length = if n % 500 == 0 { 9000 } else { n % 200 + 1 };
             let conn = conns.get_for_write(slot).unwrap();
             conn.out.resize(length, n as u8);

@@ -123,7 +123,10 @@ impl fmt::Display for QuotaExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if self.hard { "hard" } else { "soft" };
         let of = if self.what == "count" { "Count" } else { "Byte" };
-        let (prefix, what, current, limit) = (&self.prefix, self.what, self.current, self.limit);
+        let prefix = &self.prefix;
+        let what = self.what;
+        let current = self.current;
+        let limit = self.limit;
         write!(f, "{prefix} [current {what}={current}, {kind}{of}Limit={limit}]")
     }
 }
@@ -142,7 +145,8 @@ impl QuotaWarnings {
         if let Some((at, hard)) = self.0.get_mut(&quota.prefix) {
             let due = !fresh(*at) || quota.hard && !*hard;
             if due {
-                (*at, *hard) = (now_us, quota.hard);
+                *at = now_us;
+                *hard = quota.hard;
             }
             return due;
         }

@@ -131,7 +131,9 @@ impl Server {
     }
 
     pub fn watches_summary(&self) -> WatchesSummary {
-        let (mut paths, mut watchers, mut total) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut paths = BTreeSet::new();
+        let mut watchers = BTreeSet::new();
+        let mut total = 0;
         self.watches.for_each_data(|path, watcher| {
             paths.insert(path.as_ptr());
             watchers.insert(watcher);

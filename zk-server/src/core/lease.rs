@@ -179,7 +179,8 @@ impl Server {
         let Some(conn) = self.conns.get(slot) else {
             return true;
         };
-        let (session, timeout_ms) = (conn.session, conn.timeout_ms);
+        let session = conn.session;
+        let timeout_ms = conn.timeout_ms;
         // The session may have expired while the request waited.
         if self.mode == Mode::Leading && !self.tracker.is_alive(session) {
             self.close(slot, out);
@@ -262,8 +263,10 @@ impl Server {
         let is_open = |one: &Handshake| self.conns.get(one.slot).is_some_and(|c| c.id == one.conn);
         leases.handshakes.retain(is_open);
         leases.shortest_us = leases.handshakes.iter().map(|one| one.timeout_us).min();
-        (leases.shortest_lease_us, leases.reports_end_us) = (None, None);
-        let (mut ended, mut unconfirmed) = (Vec::new(), 0);
+        leases.shortest_lease_us = None;
+        leases.reports_end_us = None;
+        let mut ended = Vec::new();
+        let mut unconfirmed = 0;
         for (slot, conn) in &self.conns.slots {
             if conn.lease.timeout_ms == 0 {
                 continue;

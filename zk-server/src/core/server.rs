@@ -419,7 +419,8 @@ impl Server {
     }
 
     pub(crate) fn resume_if_idle(&mut self, slot: u32, out: &mut Vec<Output>) {
-        let (busy, now) = (self.is_busy(), self.now.mono_us);
+        let busy = self.is_busy();
+        let now = self.now.mono_us;
         if let Some(conn) = self.conns.get_mut(slot) {
             if conn.paused && conn.phase == Phase::Open && (!busy || conn.outstanding() == 0) {
                 conn.paused = false;

@@ -36,7 +36,8 @@ impl Snapshots {
     /// or changes its role would take no snapshot, and its log would grow for ever. `last_size`: approximate bytes of the
     /// last snapshot.
     pub(crate) fn new(settings: &Settings, logged: (u64, u64), last_size: u64) -> Self {
-        let (count_limit, size_limit) = (settings.snap_count.max(2), settings.snap_size_bytes);
+        let count_limit = settings.snap_count.max(2);
+        let size_limit = settings.snap_size_bytes;
         let mut random = JavaRandom::new(settings.seed);
         let mut below = |limit: u64| (u64::from(random.next_i32() as u32) << 1) % limit.max(1);
         Self {
@@ -59,7 +60,8 @@ impl Snapshots {
         let is_large = self.size_limit > 0 && self.size >= self.size_limit;
         let full = self.count >= self.count_limit || is_large;
         if full {
-            (self.count, self.size) = (0, 0);
+            self.count = 0;
+            self.size = 0;
             // While one is being written the next is left out, as in Java.
             if !self.running && (is_large || self.logged + MIN_LOG_BYTES >= self.last_size) {
                 self.due = Some(zxid);
@@ -123,15 +125,19 @@ mod tests {
             let settings =
                 Settings { snap_count: 100_000, snap_size_bytes: 0, ..Settings::default() };
             let mut s = Snapshots::new(&settings, (0, 0), size);
-            let (record, records) = (size / 200_000, 1_000_000);
-            let (mut written, mut behind, mut longest) = (0, 0, 0);
+            let record = size / 200_000;
+            let records = 1_000_000;
+            let mut written = 0;
+            let mut behind = 0;
+            let mut longest = 0;
             for zxid in 1..=records {
                 s.on_appended(Zxid(zxid), record as usize);
                 behind += record;
                 longest = longest.max(behind);
                 if s.on_applied(Zxid(zxid), size) {
                     s.on_snapshot_done(true);
-                    (written, behind) = (written + size, 0);
+                    written += size;
+                    behind = 0;
                 }
             }
             let logged = record * records as u64;

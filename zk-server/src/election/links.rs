@@ -377,7 +377,8 @@ impl Links {
         out.push(Order::Reach { server, gone: true });
         self.on_closed(wire, now, out);
         if let Some(peer) = self.peers.get_mut(&server) {
-            (peer.gone, peer.wanted) = (true, true);
+            peer.gone = true;
+            peer.wanted = true;
             self.connect(server, now, out);
         }
     }
@@ -580,11 +581,13 @@ impl Peer {
         let short = now.mono_us < self.since + CLASH_US;
         self.short = if short { self.short + 1 } else { 0 };
         if self.short >= SHORT_LINKS_IN_A_ROW && is_due(&mut self.short_warned_at, now) {
-            let reason = match self.is_heard {
-                true => format!(
+            let reason = if self.is_heard {
+                format!(
                     "It may have trouble of its own, or another server may have the number of this one, {me}: no two files myid may hold the same"
-                ),
-                false => "It has sent nothing: it may be down, and a proxy or a tunnel accepts in its place".to_owned(),
+                )
+            } else {
+                "It has sent nothing: it may be down, and a proxy or a tunnel accepts in its place"
+                    .to_owned()
             };
             out.push(Order::Warn(format!(
                 "Server {server} has closed {} connections in a row within seconds: see its log. {reason}",
@@ -611,8 +614,5 @@ fn is_due(last_warning: &mut Option<u64>, now: Now) -> bool {
 
 fn format_addresses(addresses: &[Address]) -> String {
     let all: Vec<_> = addresses.iter().map(Address::to_string).collect();
-    match all.is_empty() {
-        true => "no address".to_owned(),
-        false => all.join("|"),
-    }
+    if all.is_empty() { "no address".to_owned() } else { all.join("|") }
 }

@@ -381,7 +381,8 @@ impl Election {
             self.round = round;
             looking.received.clear();
             looking.own.round = self.round;
-            (looking.yield_at, looking.yields) = (now.mono_us + self.passed_over.insist_us(), 0);
+            looking.yield_at = now.mono_us + self.passed_over.insist_us();
+            looking.yields = 0;
             self.vote = looking.own;
             self.passed_over.begin_new_round(now.mono_us);
         }
@@ -499,8 +500,7 @@ impl Election {
         let agree = supporters(&looking.received, &own);
         // A vote for a server without weight may change soon, or others know a configuration that gives it some.
         let counts = |vote: &Vote| !vote.is_abstention() && self.weight(vote.leader) != 0;
-        let votes = looking.received.iter();
-        let votes = votes.filter(|(_, ballot)| counts(&ballot.vote));
+        let votes = looking.received.iter().filter(|(_, ballot)| counts(&ballot.vote));
         let voted: BTreeSet<ServerId> = votes.map(|(&id, _)| id).collect();
         if self.vote.is_abstention() || !looking.basis.has_vote() {
             return;
@@ -530,8 +530,8 @@ impl Election {
             "a server without a history never leads"
         );
         if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
-            let all = looking.received.iter();
-            let backers = all.filter(|(_, ballot)| ballot.vote.leader == self.me);
+            let backers =
+                looking.received.iter().filter(|(_, ballot)| ballot.vote.leader == self.me);
             let mut backers: BTreeSet<ServerId> = backers.map(|(&id, _)| id).collect();
             backers.insert(self.me);
             self.backers = self.is_quorum(&backers).then_some(backers);

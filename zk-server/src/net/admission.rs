@@ -81,8 +81,8 @@ mod tests {
     #[test]
     fn places_are_counted_and_given_back() {
         let admission = Arc::new(Admission::new(2, 3));
-        let (one, two): (IpAddr, IpAddr) =
-            ("127.0.0.1".parse().unwrap(), "127.0.0.2".parse().unwrap());
+        let one: IpAddr = "127.0.0.1".parse().unwrap();
+        let two: IpAddr = "127.0.0.2".parse().unwrap();
         let first = admission.admit(one).unwrap();
         let _second = admission.admit(one).unwrap();
         assert_eq!(admission.admit(one).unwrap_err(), Refusal::Address { max: 2 });

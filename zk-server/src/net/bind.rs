@@ -45,12 +45,11 @@ pub(super) fn explain_bind_error(
 pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
     let holder = search_processes(|| port_holder::describe(port));
     let may_be_a_server = ["(zk-server)", "(java)"].map(|name| holder.contains(name));
-    let otherwise = match may_be_a_server.contains(&true) {
-        true => {
-            "if that is a server of this ensemble, the two have one number: correct the myid of the one that \
+    let otherwise = if may_be_a_server.contains(&true) {
+        "if that is a server of this ensemble, the two have one number: correct the myid of the one that \
              is not meant by that line; otherwise "
-        }
-        false => "",
+    } else {
+        ""
     };
     let stop = stop_advice(port);
     format!("the port is taken{holder}: {otherwise}{stop}change the line {line} on all servers")
@@ -58,9 +57,10 @@ pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
 
 /// The first alternative for a taken port. It is empty if this container would end with the port's process.
 pub(super) fn stop_advice(port: u16) -> &'static str {
-    match search_processes(|| port_holder::may_be_stopped(port)) {
-        true => "stop what listens there, or ",
-        false => "",
+    if search_processes(|| port_holder::may_be_stopped(port)) {
+        "stop what listens there, or "
+    } else {
+        ""
     }
 }
 

@@ -56,7 +56,9 @@ pub(super) async fn serve(
     let conn = net.core.connect(write, peer);
     let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
     // What a connection needs at its beginning and at its end only is not kept all its life.
-    let (own, half, rest) = (&conn, &mut read, &mut buffer);
+    let own = &conn;
+    let half = &mut read;
+    let rest = &mut buffer;
     let begin = Box::pin(timeout(limit, async move {
         let frames = read_first_frame(own, half, rest, net).await?;
         match subject {
@@ -227,9 +229,10 @@ async fn serve_frames(
         if conn.take_drained() {
             // The next replies may be as long: other tasks get their turn first.
             tokio::task::yield_now().await;
-            match must_wait(net) {
-                true => Box::pin(run_in_turn(conn, net, || net.core.on_drained(conn.id))).await,
-                false => net.core.on_drained(conn.id),
+            if must_wait(net) {
+                Box::pin(run_in_turn(conn, net, || net.core.on_drained(conn.id))).await;
+            } else {
+                net.core.on_drained(conn.id);
             }
             continue;
         }

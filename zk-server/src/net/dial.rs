@@ -29,7 +29,8 @@ pub(super) async fn connect(
     let failed = |refused, reason| Failed { refused, reason };
     let resolved = resolver::look_up(&address.host, address.port).await;
     let resolved = resolved.map_err(|error| failed(false, format!("{address}: {error}")))?;
-    let (mut last, mut all_refused) = (String::new(), true);
+    let mut last = String::new();
+    let mut all_refused = true;
     for resolved in resolved {
         let why = match timeout(connect_timeout, TcpStream::connect(resolved)).await {
             Ok(Ok(stream)) => {
@@ -50,9 +51,10 @@ pub(super) async fn connect(
                 format!("no answer in {} ms", connect_timeout.as_millis())
             }
         };
-        last = match resolved.ip().to_string() == address.host {
-            true => format!("{address}: {why}"),
-            false => format!("{address} ({}): {why}", resolved.ip()),
+        last = if resolved.ip().to_string() == address.host {
+            format!("{address}: {why}")
+        } else {
+            format!("{address} ({}): {why}", resolved.ip())
         };
     }
     Err(failed(all_refused, last))

@@ -109,7 +109,8 @@ pub struct Memory {
 impl Memory {
     pub fn read() -> Self {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let (machine, process) = (read("/proc/meminfo"), read("/proc/self/status"));
+        let machine = read("/proc/meminfo");
+        let process = read("/proc/self/status");
         Self {
             total: parse_kb_field(&machine, "MemTotal:"),
             available: parse_kb_field(&machine, "MemAvailable:"),

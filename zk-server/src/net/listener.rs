@@ -53,14 +53,15 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         format!("{}: cannot bind {address}: {error}: {what}.", port.place)
     };
     let host = port.host.as_deref().unwrap_or_default();
-    let addresses = match listen::is_every_interface(host) {
-        true => listen::every_interface(port.port),
-        false => resolver::look_up(host, port.port)
+    let addresses = if listen::is_every_interface(host) {
+        listen::every_interface(port.port)
+    } else {
+        resolver::look_up(host, port.port)
             .await
             .map_err(|error| failed(host, &error))?
             .into_iter()
             .take(1)
-            .collect(),
+            .collect()
     };
     let backlog = port.backlog.and_then(|count| i32::try_from(count).ok());
     let options = Options { backlog: backlog.unwrap_or(BACKLOG), ..Options::default() };

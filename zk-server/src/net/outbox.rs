@@ -256,7 +256,8 @@ impl Outbox {
 
     fn set(&mut self, bytes: usize, unfinished: usize) {
         let before = self.counted_backlog();
-        (self.bytes, self.unfinished) = (bytes, unfinished);
+        self.bytes = bytes;
+        self.unfinished = unfinished;
         // Wraps around zero where this part of the backlog shrinks.
         let change = self.counted_backlog().wrapping_sub(before);
         if change != 0 {
@@ -277,7 +278,8 @@ impl Outbox {
 
     fn abort(&mut self) {
         self.broken = true;
-        (self.first, self.written) = (Bytes::new(), 0);
+        self.first = Bytes::new();
+        self.written = 0;
         self.more.clear();
         self.set(0, 0);
     }

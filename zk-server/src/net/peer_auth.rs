@@ -140,7 +140,8 @@ async fn send_password(
 ) -> Result<(), PeerLoginError> {
     send(stream, AuthStatus::InProgress, b"").await?;
     let challenge = receive(stream, buffer).await?;
-    let (service, Login { user, password }) = (Service::QUORUM, login);
+    let service = Service::QUORUM;
+    let Login { user, password } = login;
     if challenge.status == AuthStatus::Error {
         return Err(PeerLoginError::RefusesDigest);
     }
@@ -197,10 +198,7 @@ pub(super) async fn accept_login(
         }
     }
     if !is_sasl(buffer) {
-        return match auth.is_required {
-            true => Err(PeerLoginError::NoLogin),
-            false => Ok(()),
-        };
+        return if auth.is_required { Err(PeerLoginError::NoLogin) } else { Ok(()) };
     }
     let admitted = match &auth.kerberos {
         Some(account) => check_ticket(auth, account, hosts, stream, buffer).await,

@@ -152,9 +152,10 @@ pub(super) async fn secure_incoming(
         Err(error) => return Err(PeerRefusal::Read(error)),
     }
     if !is_tls(first[0]) {
-        return match tls.accepts_plain_text {
-            true => Ok(Some(Duplex::plain(stream))),
-            false => Err(PeerRefusal::PlainText),
+        return if tls.accepts_plain_text {
+            Ok(Some(Duplex::plain(stream)))
+        } else {
+            Err(PeerRefusal::PlainText)
         };
     }
     match tls.acceptor.accept(&stream).await {

@@ -192,7 +192,8 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
         port.host.as_deref().filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
     let answer = four_letter::send(host, port.port, Some(&connector), word, Limits::ANY_WORD).await;
-    let (host, port) = (host.to_owned(), port.port);
+    let host = host.to_owned();
+    let port = port.port;
     answer.map_err(|error| SecureWordError::Exchange { host, port, error })
 }
 

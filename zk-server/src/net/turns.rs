@@ -75,9 +75,11 @@ mod tests {
         let (sender, receiver) = std::os::unix::net::UnixStream::pair().unwrap();
         receiver.set_nonblocking(true).unwrap();
         let mut receiver = UnixStream::from_std(receiver).unwrap();
-        let (turns, sender) = (Arc::new(Turns::default()), Arc::new(sender));
+        let turns = Arc::new(Turns::default());
+        let sender = Arc::new(sender);
         for client in 0..CLIENTS {
-            let (turns, sender) = (turns.clone(), sender.clone());
+            let turns = turns.clone();
+            let sender = sender.clone();
             let work = move || {
                 let began = Instant::now();
                 while began.elapsed() < SLICE {}

@@ -232,7 +232,8 @@ impl Peer {
                     settings.global_outstanding_limit /= others;
                 }
                 if !self.keeps_log() {
-                    (settings.snap_count, settings.snap_size_bytes) = (u64::MAX, 0);
+                    settings.snap_count = u64::MAX;
+                    settings.snap_size_bytes = 0;
                 }
                 let mut server = Server::serve(settings, mode, *database, epoch, self.now);
                 server.set_stats(std::mem::take(&mut self.stats));

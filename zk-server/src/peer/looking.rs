@@ -49,7 +49,8 @@ impl Peer {
         // An observer without a log has got a vote: what it would log from now on has a hole before it, which a restart does
         // not see. So it begins with what is on its disk.
         if self.is_log_missing && self.keeps_log() {
-            (self.is_log_missing, self.observed) = (false, false);
+            self.is_log_missing = false;
+            self.observed = false;
             self.election.stop_looking();
             let _ = self.stop_server(out);
             return self.reload_database(out);
@@ -202,10 +203,7 @@ impl Peer {
     /// After a role. An observer waits a little, so that not all of them come at once when a leader
     /// has gone.
     pub(super) fn start_looking(&mut self, out: &mut Vec<PeerOutput>) {
-        let longest = match self.observed {
-            true => self.settings.observer_election_delay_ms,
-            false => 0,
-        };
+        let longest = if self.observed { self.settings.observer_election_delay_ms } else { 0 };
         if longest == 0 {
             return self.begin_election(out);
         }
@@ -233,9 +231,10 @@ impl Peer {
         }
         let took_us = self.now.mono_us - self.looking_since_us;
         self.election_us = Some(took_us);
-        let connects_us = match leader == self.settings.id {
-            true => self.now.mono_us,
-            false => self.retries.begin_attempt(self.now),
+        let connects_us = if leader == self.settings.id {
+            self.now.mono_us
+        } else {
+            self.retries.begin_attempt(self.now)
         };
         let start = Start {
             me: self.settings.id,

@@ -83,7 +83,8 @@ impl Peer {
             self.events.push(PeerEvent::NotRestored { reason });
             return;
         }
-        let (ours, last) = (self.last_appended, self.last_in_epoch());
+        let ours = self.last_appended;
+        let last = self.last_in_epoch();
         let links = std::mem::take(&mut self.links);
         self.retire("a snapshot is restored".to_owned(), out);
         // Logs a transaction that changes nothing and that no other server has, so this server wins the election among
@@ -142,7 +143,8 @@ impl Peer {
             self.persist_restored(value, out);
         }
         if mutants::is_active(Mutant::RestoreUnheard) {
-            let (taken, ours) = (Zxid::ZERO, self.last_appended);
+            let taken = Zxid::ZERO;
+            let ours = self.last_appended;
             let replaced = Replaced { at: zxid, taken, ours };
             self.events.push(PeerEvent::Restored(replaced));
         }

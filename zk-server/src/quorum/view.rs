@@ -68,10 +68,7 @@ impl View {
                 is_changed = true;
             }
         }
-        match is_changed {
-            true => Self::new(config),
-            false => self.clone(),
-        }
+        if is_changed { Self::new(config) } else { self.clone() }
     }
 
     /// zxid of the transaction that made it; 0 for one that was only written in a file
@@ -107,10 +104,7 @@ impl View {
 
     /// A server of weight 0 follows and never leads.
     pub fn weight(&self, id: ServerId) -> i64 {
-        match self.0.config.hierarchical {
-            true => self.0.config.weight(id.0),
-            false => 1,
-        }
+        if self.0.config.hierarchical { self.0.config.weight(id.0) } else { 1 }
     }
 
     /// Whether these servers are a quorum (Java: `QuorumVerifier.containsQuorum`): more than half of
@@ -137,13 +131,15 @@ impl View {
 
     /// Whether Java calls them equal: by version, or else by members, weights and groups.
     pub fn agrees_with(&self, other: &Self) -> bool {
-        let (a, b) = (&self.0.config, &other.0.config);
+        let a = &self.0.config;
+        let b = &other.0.config;
         a.hierarchical == b.hierarchical && (a.version == b.version || self.has_members_of(other))
     }
 
     /// Equal but for version and order.
     pub fn has_members_of(&self, other: &Self) -> bool {
-        let (a, b) = (&self.0.config, &other.0.config);
+        let a = &self.0.config;
+        let b = &other.0.config;
         let weights = |view: &Self| {
             let voters = view.voters().iter();
             voters.map(|&id| view.weight(id)).collect::<Vec<_>>()

@@ -79,8 +79,8 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_set_back_brings_no_id_back() {
-        let (now, before) =
-            (first_id(ServerId(1), 1_700_000_000_000), first_id(ServerId(1), 1_600_000_000_000));
+        let now = first_id(ServerId(1), 1_700_000_000_000);
+        let before = first_id(ServerId(1), 1_600_000_000_000);
         assert_eq!(next_id(now, Some(before.next())), now);
         assert!(next_id(before, Some(now.next())).0 > now.0 + (1 << 24));
         assert_eq!(next_id(now, None), now);

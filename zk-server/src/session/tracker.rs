@@ -244,7 +244,8 @@ impl SessionTracker {
     /// Takes back the expiry of a session that `expire` has just returned, and makes it overdue.
     pub fn defer_expiry(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.get_mut(&id) {
-            (session.closing, session.listed) = (false, UNLISTED);
+            session.closing = false;
+            session.listed = UNLISTED;
             self.overdue.insert(id, self.last_seen_us);
         }
     }

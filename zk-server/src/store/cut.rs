@@ -197,7 +197,8 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
     let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
         return Ok(());
     };
-    let (mut cut, mut end) = (None, FILE_HEADER_LEN as u64);
+    let mut cut = None;
+    let mut end = FILE_HEADER_LEN as u64;
     loop {
         match reader.advance()? {
             Step::Entry => {}

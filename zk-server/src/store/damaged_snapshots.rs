@@ -89,7 +89,8 @@ pub(super) fn check_logs_cover(
     let commands: Vec<_> = later
         .filter(|file| file.zxid > last_good)
         .map(|file| {
-            let (path, aside) = (file.path.to_string_lossy(), damaged_path(&file.path));
+            let path = file.path.to_string_lossy();
+            let aside = damaged_path(&file.path);
             let aside = aside.to_string_lossy();
             format!("mv --backup=t {} {}", shell_word(&path), shell_word(&aside))
         })

@@ -109,7 +109,8 @@ fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
     let content = |node: &ImageNode<'_>| hash((node.stat.mzxid, node.stat.mtime, node.data));
     let mut known = Vec::new();
     // If their history continues ours, we have each of their znodes that has not changed since our end.
-    let (mut unchanged, mut shared) = (0_usize, 0);
+    let mut unchanged = 0_usize;
+    let mut shared = 0;
     theirs.nodes(&mut |node| {
         if is_user_data(&node) {
             known.push((identity(&node), content(&node), node.stat.aversion));

@@ -128,7 +128,8 @@ impl Mismatch {
     }
 
     fn describe(self, log_dir: &Path, snap_dir: &Path) -> String {
-        let (logs, snapshots) = (log_dir.display(), snap_dir.display());
+        let logs = log_dir.display();
+        let snapshots = snap_dir.display();
         let pairing = snap_dir.join(PAIRING);
         let accept = format!(
             "A server without an ensemble starts with the data that is left after: rm {}",

@@ -52,7 +52,8 @@ pub(super) fn sweep(
     let newest_tree = files.iter().filter(|file| file.is_tree).map(|file| file.batch).max();
     let is_young = |file: &&File| file.hours < MAX_AGE_HOURS;
     let mut bytes: u64 = files.iter().filter(is_young).map(|file| file.len).sum();
-    let (mut removed, mut evicted) = (Vec::new(), None);
+    let mut removed = Vec::new();
+    let mut evicted = None;
     files.sort_by_key(|file| (!file.is_outdated, file.batch, file.path.clone()));
     let mut list = format!("{HEADER}\n");
     for file in &files {
@@ -64,7 +65,8 @@ pub(super) fn sweep(
             continue;
         }
         if is_young(&file) {
-            (bytes, evicted) = (bytes - file.len, batch.filter(|_| !file.is_outdated));
+            bytes -= file.len;
+            evicted = batch.filter(|_| !file.is_outdated);
         }
         disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
         removed.push(file.path.clone());

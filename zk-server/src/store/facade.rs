@@ -128,7 +128,8 @@ impl Store {
             config.compression,
             config.last_zxid_trailer,
         );
-        let (id, is_synced) = (config.pairing_id, config.force_sync);
+        let id = config.pairing_id;
+        let is_synced = config.force_sync;
         Ok(Self {
             pairing: Pairing::new(disk.clone(), log_dir.clone(), snap_dir.clone(), id, is_synced),
             is_pairing_stale: false,
@@ -276,7 +277,8 @@ impl Store {
         ours: &Image,
         replacement: &Replacement,
     ) -> Result<Option<Dropped>, StoreError> {
-        let (disk, dir) = (&*self.disk, &self.snap_dir);
+        let disk = &*self.disk;
+        let dir = &self.snap_dir;
         loop {
             match dropped::set_aside(disk, &self.snapshots, dir, &*ours.0, replacement) {
                 Err(error) if error.is_disk_full() => {

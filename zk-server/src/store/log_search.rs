@@ -67,7 +67,8 @@ pub fn search(
 ) -> Result<Found, StoreError> {
     let dir = log_dir.join(VERSION_DIR);
     let entries = disk.list(&dir).map_err(StoreError::io("list", &dir))?;
-    let (mut found, mut bytes) = (Found::default(), 0);
+    let mut found = Found::default();
+    let mut bytes = 0;
     let is_enough = |one: &Match| match target {
         Target::Znode(_) => !matches!(one.effect, Effect::Created(_)),
         Target::Session(_) => matches!(one.effect, Effect::SessionOpened { .. }),
@@ -84,7 +85,8 @@ pub fn search(
         let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
             continue;
         };
-        let (mut matches, mut first_ms) = (VecDeque::new(), None);
+        let mut matches = VecDeque::new();
+        let mut first_ms = None;
         // The record that a running server is writing looks damaged.
         while reader.advance()? == Step::Entry {
             let entry = reader.entry();

@@ -23,7 +23,8 @@ pub fn predict_refusal(
     data_log_dir: &Path,
     data_dir: &Path,
 ) -> Option<StoreError> {
-    let (log_dir, snap_dir) = (data_log_dir.join(VERSION_DIR), data_dir.join(VERSION_DIR));
+    let log_dir = data_log_dir.join(VERSION_DIR);
+    let snap_dir = data_dir.join(VERSION_DIR);
     let is_snapshot = |name: &str| {
         [SNAPSHOT, INSTALLING, REFILLING, REPLACING].iter().any(|prefix| name.starts_with(prefix))
     };

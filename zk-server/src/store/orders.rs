@@ -304,10 +304,12 @@ impl Worker {
 
     /// The epochs of a server of an ensemble, after [`Self::open`] (Java: `QuorumPeer.loadDataBase`).
     pub fn load_epochs(&mut self, last: Zxid) -> Result<Epochs, StoreError> {
-        let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
-        let epochs = match self.store.is_damaged() {
-            true => refill::read_epochs(disk, dir)?,
-            false => epochs::load(disk, dir, last)?,
+        let disk = &**self.store.disk();
+        let dir = self.store.snap_dir();
+        let epochs = if self.store.is_damaged() {
+            refill::read_epochs(disk, dir)?
+        } else {
+            epochs::load(disk, dir, last)?
         };
         self.claimed = epochs.current;
         Ok(epochs)
@@ -442,7 +444,8 @@ impl Worker {
             return Ok(());
         }
         self.write_epoch(|disk, dir| epochs::write_unfinished(disk, dir, epoch))?;
-        let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
+        let disk = &**self.store.disk();
+        let dir = self.store.snap_dir();
         let last = self.store.last_zxid().unwrap_or_default();
         // Of an epoch without transactions only the file knows.
         if last.epoch() == self.claimed {

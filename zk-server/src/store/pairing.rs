@@ -119,15 +119,17 @@ impl Pairing {
     /// Checks the names of the files, before a recovery changes anything.
     pub(super) fn check_files(&mut self) -> Result<(), StoreError> {
         let disk = &*self.disk;
-        let (of_data, of_logs) =
-            (Mark::read(disk, &self.snap_dir)?, Mark::read(disk, &self.log_dir)?);
+        let of_data = Mark::read(disk, &self.snap_dir)?;
+        let of_logs = Mark::read(disk, &self.log_dir)?;
         let of_logs = of_logs.filter(|_| self.log_dir != self.snap_dir);
-        (self.marks, self.required_end) = ([of_data, of_logs], Zxid::NONE);
+        self.marks = [of_data, of_logs];
+        self.required_end = Zxid::NONE;
         if self.marks == [None; 2] || mutants::is_active(Mutant::StartWithoutLogDisk) {
             return Ok(());
         }
         let logs = self.list(&self.log_dir)?;
-        let (snapshot, log) = (newest(&self.list(&self.snap_dir)?, SNAPSHOT), newest(&logs, LOG));
+        let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
+        let log = newest(&logs, LOG);
         let Some(mark) = of_data else {
             let has_had_data = of_logs.is_some_and(|mark| mark.snapshot.max(log) > Zxid::ZERO);
             return self.refuse_if(snapshot == Zxid::NONE && has_had_data, Mismatch::NoSnapshots);
@@ -228,10 +230,7 @@ impl Pairing {
     }
 
     fn refuse_if(&self, is_found: bool, mismatch: Mismatch) -> Result<(), StoreError> {
-        match is_found {
-            true => Err(mismatch.error(&self.log_dir, &self.snap_dir)),
-            false => Ok(()),
-        }
+        if is_found { Err(mismatch.error(&self.log_dir, &self.snap_dir)) } else { Ok(()) }
     }
 }
 

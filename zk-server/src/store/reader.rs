@@ -223,8 +223,10 @@ impl LogReader {
     pub fn inspect_tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
         let from = damage.offset;
         let used = self.end_of_nonzero(from)?;
-        let (mut records_after, mut span) = (0, 0);
-        let (mut end, mut behind) = (used, used);
+        let mut records_after = 0;
+        let mut span = 0;
+        let mut end = used;
+        let mut behind = used;
         let mut at = from + 1;
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
             match self.record_at(at, last_good)? {
@@ -234,7 +236,8 @@ impl LogReader {
                     }
                     if records_after == 0 {
                         // The zeros that it begins with may be those of a sector before it.
-                        (end, behind) = (at, at + ZEROS);
+                        end = at;
+                        behind = at + ZEROS;
                     }
                     records_after += 1;
                     at += (PREFIX_LEN + len + 1) as u64;
@@ -315,7 +318,8 @@ impl LogReader {
         }
         let record = self.bytes_at(from, len)?;
         let (checksum, claimed) = read_prefix(record);
-        let (body, mark) = (&record[PREFIX_LEN..len - 1], record[len - 1]);
+        let body = &record[PREFIX_LEN..len - 1];
+        let mark = record[len - 1];
         let in_frame =
             (claimed as u32 ^ body.len() as u32).count_ones() + (mark ^ END_MARK).count_ones();
         let actual = adler32(&body);
@@ -375,7 +379,8 @@ fn find_flipped_bit(body: &[u8], written: u32, actual: u32) -> Option<usize> {
         let half = |sum: u32| i64::from((sum >> shift) & 0xffff);
         (half(actual) - half(written)).rem_euclid(MODULUS)
     };
-    let (sum, weighted) = (change(0), change(16));
+    let sum = change(0);
+    let weighted = change(16);
     let is_set = sum < MODULUS / 2;
     let bit = u8::try_from(if is_set { sum } else { MODULUS - sum }).ok();
     let bit = bit.filter(|bit| bit.is_power_of_two())?;

@@ -243,7 +243,8 @@ impl Recovery<'_> {
             Some(_) => {
                 for (file, why) in &broken {
                     let kept = cut::set_aside_file(self.disk, &file.path)?;
-                    let (path, kept) = (file.path.display(), kept.display());
+                    let path = file.path.display();
+                    let kept = kept.display();
                     self.add_note(format!("{path} was moved to {kept}: {why}"));
                 }
                 Ok(None)
@@ -306,7 +307,8 @@ impl Recovery<'_> {
     }
 
     fn repair(&mut self, damaged: DamagedFile) -> Result<(), StoreError> {
-        let (path, offset) = (&damaged.file.path, damaged.damage.offset);
+        let path = &damaged.file.path;
+        let offset = damaged.damage.offset;
         let tail = self.inspect_tail(&damaged)?;
         let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
         let may_be_unsynced = damaged.newest && (tail.fits_one_batch() || !self.rules.force_sync);

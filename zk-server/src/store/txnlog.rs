@@ -453,9 +453,10 @@ mod tests {
             self.0.store(is_full, std::sync::atomic::Ordering::Relaxed);
         }
         fn check(&self) -> io::Result<()> {
-            match self.0.load(std::sync::atomic::Ordering::Relaxed) {
-                true => Err(io::ErrorKind::StorageFull.into()),
-                false => Ok(()),
+            if self.0.load(std::sync::atomic::Ordering::Relaxed) {
+                Err(io::ErrorKind::StorageFull.into())
+            } else {
+                Ok(())
             }
         }
     }
@@ -526,7 +527,8 @@ mod tests {
     /// Both for a new file and for one with records.
     #[test]
     fn batch_is_written_when_a_full_disk_has_room_again() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), FullDisk::default());
+        let dir = tempfile::tempdir().unwrap();
+        let disk = FullDisk::default();
         let sound = tempfile::tempdir().unwrap();
         let mut log = TxnLog::new(Arc::new(disk.clone()), dir.path().to_owned(), OPTIONS, None);
         let mut other = self::log(sound.path(), OPTIONS);

@@ -38,7 +38,8 @@ fn has_other_ports(one: &QuorumServer, other: &QuorumServer) -> bool {
         addresses.sort_unstable();
         addresses
     };
-    let (one, other) = (sorted(one), sorted(other));
+    let one = sorted(one);
+    let other = sorted(other);
     let hosts = |all: &[(String, u16, u16)]| all.iter().map(|a| a.0.clone()).collect::<Vec<_>>();
     one != other && hosts(&one) == hosts(&other)
 }

@@ -457,7 +457,8 @@ impl Core {
                 if let Some(server) = peer.server_mut() {
                     server.note_work(took_us);
                 }
-                let (events, deadline) = (peer.drain_events(), peer.next_deadline());
+                let events = peer.drain_events();
+                let deadline = peer.next_deadline();
                 for event in events {
                     match &event {
                         PeerEvent::Restored(_) => state.finish_restore(Ok(())),
@@ -544,7 +545,8 @@ impl Core {
                 }
             }
             Output::CheckTicket(ticket) => {
-                let (conn, checker) = (ticket.conn, self.tickets.get());
+                let conn = ticket.conn;
+                let checker = self.tickets.get();
                 if checker.is_none_or(|checker| checker.try_send(*ticket).is_err()) {
                     self.apply_output(state, Output::Close { conn }, after);
                 }

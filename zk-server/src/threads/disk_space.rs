@@ -74,8 +74,8 @@ impl DiskSpace {
 
     /// Looks at the disks. Gives what has changed.
     pub(super) fn check_disks(&self) -> Option<Change> {
-        let all = self.folders.iter();
-        let spaces = all.filter_map(|folder| Some((folder, Volume::read(folder).ok()?)));
+        let spaces =
+            self.folders.iter().filter_map(|folder| Some((folder, Volume::read(folder).ok()?)));
         let spaces: Vec<(&PathBuf, Volume)> = spaces.collect();
         self.state().update(&spaces, self.min_free, Instant::now())
     }
@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn full_disk_of_either_folder_counts() {
-        let (log, data) = (PathBuf::from("/log"), PathBuf::from("/data"));
+        let log = PathBuf::from("/log");
+        let data = PathBuf::from("/data");
         let volume = |free_bytes, inodes| Volume {
             total_bytes: 1 << 40,
             free_bytes,

@@ -89,9 +89,10 @@ impl ElectionMetrics {
             PeerEvent::Serving { .. } => {
                 if let Some(since) = self.receiving_since_us.take() {
                     let ms = now.mono_us.saturating_sub(since) / 1000;
-                    match self.observes {
-                        true => self.observer_sync_ms.record(ms),
-                        false => self.follower_sync_ms.record(ms),
+                    if self.observes {
+                        self.observer_sync_ms.record(ms)
+                    } else {
+                        self.follower_sync_ms.record(ms)
                     }
                 }
                 let Some(since) = self.looking_since_us.take() else {
@@ -133,8 +134,7 @@ impl ElectionMetrics {
 
     fn note_in_flight(&mut self, sync: Sync) {
         let snap = |sync: &Sync| *sync == Sync::Snap;
-        let all = self.syncing.values();
-        let count = all.filter(|other| snap(other) == snap(&sync)).count() as u64;
+        let count = self.syncing.values().filter(|other| snap(other) == snap(&sync)).count() as u64;
         match sync {
             Sync::Snap => self.snaps_in_flight.add(count),
             Sync::Diff | Sync::Trunc => self.diffs_in_flight.add(count),

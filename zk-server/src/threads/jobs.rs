@@ -195,7 +195,8 @@ impl Jobs {
     /// Removes old snapshots and logs outside the log thread. The newest snapshot is read in full before anything is
     /// removed.
     pub(super) fn purge(&self) {
-        let (log, retain) = (self.log.clone(), self.purges.retain);
+        let log = self.log.clone();
+        let retain = self.purges.retain;
         self.run("purge", move || {
             tracing::info!("Purge task started.");
             let mut removing = |file: &Named| {

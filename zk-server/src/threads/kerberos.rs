@@ -36,7 +36,8 @@ pub(super) fn start(config: &Config, core: &Arc<Core>) {
     };
     let (sender, mut tickets) = mpsc::channel(MAX_WAITING_TICKETS);
     core.send_tickets_to(sender);
-    let (account, core) = (kerberos.account.clone(), Arc::downgrade(core));
+    let account = kerberos.account.clone();
+    let core = Arc::downgrade(core);
     tokio::spawn(async move {
         while let Some(Ticket { conn, xid, token }) = tickets.recv().await {
             let result = Box::new(ServerExchange::begin(account.clone(), token).await);

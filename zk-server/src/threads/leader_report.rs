@@ -39,9 +39,10 @@ impl LeaderReport {
             PeerEvent::Abandoned { reason, silent_us } if self.ended.is_none() => {
                 let (leader, _) = self.served?;
                 let reason = reason.trim_end_matches('.');
-                let what = match leader == me {
-                    true => format!("gave up the leadership: {reason}"),
-                    false => format!("lost its leader, server {leader}: {reason}"),
+                let what = if leader == me {
+                    format!("gave up the leadership: {reason}")
+                } else {
+                    format!("lost its leader, server {leader}: {reason}")
                 };
                 let sentence = format!("Server {me} {what}.");
                 self.ended = Some((sentence.clone(), now_us.saturating_sub(*silent_us)));
@@ -97,7 +98,8 @@ mod tests {
         let following = |id| PeerEvent::Following { leader: ServerId(id), took_us: 0 };
         on(following(3), 0);
         on(PeerEvent::Serving { epoch: Epoch(1) }, 0);
-        let (reason, silent_us) = ("silent".to_owned(), 10_000_000);
+        let reason = "silent".to_owned();
+        let silent_us = 10_000_000;
         on(PeerEvent::Abandoned { reason, silent_us }, 60);
         on(following(2), 61);
         let sentence = on(PeerEvent::Serving { epoch: Epoch(2) }, 62).unwrap();

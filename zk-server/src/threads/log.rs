@@ -239,7 +239,8 @@ impl LogQueue {
         let done = Instant::now();
         let mut metrics = self.metrics();
         for (came, records) in arrivals.drain(..) {
-            let (queued, whole) = (millis(taken - came), millis(done - came));
+            let queued = millis(taken - came);
+            let whole = millis(done - came);
             metrics.queue_ms.record_many(queued, records);
             metrics.queue_and_flush_ms.record_many(whole, records);
         }
@@ -306,7 +307,8 @@ impl LogThread {
         let store = worker.store();
         let newest = store.snapshots().list().ok().and_then(|files| files.last().cloned());
         let size = newest.and_then(|file| Some(file.path.metadata().ok()?.len()));
-        let (logs, snapshots) = (store.log_dir(), store.snap_dir());
+        let logs = store.log_dir();
+        let snapshots = store.snap_dir();
         let space = DiskSpace::new(logs, snapshots, settings.min_free, size.unwrap_or(0));
         let log = worker.synced_log().clone();
         let purges = settings.purges.clone();
@@ -348,7 +350,9 @@ struct Files {
 
 impl Files {
     fn run(mut self) {
-        let (mut batch, mut arrivals, mut done) = (Vec::new(), Vec::new(), Vec::new());
+        let mut batch = Vec::new();
+        let mut arrivals = Vec::new();
+        let mut done = Vec::new();
         while self.beside.queue.clone().take_batch(&mut batch, &mut arrivals) {
             let taken = Instant::now();
             if let Err(error) = self.execute_batch(&mut batch, &mut done) {

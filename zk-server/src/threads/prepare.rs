@@ -50,10 +50,7 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
     let folders =
         FolderLock::acquire(&store_config(config)).map_err(|error| store_error(&error))?;
     let others = quorum_without_self(config);
-    let open = match others.is_empty() {
-        true => Worker::open,
-        false => Worker::open_member,
-    };
+    let open = if others.is_empty() { Worker::open } else { Worker::open_member };
     let (worker, loaded) =
         open(store, database_settings(config)).map_err(|error| store_error(&error))?;
     if let Some(damage) = &loaded.damage {
@@ -115,10 +112,7 @@ pub(crate) fn database_settings(config: &Config) -> DatabaseSettings {
             emulate_353: config.core.emulate_353_ttl,
         },
         digest: config.core.digest_enabled,
-        commit_log: match config.members.distributed {
-            true => config.ensemble.commit_log_count,
-            false => 0,
-        },
+        commit_log: if config.members.distributed { config.ensemble.commit_log_count } else { 0 },
     }
 }
 
@@ -152,15 +146,19 @@ fn random_number() -> i64 {
 }
 
 pub(crate) fn core_settings(config: &Config) -> Settings {
-    let (core, limits, files) = (&config.core, &config.limits, &config.files);
-    let (ensemble, member) = (&config.ensemble, config.members.distributed);
+    let core = &config.core;
+    let limits = &config.limits;
+    let files = &config.files;
+    let ensemble = &config.ensemble;
+    let member = config.members.distributed;
     let access = &config.access;
     let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
     Settings {
         // A server that is alone numbers its sessions from 1, whatever myid says, in Java too.
-        server_id: ServerId(match config.members.distributed {
-            true => config.server_id.unwrap_or(1),
-            false => 1,
+        server_id: ServerId(if config.members.distributed {
+            config.server_id.unwrap_or(1)
+        } else {
+            1
         }),
         tick_time_ms: u64::try_from(config.tick_time_ms).unwrap_or(1),
         min_session_timeout_ms: config.min_session_timeout_ms,

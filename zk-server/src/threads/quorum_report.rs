@@ -122,14 +122,12 @@ impl Reachability<'_> {
 
     fn reachable_text(&self, reachable: &BTreeSet<ServerId>) -> String {
         let ids: Vec<String> = reachable.iter().map(ServerId::to_string).collect();
-        let ids = match ids.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", ids.join(", ")),
-        };
+        let ids = if ids.is_empty() { String::new() } else { format!(" ({})", ids.join(", ")) };
         let voters = self.view.voters().len();
-        let needed = match self.view.config().hierarchical {
-            true => "more than half of the weight in more than half of the groups".to_owned(),
-            false => (voters / 2 + 1).to_string(),
+        let needed = if self.view.config().hierarchical {
+            "more than half of the weight in more than half of the groups".to_owned()
+        } else {
+            (voters / 2 + 1).to_string()
         };
         format!("{} of {voters} servers heard{ids}, {needed} needed", reachable.len())
     }

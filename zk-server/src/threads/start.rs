@@ -90,7 +90,8 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     let queue = Arc::new(LogQueue::default());
     super::why::open_history(&config);
     let core = if config.members.distributed {
-        let (queue, descriptors) = (queue.clone(), descriptors.clone());
+        let queue = queue.clone();
+        let descriptors = descriptors.clone();
         member::build_core(&config, &mut worker, loaded, clock, queue, descriptors).await?
     } else {
         let server = Server::new(prepare::core_settings(&config), loaded.database, clock.now());
@@ -219,10 +220,8 @@ fn address_of(listener: Option<&TcpListener>) -> Option<SocketAddr> {
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
 async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
-    let speaks = match net.config.tls.on_client_port {
-        true => PortProtocols::Both,
-        false => PortProtocols::PlainText,
-    };
+    let speaks =
+        if net.config.tls.on_client_port { PortProtocols::Both } else { PortProtocols::PlainText };
     let accept =
         |listener| tokio::spawn(listener::accept(listener, net.clone(), speaks)).abort_handle();
     let mut accepting = listener.map(accept);

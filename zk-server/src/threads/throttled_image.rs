@@ -50,13 +50,15 @@ impl ImageSource for ThrottledImage {
     }
 
     fn nodes(&self, each: &mut dyn FnMut(ImageNode<'_>)) {
-        let (mut bytes, mut begun) = (0, Instant::now());
+        let mut bytes = 0;
+        let mut begun = Instant::now();
         self.0.0.nodes(&mut |node| {
             bytes += STAT + node.path.len() + node.data.map_or(0, <[u8]>::len);
             each(node);
             if bytes >= BYTES_BETWEEN_RESTS {
                 thread::sleep(begun.elapsed().min(MAX_REST));
-                (bytes, begun) = (0, Instant::now());
+                bytes = 0;
+                begun = Instant::now();
             }
         });
     }

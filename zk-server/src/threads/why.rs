@@ -29,7 +29,8 @@ pub(super) fn open_history(config: &Config) {
 
 /// Answers a question to this running server.
 pub async fn answer(net: &Net, question: &Question) -> Answer {
-    let (log_dir, asked) = (net.config.data_log_dir.clone(), question.clone());
+    let log_dir = net.config.data_log_dir.clone();
+    let asked = question.clone();
     let work = move || explain(&log_dir, &asked, &history::search, MAX_SEARCHED_BYTES);
     let mut answer = history::run_search(Box::new(work)).await;
     if let Some(note) = describe_present_state(net, question) {
@@ -109,9 +110,10 @@ fn explain(
     };
     let entries = found.matches.iter().filter(|one| !is_known(one));
     let entries = entries.map(|one| {
-        let (kind, sentence) = match is_znode {
-            true => (Kind::Znode, describe_znode_txn(&subject, one)),
-            false => (Kind::Session, describe_session_txn(one)),
+        let (kind, sentence) = if is_znode {
+            (Kind::Znode, describe_znode_txn(&subject, one))
+        } else {
+            (Kind::Session, describe_session_txn(one))
         };
         let sentence = format!("{sentence} (zxid 0x{:x}).", one.header.zxid);
         Entry::new(one.header.time, TRANSACTION_LOG, kind, &sentence)

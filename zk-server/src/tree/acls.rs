@@ -47,7 +47,8 @@ impl AclList {
     /// `bytes` is a jute vector of ACLs; one that cannot be read grants nothing.
     pub fn new(bytes: Vec<u8>) -> Self {
         let mut list = Self { bytes: bytes.into_boxed_slice(), world: 0, empty: true };
-        let (mut world, mut empty) = (0, true);
+        let mut world = 0;
+        let mut empty = true;
         for acl in list.iter() {
             empty = false;
             if acl.id == Id::ANYONE {

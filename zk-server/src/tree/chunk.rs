@@ -146,9 +146,10 @@ impl Chunk {
 
     fn bytes(&self, record: &Record) -> &[u8] {
         let at = usize::from(record.at);
-        match record.has_flag(IS_SEPARATE) {
-            true => &self.long[at].bytes,
-            false => &self.text[at..at + record.bytes_len()],
+        if record.has_flag(IS_SEPARATE) {
+            &self.long[at].bytes
+        } else {
+            &self.text[at..at + record.bytes_len()]
         }
     }
 
@@ -166,7 +167,9 @@ impl Chunk {
             self.waste += record.bytes_len();
         }
         let record = &mut self.records[slot];
-        (record.at, record.name_len, record.data_len) = (0, 0, 0);
+        record.at = 0;
+        record.name_len = 0;
+        record.data_len = 0;
         record.flags = 0;
     }
 
@@ -221,7 +224,8 @@ impl Chunk {
         let mut text = Vec::with_capacity(self.text.len() - self.waste + more);
         for record in &mut self.records {
             if !record.has_flag(IS_SEPARATE) {
-                let (at, len) = (usize::from(record.at), record.bytes_len());
+                let at = usize::from(record.at);
+                let len = record.bytes_len();
                 record.at = text.len() as u16;
                 text.extend_from_slice(&self.text[at..at + len]);
             }
@@ -325,7 +329,8 @@ impl NodeMut<'_> {
         self.pzxid = stat.pzxid;
         if self.view().owner() != stat.ephemeral_owner {
             let old = self.view();
-            let (name, data) = (old.name().to_owned(), old.data().map(<[u8]>::to_owned));
+            let name = old.name().to_owned();
+            let data = old.data().map(<[u8]>::to_owned);
             self.chunk.free_bytes(self.slot);
             let owner = stat.ephemeral_owner;
             self.chunk.store_bytes(self.slot, owner, &name, data.as_deref());
@@ -335,7 +340,8 @@ impl NodeMut<'_> {
     pub fn set_data(&mut self, data: Option<&[u8]>) {
         if !self.try_overwrite(data) {
             let old = self.view();
-            let (owner, name) = (old.owner(), old.name().to_owned());
+            let owner = old.owner();
+            let name = old.name().to_owned();
             self.chunk.free_bytes(self.slot);
             self.chunk.store_bytes(self.slot, owner, &name, data);
         }
@@ -348,7 +354,8 @@ impl NodeMut<'_> {
         if new.len() != record.data_len() {
             return false;
         }
-        let (at, end) = (usize::from(record.at), record.bytes_len());
+        let at = usize::from(record.at);
+        let end = record.bytes_len();
         let bytes = if record.has_flag(IS_SEPARATE) {
             match Arc::get_mut(&mut self.chunk.long[at].bytes) {
                 Some(bytes) => bytes,

@@ -196,7 +196,8 @@ impl DataTree {
         at: TxnStamp,
         observer: &mut impl Observer,
     ) -> Result<Stat, ErrorCode> {
-        let (path, data) = (txn.path, txn.data);
+        let path = txn.path;
+        let data = txn.data;
         let slash = path::last_slash(path).ok_or(ErrorCode::NoNode)?;
         let parent_path = &path[..slash];
         let parent = self.nodes.find(parent_path).ok_or(ErrorCode::NoNode)?;
@@ -274,7 +275,8 @@ impl DataTree {
     /// Takes a node out with everything that followed from it; returns the length of its data.
     fn unlink_node(&mut self, id: NodeId, path: &str) -> i64 {
         let node = self.nodes.get(id);
-        let (acl, bytes) = (node.acl, node.data_len() as i64);
+        let acl = node.acl;
+        let bytes = node.data_len() as i64;
         let owner = node.stat().ephemeral_owner;
         self.digest = self.digest.wrapping_sub(self.digest_share(path, node));
         self.data_size -= path.len() as i64 + bytes;
@@ -414,7 +416,8 @@ impl DataTree {
 
     /// Recounts a subtree and writes its stat node.
     pub(super) fn recount_quota(&mut self, subtree: &str) {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         if let Some(top) = self.nodes.find(subtree) {
             for id in self.nodes.arena().subtree(top) {
                 count += 1;

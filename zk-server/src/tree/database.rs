@@ -341,10 +341,7 @@ impl ImageSink for Database {
 
     fn acl(&mut self, key: i64, acl: Vec<Acl<'_>>) {
         self.begin_load();
-        let acl = match mutants::is_active(Mutant::LoseAcls) {
-            true => vec![Acl::OPEN],
-            false => acl,
-        };
+        let acl = if mutants::is_active(Mutant::LoseAcls) { vec![Acl::OPEN] } else { acl };
         self.tree.acls.load(key, acls::list_bytes(&acl));
     }
 

@@ -54,7 +54,8 @@ pub fn prefix_crc(path: &str, data: &[u8]) -> u32 {
     if (4..=MAX_COPIED_BYTES).contains(&length) {
         let mut bytes = [0; MAX_COPIED_BYTES];
         let end = length.next_multiple_of(CRC_BLOCK_BYTES);
-        let (zeros, middle) = (end - length, end - data.len());
+        let zeros = end - length;
+        let middle = end - data.len();
         bytes[zeros..middle].copy_from_slice(path.as_bytes());
         bytes[middle..end].copy_from_slice(data);
         return crc_padded(0, &mut bytes[..end], zeros);

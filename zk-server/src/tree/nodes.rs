@@ -234,7 +234,9 @@ impl Nodes {
         let hash = self.arena.get(id).hash;
         self.index.remove(hash, id.0);
         let mut node = self.arena.get_mut(id);
-        let (parent, next, prev) = (node.parent, node.next, node.prev);
+        let parent = node.parent;
+        let next = node.next;
+        let prev = node.prev;
         node.clear(self.free);
         self.free = id.0;
         self.used -= 1;

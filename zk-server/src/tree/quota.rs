@@ -71,7 +71,8 @@ impl StatsTrack {
         let text = String::from_utf8_lossy(data);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
-            let (key, value) = (parts.next()?, parts.next()?);
+            let key = parts.next()?;
+            let value = parts.next()?;
             let value = if value.is_empty() { -1 } else { value.parse().ok()? };
             Some((key.to_owned(), value))
         });

@@ -53,7 +53,8 @@ impl Fingerprint {
     pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
         let mut reader = Reader::new(packet.bytes().get(EPOCH_BYTES..)?);
         reader.i32().ok().filter(|version| *version == VERSION)?;
-        let (has_digest, digest) = (reader.i32().ok()? != 0, reader.i64().ok()?);
+        let has_digest = reader.i32().ok()? != 0;
+        let digest = reader.i64().ok()?;
         let sessions = reader.i32().ok()?;
         let next = || Some((Zxid(reader.i64().ok()?), reader.i32().ok()?));
         let transactions = std::iter::from_fn(next).take(MAX_TRANSACTIONS).collect();
@@ -72,9 +73,10 @@ impl Fingerprint {
         let logged = log.iter().map(|(zxid, record)| (*zxid, record));
         let known = logged.chain(db.committed().iter()).filter(|(zxid, _)| *zxid <= end);
         let last = known.max_by_key(|(zxid, _)| *zxid);
-        let digest = match end == db.last_zxid() {
-            true => db.tree().digest(),
-            false => last.and_then(|(_, record)| Record::tree_digest(record)),
+        let digest = if end == db.last_zxid() {
+            db.tree().digest()
+        } else {
+            last.and_then(|(_, record)| Record::tree_digest(record))
         };
         let last = last.map(|(zxid, record)| (zxid, checksum(record)));
         let has_same_digest = digest.zip(self.digest).map(|(ours, theirs)| ours == theirs);

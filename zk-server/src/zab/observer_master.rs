@@ -295,7 +295,8 @@ impl ObserverMaster {
         answer: Revalidated,
         out: &mut Vec<Effect>,
     ) {
-        let (session, valid) = (SessionId(answer.session), answer.valid);
+        let session = SessionId(answer.session);
+        let valid = answer.valid;
         let mut asked = self.revalidations.iter();
         let at = asked.position(|asked| asked.session == session);
         let by = at.and_then(|at| self.revalidations.remove(at)?.by);

@@ -29,7 +29,9 @@ impl Silence {
 
     /// The peer has sent something, or its turn begins.
     pub(super) fn reset(&mut self, now: Now) {
-        (self.since_us, self.is_dark, self.overdue_us) = (now.mono_us, false, None);
+        self.since_us = now.mono_us;
+        self.is_dark = false;
+        self.overdue_us = None;
     }
 
     /// Makes this silence a failure after `limit_us`, but not before `failureDetectionMs`.
@@ -65,9 +67,10 @@ impl Silence {
             return None;
         }
         let first_us = longest_pause_us(settings).max(limit_us.saturating_sub(PROBE_INTERVAL_US));
-        let at = match self.is_dark {
-            true => self.since_us + limit_us,
-            false => (self.since_us + first_us).max(self.probed_us + PROBE_INTERVAL_US),
+        let at = if self.is_dark {
+            self.since_us + limit_us
+        } else {
+            (self.since_us + first_us).max(self.probed_us + PROBE_INTERVAL_US)
         };
         Some(self.overdue_us.map_or(at, |overdue| overdue.min(at)))
     }

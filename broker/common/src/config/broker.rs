@@ -506,7 +506,8 @@ impl KafkaConfig {
     }
 
     fn check_ids(&self) -> Result<(), ConfigError> {
-        let (id, max) = (self.broker_id, self.reserved_broker_max_id);
+        let id = self.broker_id;
+        let max = self.reserved_broker_max_id;
         if self.broker_id_generation_enable {
             if id < -1 || id > max {
                 let problem = format!("it must be -1 to {max} (reserved.broker.max.id)");

@@ -270,8 +270,7 @@ mod tests {
         let overrides = [(name.to_owned(), "earliest".to_owned())].into();
         let all = describe_group(&settings(""), &overrides);
         let entry = all.iter().find(|entry| entry.name == name).unwrap();
-        let synonyms = entry.synonyms.iter();
-        let shown: Vec<_> = synonyms.map(|s| (s.value.as_deref(), s.source)).collect();
+        let shown: Vec<_> = entry.synonyms.iter().map(|s| (s.value.as_deref(), s.source)).collect();
         assert_eq!(shown, [(Some("earliest"), 8), (Some("latest"), 5)]);
     }
 

@@ -34,7 +34,8 @@ impl LimitSize {
             return Some(Self::Off);
         }
         let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
-        let (number, unit) = (number.parse::<u64>().ok()?, trim(unit));
+        let number = number.parse::<u64>().ok()?;
+        let unit = trim(unit);
         if unit == "%" {
             return (1..=100).contains(&number).then_some(Self::Percent(number));
         }

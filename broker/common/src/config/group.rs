@@ -227,7 +227,8 @@ impl Bounded {
 
     /// The rule that `value` breaks, as the end of a sentence.
     fn broken_bound(&self, settings: &Settings, value: i32) -> Option<String> {
-        let (min, max) = (broker_number(settings, self.min), broker_number(settings, self.max));
+        let min = broker_number(settings, self.min);
+        let max = broker_number(settings, self.max);
         if value < min {
             Some(format!("greater than or equal to {}, which is {min}", self.min))
         } else {
@@ -265,10 +266,7 @@ fn to_number(value: Value) -> Option<i32> {
 
 /// An interval with which members keep their sessions.
 fn usable_interval(heartbeat_ms: i32, session_ms: i32) -> i32 {
-    match heartbeat_ms < session_ms {
-        true => heartbeat_ms,
-        false => (session_ms / 3).max(1),
-    }
+    if heartbeat_ms < session_ms { heartbeat_ms } else { (session_ms / 3).max(1) }
 }
 
 impl Default for GroupSettings {
@@ -283,7 +281,8 @@ impl GroupSettings {
     pub fn new(settings: &Settings, overrides: &GroupOverrides) -> Self {
         let number = |key: Bounded| key.value(settings, overrides);
         let text = |name: &str| own_value(overrides, name).map(|value| value.to_string());
-        let (consumer_session, share_session) = (number(CONSUMER_SESSION), number(SHARE_SESSION));
+        let consumer_session = number(CONSUMER_SESSION);
+        let share_session = number(SHARE_SESSION);
         let reset =
             text("share.auto.offset.reset").and_then(|text| ShareOffsetReset::from_name(&text));
         Self {
@@ -353,10 +352,7 @@ impl GroupSettings {
 impl KafkaConfig {
     /// The new protocols that this broker serves.
     pub fn group_protocols(&self) -> Vec<GroupProtocol> {
-        match self.new_group_protocols_enable {
-            true => GroupProtocol::ALL.to_vec(),
-            false => Vec::new(),
-        }
+        if self.new_group_protocols_enable { GroupProtocol::ALL.to_vec() } else { Vec::new() }
     }
 
     /// The assignors that members may choose. There is at least one, and the first one is the default.
@@ -366,10 +362,7 @@ impl KafkaConfig {
             let assignor = Assignor::from_name(&name).filter(|one| !assignors.contains(one));
             assignors.extend(assignor);
         }
-        match assignors.is_empty() {
-            true => vec![Assignor::Uniform, Assignor::Range],
-            false => assignors,
-        }
+        if assignors.is_empty() { vec![Assignor::Uniform, Assignor::Range] } else { assignors }
     }
 
     pub fn migration_policy(&self) -> MigrationPolicy {

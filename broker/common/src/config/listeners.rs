@@ -115,9 +115,12 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
         return Err(malformed());
     }
     let is_number = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
-    let port = port.parse().map_err(|_| match is_number {
-        true => format!("{text} is not a listener: {port} is not a port, the largest is 65535"),
-        false => malformed(),
+    let port = port.parse().map_err(|_| {
+        if is_number {
+            format!("{text} is not a listener: {port} is not a port, the largest is 65535")
+        } else {
+            malformed()
+        }
     })?;
     let name = name.to_uppercase();
     let protocol = *map.get(&name).ok_or_else(|| {

@@ -152,10 +152,7 @@ impl Provider {
             }
             Kind::Directory => {
                 let file = Path::new(path).join(key);
-                match file.is_file() && !key.contains('/') {
-                    true => read(&file).map(Some),
-                    false => Ok(None),
-                }
+                if file.is_file() && !key.contains('/') { read(&file).map(Some) } else { Ok(None) }
             }
         }
     }

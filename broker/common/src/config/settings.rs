@@ -87,10 +87,12 @@ impl Settings {
             let value = providers.expand(&entry.value);
             value.map_err(|why| (entry.key.clone(), why))
         };
-        let (mut file, mut overrides) = (self.file.clone(), self.overrides.clone());
+        let mut file = self.file.clone();
+        let mut overrides = self.overrides.clone();
         let done = file.replace_values(expand).and_then(|()| overrides.replace_values(expand));
         done.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
-        (self.file, self.overrides) = (file, overrides);
+        self.file = file;
+        self.overrides = overrides;
         Ok(self)
     }
 
@@ -203,8 +205,8 @@ impl Settings {
         let mut problem = problem.into();
         let written = self.names().into_iter();
         let unknown = written.filter(|name| keys::broker_key(name).is_none());
-        let all = self.file.iter();
-        let hidden = all.filter(|property| intended_key(property).as_deref() == Some(name));
+        let hidden =
+            self.file.iter().filter(|property| intended_key(property).as_deref() == Some(name));
         if let Some(property) = hidden.last() {
             let place = self.location_of(&property.key);
             problem = format!("{place}: {}", invisible_key_warning(property, name));

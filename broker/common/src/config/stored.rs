@@ -211,7 +211,8 @@ impl KafkaConfig {
         }
         let providers = Providers::new(|key| settings.text_in(Source::Static, key));
         let providers = providers.map_err(|(key, why)| settings.invalid_value_error(&key, why))?;
-        let (mut stored, mut warnings) = (Configs::new(), Vec::new());
+        let mut stored = Configs::new();
+        let mut warnings = Vec::new();
         for (name, text) in configs {
             let is_in_clear = is_password(name) && !password_encoder::is_encoded(text);
             if is_in_clear || is_ignored(name) {
@@ -230,11 +231,10 @@ impl KafkaConfig {
             if !is_protection(name) || !listener_of(name).is_none_or(is_served) {
                 continue;
             }
-            let text = match is_password(name) {
-                true => {
-                    settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
-                }
-                false => text.clone(),
+            let text = if is_password(name) {
+                settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
+            } else {
+                text.clone()
             };
             let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
             stored.insert(name.clone(), expanded.unwrap_or(text));

@@ -24,7 +24,6 @@ impl EpochEntry {
 
     /// The whole file.
     pub fn format_all(entries: &[Self]) -> String {
-        let entries = entries.iter();
-        checkpoint::format_lines(entries.map(|e| format!("{} {}", e.epoch, e.start_offset)))
+        checkpoint::format_lines(entries.iter().map(|e| format!("{} {}", e.epoch, e.start_offset)))
     }
 }

@@ -69,7 +69,8 @@ impl ProducerEntry {
         if version != SNAPSHOT_VERSION {
             return Err(format!("unknown version {version}"));
         }
-        let (stored, computed) = (r.u32().map_err(damaged)?, proto::checksum::crc32c(r.rest()));
+        let stored = r.u32().map_err(damaged)?;
+        let computed = proto::checksum::crc32c(r.rest());
         if stored != computed {
             return Err(format!("stored CRC {stored} is not the computed {computed}"));
         }

@@ -88,7 +88,8 @@ pub fn change_path(resource: &Resource) -> String {
 
 /// The content of a notification.
 pub fn encode_change(resource: &Resource) -> Vec<u8> {
-    let (resource_type, name) = (resource.resource_type.constant_name(), &*resource.name);
+    let resource_type = resource.resource_type.constant_name();
+    let name = &*resource.name;
     match resource.pattern_type {
         PatternType::Prefixed => json!({
             "version": 1,

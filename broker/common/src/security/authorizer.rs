@@ -77,7 +77,8 @@ impl Named {
         if *former == *entries {
             return;
         }
-        let (before, after) = (allowing_entries(former), allowing_entries(&entries));
+        let before = allowing_entries(former);
+        let after = allowing_entries(&entries);
         let key = |entry: &AclEntry| (entry.clone(), pattern_type, name.clone());
         for &entry in before.difference(&after) {
             self.allowing.remove_mut(&key(entry));
@@ -116,8 +117,7 @@ impl Named {
 }
 
 fn allowing_entries(entries: &[AclEntry]) -> HashSet<&AclEntry> {
-    let allowing = entries.iter();
-    allowing.filter(|entry| entry.permission == Permission::Allow).collect()
+    entries.iter().filter(|entry| entry.permission == Permission::Allow).collect()
 }
 
 impl Acls {
@@ -186,7 +186,8 @@ impl Authorizer {
         if entries.peek().is_none() && self.allows_without_acl {
             return Operations::EVERY;
         }
-        let (mut allowed, mut denied) = (Operations::default(), Operations::default());
+        let mut allowed = Operations::default();
+        let mut denied = Operations::default();
         for entry in entries.filter(|entry| entry.applies_to(principal, host)) {
             match entry.permission {
                 Permission::Allow => allowed.add(entry.operations()),

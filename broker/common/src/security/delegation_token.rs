@@ -89,7 +89,8 @@ impl TokenRules {
     /// Derives the credential of logins with the token, which takes thousands of hashes.
     pub fn credential(&self, id: &str, mechanism: Mechanism) -> ScramCredential {
         // the id is random, and so serves as salt
-        let (password, salt) = (STANDARD.encode(self.hmac(id)), id.as_bytes().to_vec());
+        let password = STANDARD.encode(self.hmac(id));
+        let salt = id.as_bytes().to_vec();
         ScramCredential::new(mechanism, &password, salt, Mechanism::MIN_ITERATIONS)
     }
 

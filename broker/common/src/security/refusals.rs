@@ -83,9 +83,10 @@ pub fn grant_advice(
         None => {
             let resource = Resource::new(resource_type, PatternType::Literal, name);
             // all clients without a name are this principal
-            let from = match *principal == Principal::anonymous() {
-                true => format!(" --allow-host {}", shell_word(host)),
-                false => String::new(),
+            let from = if *principal == Principal::anonymous() {
+                format!(" --allow-host {}", shell_word(host))
+            } else {
+                String::new()
             };
             format!(
                 "to allow it: {tool} --add --allow-principal {}{from} --operation {} {}",
@@ -127,7 +128,8 @@ mod tests {
             [("b:9093", "b:9093"), ("b;rm:9093", "HOST:PORT"), ("", "HOST:PORT")]
         {
             let server = Bootstrap { address, needs_config: true };
-            let (user, topic) = ((&Principal::user("a"), "::1"), (ResourceType::Topic, "t"));
+            let user = (&Principal::user("a"), "::1");
+            let topic = (ResourceType::Topic, "t");
             let advice = grant_advice(&Authorizer::default(), user, Operation::Read, topic, server);
             let options =
                 format!("--bootstrap-server {shown} --command-config admin.properties --add");

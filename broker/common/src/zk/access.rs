@@ -105,7 +105,8 @@ impl ZkAccess {
         let client = self.client()?;
         let config = settings::check_replacement(&client, entity, config).await?;
         let config = config.map_err(ZkError::UnknownSettings)?;
-        let (path, data) = (format!("/config/{entity}"), json::encode_config(&config));
+        let path = format!("/config/{entity}");
+        let data = json::encode_config(&config);
         let notification = config_change_op(entity);
         let create = [create_op(path.clone(), data.clone()), notification.clone()];
         loop {
@@ -143,7 +144,8 @@ impl ZkAccess {
         config: &BTreeMap<String, String>,
     ) -> Result<(), ZkError> {
         let client = self.client()?;
-        let (config_path, config) = (paths::topic_config(name), json::encode_config(config));
+        let config_path = paths::topic_config(name);
+        let config = json::encode_config(config);
         let assignment = assignment.encode();
         loop {
             // a topic that was deleted by hand may have left its configuration
@@ -215,7 +217,8 @@ impl ZkAccess {
         let client = self.client()?;
         let prefix = format!("{}/log_dir_event_", paths::LOG_DIR_EVENTS);
         let data = json::encode_log_dir_event(broker);
-        let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::PersistentSequential);
+        let acl = [OwnedAcl::OPEN];
+        let mode = CreateMode::PersistentSequential;
         client.create(&prefix, Some(&data), &acl, mode).await?;
         Ok(())
     }
@@ -268,7 +271,8 @@ pub fn config_change_op(entity: &str) -> Op {
 }
 
 pub fn create_op(path: String, data: Vec<u8>) -> Op {
-    let (acl, mode) = (vec![OwnedAcl::OPEN], CreateMode::Persistent);
+    let acl = vec![OwnedAcl::OPEN];
+    let mode = CreateMode::Persistent;
     Op::Create { path, data: Some(data.into()), acl, mode, ttl: -1 }
 }
 

@@ -59,8 +59,8 @@ pub async fn read_all(client: &ZkClient) -> Result<Vec<Found>, Error> {
                 continue;
             }
             let names = access::children(client, &format!("{root}/{folder}"), false).await?;
-            let of_type = names.iter();
-            resources.extend(of_type.map(|name| Resource::new(resource_type, pattern_type, name)));
+            resources
+                .extend(names.iter().map(|name| Resource::new(resource_type, pattern_type, name)));
         }
     }
     read_each(client, resources).await

@@ -174,7 +174,8 @@ impl BrokerInfo {
     fn v1_end_points(json: &Value) -> Option<Vec<EndPoint>> {
         let host = json.get("host")?.as_str()?.to_owned();
         let port = int(json.get("port")?)?.try_into().ok()?;
-        let (name, protocol) = ("PLAINTEXT".to_owned(), SecurityProtocol::Plaintext);
+        let name = "PLAINTEXT".to_owned();
+        let protocol = SecurityProtocol::Plaintext;
         Some(vec![EndPoint { name, host, port, protocol }])
     }
 
@@ -243,10 +244,13 @@ impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
 impl TopicAssignment {
     /// Converts the ids for the controller.
     pub fn into_typed(self) -> TopicAssignment<BrokerId> {
-        let partitions = self.partitions.into_iter();
         TopicAssignment {
             id: self.id,
-            partitions: partitions.map(|(index, one)| (index, one.into_typed())).collect(),
+            partitions: self
+                .partitions
+                .into_iter()
+                .map(|(index, one)| (index, one.into_typed()))
+                .collect(),
         }
     }
 

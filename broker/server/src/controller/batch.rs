@@ -212,9 +212,10 @@ fn update_metadata_request(
             .filter(|id| !context.is_online(*id, partition))
             .map(BrokerId::get)
             .collect();
-        let (leader, leader_epoch) = match deleted {
-            true => (LEADER_DURING_DELETE, LeaderEpoch::DURING_DELETE),
-            false => (state.leader, state.leader_epoch),
+        let (leader, leader_epoch) = if deleted {
+            (LEADER_DURING_DELETE, LeaderEpoch::DURING_DELETE)
+        } else {
+            (state.leader, state.leader_epoch)
         };
         let state = UpdateMetadataPartitionState {
             topic_name: tp.topic.as_ref().into(),

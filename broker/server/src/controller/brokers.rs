@@ -19,7 +19,8 @@ impl Controller {
         let was_replaced = std::mem::take(&mut self.context.replaced);
         let now = self.context.set_registrations(now).into_iter();
         let now: BTreeMap<BrokerId, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
-        let (mut gone, mut updated) = (Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut updated = Vec::new();
         for (id, old) in &self.context.brokers {
             match now.get(id) {
                 // another registration: the broker was away in between
@@ -203,7 +204,8 @@ impl Controller {
         results: Vec<(TopicPartition, ErrorCode)>,
         out: &mut Vec<Effect>,
     ) {
-        let (mut lost, mut back) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut back = Vec::new();
         for (tp, error) in results {
             let Some(partition) = self.context.partition_mut(&tp) else {
                 continue;

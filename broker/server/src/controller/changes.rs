@@ -125,9 +125,10 @@ impl Controller {
         if !partition.assignment.replicas.contains(&broker) {
             Some(Absence::Reassigned)
         } else if !context.brokers.contains_key(&broker) {
-            let before = match context.replaced.contains(&broker) {
-                true => Absence::Died,
-                false => Absence::Unregistered,
+            let before = if context.replaced.contains(&broker) {
+                Absence::Died
+            } else {
+                Absence::Unregistered
             };
             Some(*self.changes.departures.get(&broker).unwrap_or(&before))
         } else if partition.offline.contains(&broker) {

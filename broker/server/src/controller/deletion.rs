@@ -96,8 +96,7 @@ impl Controller {
             let topic = self.context.topics.get(name);
             let all = topic.into_iter().flat_map(|topic| &topic.partitions);
             let all = all.flat_map(|(index, partition)| {
-                let replicas = partition.assignment.replicas.iter();
-                replicas.map(move |broker| (*index, *broker))
+                partition.assignment.replicas.iter().map(move |broker| (*index, *broker))
             });
             all.filter(|replica| !deletion.done.contains(replica))
                 .map(|(_, broker)| self.context.brokers.contains_key(&broker))
@@ -118,7 +117,8 @@ impl Controller {
             let Some(topic) = self.context.topics.get(name) else {
                 continue;
             };
-            let (mut left, mut away) = (false, BTreeSet::new());
+            let mut left = false;
+            let mut away = BTreeSet::new();
             for (index, partition) in &topic.partitions {
                 let leaving = partition.leaving.iter();
                 for broker in partition.assignment.replicas.iter().chain(leaving) {

@@ -306,7 +306,8 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// come after.
     async fn apply_effects(&mut self, mut effects: Vec<Effect>) -> Result<(), ControlLoss> {
         while !effects.is_empty() {
-            let (mut writes, mut events) = (Vec::new(), Vec::new());
+            let mut writes = Vec::new();
+            let mut events = Vec::new();
             for effect in std::mem::take(&mut effects) {
                 match effect {
                     Effect::Write(write) => writes.push(write),

@@ -22,8 +22,7 @@ pub enum Election {
 }
 
 pub(super) fn to_topic_partitions(partitions: &[(String, i32)]) -> Vec<TopicPartition> {
-    let all = partitions.iter();
-    all.map(|(topic, index)| TopicPartition::new(topic, *index)).collect()
+    partitions.iter().map(|(topic, index)| TopicPartition::new(topic, *index)).collect()
 }
 
 impl Controller {

@@ -93,7 +93,9 @@ pub async fn withdraw(
     let live = children(client, paths::BROKER_IDS, false).await?;
     let live: Vec<BrokerId> = live.iter().filter_map(|id| id.parse().ok()).collect();
     let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));
-    let (mut writes, mut kept, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut writes = Vec::new();
+    let mut kept = Vec::new();
+    let mut changed = Vec::new();
     let mut written = Vec::new();
     for (tp, now, version) in read_states(client, names.collect()).await? {
         let Some(offer) = offers.get(&tp) else {
@@ -183,7 +185,8 @@ mod tests {
 
     #[test]
     fn leader_hands_over_only_to_enough_live_isr_members() {
-        let (offer, all) = (leader(4, &[3, 2], 2), state(1, &LIVE));
+        let offer = leader(4, &[3, 2], 2);
+        let all = state(1, &LIVE);
         assert_eq!(written(&offer, &all, &LIVE), Some((3, vec![2, 3])));
         assert_eq!(written(&offer, &all, &[1, 2]), None);
         assert_eq!(written(&offer, &state(1, &[1, 2]), &LIVE), None);

@@ -59,7 +59,8 @@ impl Controller {
     /// controllers of Kafka 2.7 and 2.8 refuse no replica, so their leaders have no other way out.
     fn raise_leader_epoch(&mut self, tp: &TopicPartition, out: &mut Vec<Effect>) {
         if let Some(partition) = self.context.partition_mut(tp) {
-            (partition.unsent, partition.skips_stopping) = (true, true);
+            partition.unsent = true;
+            partition.skips_stopping = true;
         }
         self.reconcile_partition(tp, out);
     }

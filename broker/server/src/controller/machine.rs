@@ -185,8 +185,11 @@ impl Controller {
     /// Names of the topics with these ids.
     pub(super) fn topic_names_of(&self, ids: &[Uuid]) -> HashMap<Uuid, Str> {
         let ids: HashSet<&Uuid> = ids.iter().collect();
-        let topics = self.context.topics.iter();
-        let named = topics.filter_map(|(name, topic)| Some((topic.id?, Str::from(&**name))));
+        let named = self
+            .context
+            .topics
+            .iter()
+            .filter_map(|(name, topic)| Some((topic.id?, Str::from(&**name))));
         named.filter(|(id, _)| ids.contains(id)).collect()
     }
 

@@ -237,7 +237,8 @@ impl Controller {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
-        (partition.unsent, partition.skips_stopping) = (false, false);
+        partition.unsent = false;
+        partition.skips_stopping = false;
         let leaving = std::mem::take(&mut partition.leaving);
         if partition.former.take().is_some() {
             self.rewrites.entry(tp.topic.clone()).or_default();
@@ -259,8 +260,9 @@ impl Controller {
                     partition.next = Some(next.clone());
                 }
             }
-            let partitions = topic.partitions.iter();
-            let mut partitions: BTreeMap<i32, Assignment> = partitions
+            let mut partitions: BTreeMap<i32, Assignment> = topic
+                .partitions
+                .iter()
                 .map(|(index, partition)| (*index, partition.stored_assignment().clone()))
                 .collect();
             partitions.extend(changes);

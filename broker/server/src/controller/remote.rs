@@ -75,7 +75,10 @@ impl Dialer {
         };
         let connected = Connection::connect(&self.host, self.port, options).await;
         match &connected {
-            Ok(_) => (self.connected, self.failed) = (Some(Instant::now()), 0),
+            Ok(_) => {
+                self.connected = Some(Instant::now());
+                self.failed = 0;
+            }
             Err(_) => self.failed = self.failed.saturating_add(1),
         }
         connected
@@ -210,8 +213,8 @@ fn leader_and_isr_in(version: i16, request: &LeaderAndIsrRequest) -> LeaderAndIs
     let mut request = request.clone();
     if version < 6 {
         // a broker that does not know of recovery leads as after any other election
-        let states = request.topic_states.iter_mut();
-        let partitions = states.flat_map(|topic| &mut topic.partition_states);
+        let partitions =
+            request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states);
         partitions.for_each(|state| state.leader_recovery_state = 0);
     }
     if version < 2 {

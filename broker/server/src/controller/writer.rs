@@ -294,9 +294,10 @@ impl Writer {
     async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, ControlLoss> {
         let fence = Op::Check {
             path: paths::CONTROLLER_EPOCH.into(),
-            version: match mutants::is_active(Mutant::WriteUnfenced) {
-                true => -1,
-                false => self.epoch_version,
+            version: if mutants::is_active(Mutant::WriteUnfenced) {
+                -1
+            } else {
+                self.epoch_version
             },
         };
         ops.insert(0, fence);

@@ -54,18 +54,21 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
 /// Writes of partition states, as many together as a multi may have.
 pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
     let mut batches: Vec<Vec<Write>> = Vec::new();
-    let (mut ops, mut bytes) = (MAX_OPS, 0);
+    let mut ops = MAX_OPS;
+    let mut bytes = 0;
     for write in writes {
         let own = ops_of(&write);
         let length: usize = own.iter().map(length_of).sum();
         match batches.last_mut() {
             Some(last) if ops + own.len() <= MAX_OPS && bytes + length <= MAX_BYTES => {
                 last.push(write);
-                (ops, bytes) = (ops + own.len(), bytes + length);
+                ops += own.len();
+                bytes += length;
             }
             _ => {
                 batches.push(vec![write]);
-                (ops, bytes) = (own.len(), length);
+                ops = own.len();
+                bytes = length;
             }
         }
     }

@@ -38,7 +38,9 @@ pub fn decode<M: Machine>(
     partition: i32,
     offsets: Range<i64>,
 ) -> (Vec<Stored<M::Record>>, i64) {
-    let (mut stored, mut scratch, mut end) = (Vec::new(), Vec::new(), offsets.start);
+    let mut stored = Vec::new();
+    let mut scratch = Vec::new();
+    let mut end = offsets.start;
     // an invalid header ends this piece, and the next piece begins there
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let last = batch.header.last_offset();

@@ -54,7 +54,8 @@ impl<M: Machine> LeadershipListener for Loader<M> {
 impl<M: Machine> Loader<M> {
     fn spawn_load(&self, partition: i32, epoch: LeaderEpoch) {
         self.coordinator.with_machine(|machine, _| machine.begin_load(partition, epoch));
-        let (coordinator, shards) = (self.coordinator.clone(), self.shards.clone());
+        let coordinator = self.coordinator.clone();
+        let shards = self.shards.clone();
         let buffer = self.buffer;
         self.runtime.spawn(async move {
             match load(&coordinator, &shards, partition, epoch, buffer).await {
@@ -173,7 +174,8 @@ async fn load<M: Machine>(
         let Some(file) = plan.file else {
             break; // nothing but what compaction took away
         };
-        let (position, len) = (plan.position, plan.len);
+        let position = plan.position;
+        let len = plan.len;
         if len > largest {
             warn!("{name} has a batch of {len} bytes, more than {}={buffer}", M::LOAD_BUFFER);
             largest = len;
@@ -288,7 +290,8 @@ impl CoordinatorLog for ShardLog {
         }
         if let Err(full) = self.shards.try_append(append) {
             line.push_back(Some(full));
-            let (shards, line) = (self.shards.clone(), self.line.clone());
+            let shards = self.shards.clone();
+            let line = self.line.clone();
             self.runtime.spawn(async move {
                 while let Some(append) = take_first_append(&line) {
                     shards.append_for_coordinator(append).await;

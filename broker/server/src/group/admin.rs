@@ -56,9 +56,12 @@ impl GroupCoordinator {
                     let subscribed = |at: &TopicPartition| group.subscribes_to(&at.topic);
                     let results: Vec<ErrorCode> = partitions
                         .iter()
-                        .map(|at| match subscribed(at) {
-                            true => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
-                            false => ErrorCode::NONE,
+                        .map(|at| {
+                            if subscribed(at) {
+                                ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC
+                            } else {
+                                ErrorCode::NONE
+                            }
                         })
                         .collect();
                     let free: Vec<TopicPartition> =
@@ -158,7 +161,6 @@ impl GroupCoordinator {
 
     /// Offsets that are committed in all groups.
     pub fn offset_count(&self) -> usize {
-        let groups = self.groups.values();
-        groups.map(|group| group.offsets.committed.len()).sum()
+        self.groups.values().map(|group| group.offsets.committed.len()).sum()
     }
 }

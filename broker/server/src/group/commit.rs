@@ -100,8 +100,10 @@ impl Group {
                     }
                 }
                 Some(id) => {
-                    let entries = commit.offsets.into_iter();
-                    let entries = entries.map(|(at, value)| (at, Entry { value, log_offset }));
+                    let entries = commit
+                        .offsets
+                        .into_iter()
+                        .map(|(at, value)| (at, Entry { value, log_offset }));
                     let open = self.offsets.transactional.entry(id).or_default();
                     open.extend(entries);
                 }

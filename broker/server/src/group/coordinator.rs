@@ -314,8 +314,8 @@ impl GroupCoordinator {
             return Ok(vec![ErrorCode::UNKNOWN_MEMBER_ID; members.len()]);
         };
         let ctx = &mut self.ctx;
-        let members = members.iter();
         Ok(members
+            .iter()
             .map(|(who, reason)| match &mut group.membership {
                 Membership::Classic(group) => group.leave(who, reason.as_deref(), ctx),
                 Membership::Modern(group) => group.classic_leave(who, ctx),

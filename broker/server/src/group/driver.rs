@@ -61,9 +61,10 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
 }
 
 fn log_notice(notice: Notice) {
-    match notice.is_warning {
-        true => tracing::warn!("group {}: {}", notice.group, notice.message),
-        false => info!("group {}: {}", notice.group, notice.message),
+    if notice.is_warning {
+        tracing::warn!("group {}: {}", notice.group, notice.message);
+    } else {
+        info!("group {}: {}", notice.group, notice.message);
     }
     if let Some(sentence) = notice.sentence {
         history::record(Event::new(Kind::Group, &sentence).with_group(&notice.group));

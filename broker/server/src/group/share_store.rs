@@ -211,9 +211,10 @@ impl GroupCoordinator {
     }
 
     fn check_empty_share_group(&self, group_id: &str) -> Result<(), ErrorCode> {
-        match self.check_share_group(group_id)?.has_members() {
-            true => Err(ErrorCode::NON_EMPTY_GROUP),
-            false => Ok(()),
+        if self.check_share_group(group_id)?.has_members() {
+            Err(ErrorCode::NON_EMPTY_GROUP)
+        } else {
+            Ok(())
         }
     }
 
@@ -226,7 +227,8 @@ impl GroupCoordinator {
         change: impl FnOnce(&mut Group, &mut GroupContext, &mut Vec<Record>) -> Vec<T>,
     ) -> Vec<T> {
         let code = checked.err().unwrap_or(ErrorCode::NONE);
-        let (mut records, mut results) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut results = Vec::new();
         if let Some(group) = self.groups.get_mut(group_id).filter(|_| checked.is_ok()) {
             results = change(group, &mut self.ctx, &mut records);
             if !records.is_empty() {
@@ -346,8 +348,7 @@ impl GroupCoordinator {
         let checked = self.check_empty_share_group(group_id);
         self.change_share_group(token, group_id, checked, |group, _, records| {
             let named: HashSet<&str> = topics.iter().copied().collect();
-            let known = group.offsets.committed.keys();
-            let known = known.filter(|at| named.contains(&*at.topic));
+            let known = group.offsets.committed.keys().filter(|at| named.contains(&*at.topic));
             let mut gone: Vec<TopicPartition> = known.cloned().collect();
             gone.sort_unstable();
             *records = group.remove_offsets(&gone);

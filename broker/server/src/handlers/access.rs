@@ -121,10 +121,7 @@ impl Call {
         for (name, references) in denied.0.iter().take(MAX_LOGGED_NAMES) {
             self.log_refusal(control, operation, (resource_type, name), *references);
         }
-        match control.is_dry_run {
-            true => DeniedNames::default(),
-            false => denied,
-        }
+        if control.is_dry_run { DeniedNames::default() } else { denied }
     }
 
     /// True when ACLs allow the operation on some resource of the type.
@@ -135,7 +132,8 @@ impl Call {
     ) -> bool {
         self.broker.access.as_ref().is_none_or(|control| {
             let access = self.peer.access();
-            let (principal, host) = (access.principal(), access.host());
+            let principal = access.principal();
+            let host = access.host();
             let authorizer = control.authorizer();
             authorizer.may_somewhere(principal, host, operation, resource_type)
         })
@@ -154,9 +152,10 @@ impl Call {
 
     /// The field for the cluster. A client that may not describe it gets no operation.
     pub(super) fn authorized_cluster_operations(&self) -> i32 {
-        match self.authorize_on_cluster(&[Operation::Describe]) {
-            true => self.authorized_operations(ResourceType::Cluster, Resource::CLUSTER),
-            false => 0,
+        if self.authorize_on_cluster(&[Operation::Describe]) {
+            self.authorized_operations(ResourceType::Cluster, Resource::CLUSTER)
+        } else {
+            0
         }
     }
 
@@ -219,9 +218,10 @@ impl Call {
             needs_config: point.is_none_or(|point| point.security_protocol != PLAINTEXT),
         };
         let remedy = grant_advice(&control.authorizer(), client, operation, resource, server);
-        match control.is_dry_run {
-            true => warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}"),
-            false => warn!("{} of {}: {remedy}", self.api_key, client.0),
+        if control.is_dry_run {
+            warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}")
+        } else {
+            warn!("{} of {}: {remedy}", self.api_key, client.0)
         }
     }
 }

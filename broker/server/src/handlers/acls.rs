@@ -91,9 +91,10 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refusal> {
         || filter.pattern_type == PatternType::Unknown
         || filter.operation == Operation::Unknown
         || filter.permission == Permission::Unknown;
-    match is_unknown {
-        true => Err(invalid_request("The filter has elements that this version does not know.")),
-        false => Ok(filter),
+    if is_unknown {
+        Err(invalid_request("The filter has elements that this version does not know."))
+    } else {
+        Ok(filter)
     }
 }
 
@@ -230,7 +231,8 @@ async fn delete_all(
     control: &AccessControl,
     asked: &[DeleteAclsFilter],
 ) -> Vec<DeleteAclsFilterResult> {
-    let (mut filters, mut results) = (Vec::new(), Vec::with_capacity(asked.len()));
+    let mut filters = Vec::new();
+    let mut results = Vec::with_capacity(asked.len());
     for (at, one) in asked.iter().enumerate() {
         results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }

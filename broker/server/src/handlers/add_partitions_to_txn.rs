@@ -50,8 +50,8 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
         }];
     }
     // in the order of the connection's requests
-    let all = request.transactions.into_iter();
-    let asked: Vec<_> = all.map(|one| (submit_partitions(&call, &one), one)).collect();
+    let asked: Vec<_> =
+        request.transactions.into_iter().map(|one| (submit_partitions(&call, &one), one)).collect();
     Handled::pending(async move {
         let mut response = AddPartitionsToTxnResponse::default();
         for (asked, transaction) in asked {
@@ -67,8 +67,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             }
             .into_iter();
             let topics = transaction.topics.iter().map(|topic| {
-                let partitions = topic.partitions.iter();
-                let results = partitions.map(|&partition_index| {
+                let results = topic.partitions.iter().map(|&partition_index| {
                     let code = codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR);
                     AddPartitionsToTxnPartitionResult {
                         partition_index,
@@ -105,8 +104,10 @@ fn count(topics: &[AddPartitionsToTxnTopic]) -> usize {
 fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
     let all = request.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
-        let partitions = topic.partitions.iter();
-        partitions.map(move |&partition| TopicPartition { topic: name.clone(), partition })
+        topic
+            .partitions
+            .iter()
+            .map(move |&partition| TopicPartition { topic: name.clone(), partition })
     });
     let partitions: Vec<TopicPartition> = all.collect();
     let is_of_client = call.api_version < OF_BROKERS;
@@ -121,9 +122,12 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
     let names = names.filter(|name| is_of_client && !is_closed(name));
     let denied = call.denied_names(Operation::Write, ResourceType::Topic, names);
     let image = call.broker.metadata.load_full();
-    let check = |at: &TopicPartition| match is_closed(&at.topic) {
-        true => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-        false => check_allowed(&denied, &image, &at.topic, at.partition),
+    let check = |at: &TopicPartition| {
+        if is_closed(&at.topic) {
+            Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        } else {
+            check_allowed(&denied, &image, &at.topic, at.partition)
+        }
     };
     if !partitions.iter().all(|at| check(at).is_ok()) {
         let code = |at| check(at).err().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED);
@@ -157,7 +161,8 @@ fn add_offsets_response(call: &Call, reply: Option<Reply>) -> AddOffsetsToTxnRes
 
 /// The partition of `__consumer_offsets` that has the group's offsets enters the transaction.
 pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Handled {
-    let (id, group) = (&request.transactional_id, &request.group_id);
+    let id = &request.transactional_id;
+    let group = &request.group_id;
     if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));

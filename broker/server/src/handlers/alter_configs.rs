@@ -72,8 +72,10 @@ impl Operation {
 
 pub(super) fn handle(call: Call, request: whole::AlterConfigsRequest) -> Handled {
     Handled::pending(async move {
-        let resources = request.resources.iter();
-        let changes = resources.map(|resource| parse_full_change(resource, request.validate_only));
+        let changes = request
+            .resources
+            .iter()
+            .map(|resource| parse_full_change(resource, request.validate_only));
         let done = alter_all(&call, changes.collect()).await;
         let mut response = whole::AlterConfigsResponse::default();
         for (resource, done) in request.resources.iter().zip(done) {
@@ -113,9 +115,10 @@ pub(super) fn handle_incremental(
     request: steps::IncrementalAlterConfigsRequest,
 ) -> Handled {
     Handled::pending(async move {
-        let resources = request.resources.iter();
-        let changes =
-            resources.map(|resource| parse_incremental_change(resource, request.validate_only));
+        let changes = request
+            .resources
+            .iter()
+            .map(|resource| parse_incremental_change(resource, request.validate_only));
         let done = alter_all(&call, changes.collect()).await;
         let mut response = steps::IncrementalAlterConfigsResponse::default();
         if Extension::ConfigNotes.read(&request.unknown_tags).is_some() {
@@ -327,7 +330,8 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     };
     let mut levels = Vec::with_capacity(change.steps.len());
     for step in &change.steps {
-        let (name, value) = (step.name, step.value.unwrap_or_default());
+        let name = step.name;
+        let value = step.value.unwrap_or_default();
         let wrong = |why: String| Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
         if matches!(step.operation, Operation::Set | Operation::Delete) && !known.contains_key(name)
         {
@@ -451,18 +455,13 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
     let config = call.broker.config();
     let settings = &config.settings;
     let names = |wrong: &dyn Fn(&Key) -> bool| {
-        let names = configs.keys();
-        let names = names.filter(|name| keys::broker_key(name).is_some_and(wrong));
+        let names = configs.keys().filter(|name| keys::broker_key(name).is_some_and(wrong));
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
     };
     // as Scala prints what it found
-    let set = |names: String| match names.is_empty() {
-        true => names,
-        false => format!("Set({names})"),
-    };
-    let refuse = |why: &str, names: String| match names.is_empty() {
-        true => Ok(()),
-        false => Err(invalid_request(format!("{why}: {names}"))),
+    let set = |names: String| if names.is_empty() { names } else { format!("Set({names})") };
+    let refuse = |why: &str, names: String| {
+        if names.is_empty() { Ok(()) } else { Err(invalid_request(format!("{why}: {names}"))) }
     };
     let fixed = |key: &Key| matches!(key.update, Update::ReadOnly | Update::Topic);
     refuse("Cannot update these configs dynamically", set(names(&fixed)))?;
@@ -544,10 +543,7 @@ fn base_key(name: &str) -> &str {
 
 /// Refuses values that ask for a protection which this broker does not have.
 fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result<(), Refusal> {
-    let before = match default {
-        true => settings.dynamic_default(),
-        false => settings.dynamic_broker(),
-    };
+    let before = if default { settings.dynamic_default() } else { settings.dynamic_broker() };
     let in_force = settings.stored_names().into_iter();
     let in_force = in_force.filter(|name| stored::is_protection(name));
     for name in in_force.filter(|name| !default && before.contains_key(*name)) {

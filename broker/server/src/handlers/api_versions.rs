@@ -24,8 +24,8 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
                 version: request.client_software_version.to_string(),
             })
         });
-        let (name, version) =
-            (cut_name(&request.client_software_name), cut_name(&request.client_software_version));
+        let name = cut_name(&request.client_software_name);
+        let version = cut_name(&request.client_software_version);
         call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
     }
     let response = if named {

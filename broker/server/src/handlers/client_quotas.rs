@@ -86,7 +86,9 @@ fn requested_names(component: &ComponentData) -> Result<Names, Refusal> {
 /// Users, clients and addresses that the components ask for.
 fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refusal> {
     let names: Result<Vec<Names>, Refusal> = components.iter().map(requested_names).collect();
-    let (mut user, mut client, mut ip) = (None, None, None);
+    let mut user = None;
+    let mut client = None;
+    let mut ip = None;
     for (component, names) in components.iter().zip(names?) {
         let (place, what) = match &*component.entity_type {
             USER => (&mut user, "user"),
@@ -123,12 +125,9 @@ async fn find(
     let read = async {
         let mut entities = Vec::new();
         // a strict filter omits entities with a part that no component names
-        let others = match request.strict {
-            true => Names::Nobody,
-            false => Names::All,
-        };
-        let (users, clients) =
-            (user.as_ref().unwrap_or(&others), client.as_ref().unwrap_or(&others));
+        let others = if request.strict { Names::Nobody } else { Names::All };
+        let users = user.as_ref().unwrap_or(&others);
+        let clients = client.as_ref().unwrap_or(&others);
         if ip.is_none() {
             if client.is_none() {
                 entities.extend(quotas::list_entity_paths(&zk, "users", users).await?);
@@ -175,9 +174,10 @@ fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refus
 }
 
 fn is_limit(entity: &str, key: &str) -> bool {
-    match entity.starts_with("ips/") {
-        true => key == CONNECTION_RATE,
-        false => Kind::ALL.iter().any(|kind| kind.key() == key),
+    if entity.starts_with("ips/") {
+        key == CONNECTION_RATE
+    } else {
+        Kind::ALL.iter().any(|kind| kind.key() == key)
     }
 }
 
@@ -264,7 +264,9 @@ fn path_of(entity: &Entity) -> Result<String, Refusal> {
     if entity.is_empty() {
         return Err(invalid_request("Invalid empty client quota entity"));
     }
-    let (mut client, mut user, mut ip) = (None, None, None);
+    let mut client = None;
+    let mut user = None;
+    let mut ip = None;
     for ((place, kind), name) in entity {
         let part = match place {
             0 => &mut client,
@@ -326,7 +328,8 @@ async fn alter_entity(
 /// A value as ZooKeeper has it: bytes and connections are whole numbers.
 fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     const TOLERANCE: f64 = 1e-6;
-    let (key, value) = (&*op.key, op.value);
+    let key = &*op.key;
+    let value = op.value;
     // users have credentials as well as limits
     let is_credential = Mechanism::by_name(key).is_some();
     if path.starts_with("users/") && is_credential {

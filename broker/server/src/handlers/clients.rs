@@ -21,7 +21,8 @@ impl Call {
             return;
         }
         let id = cut_name(self.client_id.as_deref().unwrap_or_default());
-        let (request, now_ms) = ((id, self.api_key, self.api_version), self.broker.uptime_ms());
+        let request = (id, self.api_key, self.api_version);
+        let now_ms = self.broker.uptime_ms();
         self.peer
             .senders()
             .note_request(&self.broker.clients, request, now_ms, || self.identify(id));

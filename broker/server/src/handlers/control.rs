@@ -206,9 +206,10 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
         // Kafka 2.7 retries after an error of the whole request, but never after one of a partition.
         let answers = answers.await.and_then(|answers| {
             let is_replaced = answers.contains(&Err(ErrorCode::NOT_CONTROLLER));
-            match is_replaced && call.api_version == 0 {
-                true => Err(ErrorCode::NOT_CONTROLLER),
-                false => Ok(answers),
+            if is_replaced && call.api_version == 0 {
+                Err(ErrorCode::NOT_CONTROLLER)
+            } else {
+                Ok(answers)
             }
         });
         match answers {

@@ -91,7 +91,8 @@ fn check_assignment(
     let brokers = given.values().flatten();
     let unknown: BTreeSet<_> = brokers.filter(|id| !image.nodes.contains_key(id)).collect();
     if !unknown.is_empty() {
-        let (unknown, live) = (join(unknown), join(image.nodes.keys()));
+        let unknown = join(unknown);
+        let live = join(image.nodes.keys());
         return refuse(format!(
             "Unknown broker(s) in replica assignment: {unknown}. Available brokers: {live}."
         ));

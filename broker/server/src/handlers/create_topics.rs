@@ -139,7 +139,8 @@ async fn create(
 
     let image = call.broker.metadata.load_full();
     topics::check_absent(&image, &topic.name)?;
-    let (mut configs, mut null) = (TopicOverrides::new(), Vec::new());
+    let mut configs = TopicOverrides::new();
+    let mut null = Vec::new();
     for config in &topic.configs {
         match &config.value {
             Some(value) => {
@@ -240,10 +241,7 @@ fn topic_result(
 ) -> CreatableTopicResult {
     let name = topic.name.clone();
     let sees_configs = call.may_list(Operation::DescribeConfigs, ResourceType::Topic, &name);
-    let hidden = match sees_configs {
-        true => ErrorCode::NONE,
-        false => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-    };
+    let hidden = if sees_configs { ErrorCode::NONE } else { ErrorCode::TOPIC_AUTHORIZATION_FAILED };
     match created {
         Err(Refusal { code: error_code, message }) => CreatableTopicResult {
             name,

@@ -37,9 +37,10 @@ fn type_and_name(principal: &Principal) -> (Str, Str) {
 }
 
 fn check_connection(call: &Call) -> Result<(), ErrorCode> {
-    match call.peer.may_request_tokens() {
-        true => Ok(()),
-        false => Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
+    if call.peer.may_request_tokens() {
+        Ok(())
+    } else {
+        Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     }
 }
 
@@ -91,7 +92,8 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
                 response.issue_timestamp_ms = token.issued_ms;
                 response.expiry_timestamp_ms = token.expires_ms;
                 response.max_timestamp_ms = token.max_ms;
-                (response.token_id, response.hmac) = (token.id.into(), hmac.into());
+                response.token_id = token.id.into();
+                response.hmac = hmac.into();
             }
             Err(code) => response.error_code = code,
         }
@@ -116,11 +118,12 @@ async fn issue_token(
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
     }
     let store = token_store(call)?;
-    let renewers = request.renewers.iter();
-    let renewers = renewers.map(|one| Principal::user(&one.principal_name)).collect();
+    let renewers =
+        request.renewers.iter().map(|one| Principal::user(&one.principal_name)).collect();
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
-    let (parties, lifetime) = ((owner, requester), request.max_lifetime_ms);
+    let parties = (owner, requester);
+    let lifetime = request.max_lifetime_ms;
     let token = store.rules.issue(&random, parties, renewers, lifetime, now_ms());
     if token.encode().len() > MAX_TOKEN_BYTES {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -157,12 +160,14 @@ pub(super) fn expire(call: Call, request: ExpireDelegationTokenRequest) -> Handl
 
 /// Returns the token's new expiry time.
 async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, ErrorCode> {
-    let (store, principal) = (token_store(call)?, &call.peer.principal);
+    let store = token_store(call)?;
+    let principal = &call.peer.principal;
     // repeated if another broker has changed the token meanwhile
     loop {
         let stored = store.find_by_hmac(hmac);
         let stored = stored.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
-        let (token, now) = (&stored.token, now_ms());
+        let token = &stored.token;
+        let now = now_ms();
         let expiry = store.rules.new_expiry(token, principal, change, now)?;
         if write_with_timeout(call, store.update(&zk_client(call)?, &stored, expiry)).await? {
             let expiry = expiry.unwrap_or(now);
@@ -179,8 +184,7 @@ async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, Err
 
 pub(super) fn describe(call: Call, request: DescribeDelegationTokenRequest) -> Handled {
     let owners: Option<Vec<Principal>> = request.owners.map(|owners| {
-        let owners = owners.iter();
-        owners.map(|one| Principal::new(&one.principal_type, &one.principal_name)).collect()
+        owners.iter().map(|one| Principal::new(&one.principal_type, &one.principal_name)).collect()
     });
     let is_shown = |token: &DelegationToken| {
         let is_wanted = |owners: &Vec<Principal>| owners.iter().any(|one| token.involves(one));

@@ -13,8 +13,11 @@ use crate::group::effect::Reply;
 
 pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
-        let all = request.groups_names.into_iter();
-        let refused = all.map(|name| (name, ErrorCode::COORDINATOR_NOT_AVAILABLE)).collect();
+        let refused = request
+            .groups_names
+            .into_iter()
+            .map(|name| (name, ErrorCode::COORDINATOR_NOT_AVAILABLE))
+            .collect();
         return call.answer_now(&response(refused));
     };
     let denied = call.denied_names(Operation::Delete, ResourceType::Group, &request.groups_names);

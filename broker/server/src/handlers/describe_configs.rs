@@ -146,10 +146,7 @@ pub(super) fn check_allowed(
         ),
         _ => (call.authorize_on_cluster(&[operation]), ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
     };
-    match is_allowed {
-        true => Ok(()),
-        false => Err(code),
-    }
+    if is_allowed { Ok(()) } else { Err(code) }
 }
 
 fn config_entries(

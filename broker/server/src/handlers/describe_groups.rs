@@ -40,9 +40,10 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
                     (coordinator.describe(group_id), is_guarded)
                 });
                 let mut members = description.members.iter();
-                match is_guarded && !members.all(|member| may_describe_topics(&call, member)) {
-                    true => failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-                    false => description,
+                if is_guarded && !members.all(|member| may_describe_topics(&call, member)) {
+                    failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+                } else {
+                    description
                 }
             }
             None => failed(ErrorCode::COORDINATOR_NOT_AVAILABLE),

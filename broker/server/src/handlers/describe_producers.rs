@@ -20,19 +20,21 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
             let is_allowed = topics::check_name(&topic.name).is_err()
                 || call.authorize(Operation::Read, ResourceType::Topic, &topic.name);
             for &partition_index in unique_by(&topic.partition_indexes, |index| *index) {
-                let found = match is_allowed {
-                    true => active_producers(&call, &topic.name, partition_index).await,
-                    false => Err(Refusal::new(
+                let found = if is_allowed {
+                    active_producers(&call, &topic.name, partition_index).await
+                } else {
+                    Err(Refusal::new(
                         ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                         "Topic authorization failed.",
-                    )),
+                    ))
                 };
                 let mut answer =
                     PartitionResponse { partition_index, ..PartitionResponse::default() };
                 match found {
                     Ok(found) => answer.active_producers = found,
                     Err(Refusal { code, message }) => {
-                        (answer.error_code, answer.error_message) = (code, message);
+                        answer.error_code = code;
+                        answer.error_message = message;
                     }
                 }
                 partitions.push(answer);

@@ -31,8 +31,7 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
         let partitions = match &request.topic_partitions {
             Some(topics) => {
                 let named = topics.iter().flat_map(|topic| {
-                    let indexes = topic.partitions.iter();
-                    indexes.map(|index| TopicPartition::new(&topic.topic, *index))
+                    topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic, *index))
                 });
                 let named: Vec<_> = named.collect();
                 unique_by(&named, |tp| tp).cloned().collect()
@@ -55,10 +54,8 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
 }
 
 fn all_partitions(image: &ClusterImage) -> Vec<TopicPartition> {
-    let topics = image.topics.values();
-    let partitions = topics.flat_map(|topic| {
-        let indexes = topic.partitions.keys();
-        indexes.map(|index| TopicPartition::new(&topic.name, *index))
+    let partitions = image.topics.values().flat_map(|topic| {
+        topic.partitions.keys().map(|index| TopicPartition::new(&topic.name, *index))
     });
     partitions.collect()
 }

@@ -44,7 +44,8 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let sessions = &call.broker.fetch_sessions;
     let mut conditions = ReadConditions::new(call.api_version, &request, &image);
     conditions.access = call.broker.access.as_ref().map(|control| {
-        let (principal, address) = (call.peer.principal.clone(), call.peer.address.ip());
+        let principal = call.peer.principal.clone();
+        let address = call.peer.address.ip();
         (principal, address, control.authorizer().generation)
     });
     let BegunFetch { context, round, wanted, idle } =
@@ -82,11 +83,13 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         has_converted: false,
         copied_bytes: 0,
     };
-    let (mut reading, mut refused) = (wanted, Vec::new());
+    let mut reading = wanted;
+    let mut refused = Vec::new();
     reading.retain(|one| {
-        let error = match is_foreign {
-            true => Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-            false => fetch.precheck_error(one, &denied),
+        let error = if is_foreign {
+            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        } else {
+            fetch.precheck_error(one, &denied)
         };
         if let Some(data) = error.map(error_partition) {
             refused.push(Answered { wanted: one.clone(), data, is_idle: false });
@@ -106,10 +109,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let is_direct =
         fetch.call.account.follower && convert::max_magic_for(fetch.call.api_version).is_none();
     let answer = Box::pin(fetch.run(round, reading, idle, refused));
-    match is_direct {
-        true => Handled::Direct(answer),
-        false => Handled::Pending(answer),
-    }
+    if is_direct { Handled::Direct(answer) } else { Handled::Pending(answer) }
 }
 
 /// Byte limits and wait time of a fetch.
@@ -123,9 +123,10 @@ struct Limits {
 
 impl Limits {
     fn new(call: &Call, request: &FetchRequest, of_follower: bool) -> Self {
-        let most = match of_follower {
-            true => i32::MAX,
-            false => call.broker.config().fetch_max_bytes.min(call.max_fetch_bytes()),
+        let most = if of_follower {
+            i32::MAX
+        } else {
+            call.broker.config().fetch_max_bytes.min(call.max_fetch_bytes())
         };
         let max_bytes = size(request.max_bytes.min(most));
         Self {
@@ -414,7 +415,8 @@ impl Fetch {
         stored.len = len;
         self.has_converted = true;
         let topic = one.topic.as_deref().unwrap_or_default();
-        let (begun, read) = (Instant::now(), stored.len);
+        let begun = Instant::now();
+        let read = stored.len;
         match stored.convert(magic, &broker.conversions, share).await {
             Ok(bytes) => {
                 let account = &mut self.call.account;
@@ -464,7 +466,8 @@ impl Fetch {
             ..FetchResponse::default()
         };
         for answered in outcome.answers {
-            let (one, mut answer) = (answered.wanted, answered.data);
+            let one = answered.wanted;
+            let mut answer = answered.data;
             answer.partition_index = one.partition;
             if self.call.api_version >= 16
                 && matches!(

@@ -128,7 +128,8 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
 
 /// Why there are no coordinators at all, for clients and, once, for the log.
 fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
-    let (topic, word) = (kind.topic(), kind.noun());
+    let topic = kind.topic();
+    let word = kind.noun();
     let (key, factor) = kind.replication_factor(broker);
     let place = broker.config().settings.location_of(key);
     let live = broker.metadata.load().nodes.len();
@@ -151,9 +152,11 @@ fn respond(
 ) -> FindCoordinatorResponse {
     let mut response = FindCoordinatorResponse::default();
     if call.api_version >= 4 {
-        let keys = request.coordinator_keys.iter();
-        response.coordinators =
-            keys.map(|key| find(call, key, request.key_type, denied, why)).collect();
+        response.coordinators = request
+            .coordinator_keys
+            .iter()
+            .map(|key| find(call, key, request.key_type, denied, why))
+            .collect();
         return response;
     }
     let found = find(call, &request.key, request.key_type, denied, why);
@@ -239,7 +242,8 @@ fn warn_of_dead_coordinator(
     name: &str,
     partition: i32,
 ) -> Option<String> {
-    let (topic, word) = (kind.topic(), kind.noun());
+    let topic = kind.topic();
+    let word = kind.noun();
     let what = match kind {
         Kind::Group => "the offsets of group",
         Kind::Transaction => "the state of transactional id",

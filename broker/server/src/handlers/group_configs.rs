@@ -66,7 +66,8 @@ pub(super) async fn store(
 /// Reads a group's settings from ZooKeeper, with every change that was confirmed before. The notification of such a change
 /// may not have reached this broker yet. Returns `None` if ZooKeeper does not answer in time.
 pub(super) async fn read_current_settings(call: &Call, group: &str) -> Option<GroupSettings> {
-    let (entity, zk) = (entity(group).ok()?, &call.broker.zk);
+    let entity = entity(group).ok()?;
+    let zk = &call.broker.zk;
     let read = async {
         zk.client().ok()?.sync(paths::CONFIG_CHANGES).await.ok()?;
         zk.read_config(&entity).await.ok()

@@ -111,10 +111,7 @@ pub(super) fn handle_share(call: Call, request: ShareGroupHeartbeatRequest) -> H
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), Refusal> {
-    match holds {
-        true => Ok(()),
-        false => Err(Refusal::new(ErrorCode::INVALID_REQUEST, otherwise)),
-    }
+    if holds { Ok(()) } else { Err(Refusal::new(ErrorCode::INVALID_REQUEST, otherwise)) }
 }
 
 fn has_text(text: &str) -> bool {
@@ -235,7 +232,8 @@ fn share_request(
 /// Finds the topics of a pattern among those that the client may describe.
 async fn resolve(call: &Call, text: Arc<str>) -> Result<Pattern, Refusal> {
     let metadata = call.broker.metadata.load_full();
-    let (generation, pattern) = (metadata.generation, text.clone());
+    let generation = metadata.generation;
+    let pattern = text.clone();
     let search = move || patterns::matching(&pattern, metadata.topics.keys().cloned().collect());
     let found = run_blocking(&call.broker, search).await;
     let names = found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?.map_err(|why| {

@@ -43,15 +43,13 @@ fn check_allowed(call: &Call, request: &InitProducerIdRequest) -> Result<(), Err
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         ),
     };
-    match is_allowed {
-        true => Ok(()),
-        false => Err(code),
-    }
+    if is_allowed { Ok(()) } else { Err(code) }
 }
 
 /// Returns the producer that the request names, if any.
 fn check(request: &InitProducerIdRequest) -> Result<Option<Producer>, ErrorCode> {
-    let (id, epoch) = (request.producer_id, request.producer_epoch);
+    let id = request.producer_id;
+    let epoch = request.producer_epoch;
     match (id == NONE, i64::from(epoch) == NONE) {
         (true, true) => Ok(None),
         (false, false) => Ok(Some(Producer { id, epoch })),
@@ -81,9 +79,10 @@ async fn init_transactional(
         timeout_ms: request.transaction_timeout_ms,
         goes_on,
     };
-    let new_id = match coordinator.with_machine(|machine, _| machine.needs_producer_id(&request)) {
-        true => Some(new_id(call).await?),
-        false => None,
+    let new_id = if coordinator.with_machine(|machine, _| machine.needs_producer_id(&request)) {
+        Some(new_id(call).await?)
+    } else {
+        None
     };
     let reply = coordinator.submit_request(|machine, now, token| {
         machine.init_producer(now, token, &request, new_id);

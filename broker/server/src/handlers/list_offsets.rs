@@ -88,7 +88,8 @@ fn precheck_partitions(
 
 /// The partitions that are asked about more than once, and how often that is.
 fn find_duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize) {
-    let (mut seen, mut mentions) = (HashSet::new(), 0);
+    let mut seen = HashSet::new();
+    let mut mentions = 0;
     let all = request.topics.iter().flat_map(|topic| {
         let name: &str = &topic.name;
         topic.partitions.iter().map(move |p| (name, p.partition_index))

@@ -71,8 +71,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         }
         let wanted = request.topics.map(|topics| {
             let each = topics.iter().flat_map(|topic| {
-                let partitions = topic.partitions.iter();
-                partitions.map(|index| TopicPartition::new(&topic.topic, *index))
+                topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic, *index))
             });
             each.collect::<HashSet<_>>()
         });
@@ -185,8 +184,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
         let mut wanted: BTreeMap<TopicPartition, Str> = BTreeMap::new();
         for dir in &request.dirs {
             for topic in &dir.topics {
-                let partitions = topic.partitions.iter();
-                wanted.extend(partitions.map(|index| {
+                wanted.extend(topic.partitions.iter().map(|index| {
                     let partition = TopicPartition::new(&topic.name, *index);
                     (partition, dir.path.clone())
                 }));
@@ -223,7 +221,8 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
         return ErrorCode::INVALID_TOPIC_EXCEPTION;
     }
     let known = |image: &ClusterImage| {
-        let (topic, index) = (&partition.topic, partition.partition);
+        let topic = &partition.topic;
+        let index = partition.partition;
         image.partition(topic, index).is_some()
     };
     let exists = known(&call.broker.metadata.load());

@@ -73,9 +73,10 @@ impl From<SaslError> for Failure {
 
 impl From<KerberosError> for Failure {
     fn from(error: KerberosError) -> Self {
-        match error.is_transient() {
-            true => Self::Unready(LoginError::Kerberos(error)),
-            false => LoginError::Kerberos(error).into(),
+        if error.is_transient() {
+            Self::Unready(LoginError::Kerberos(error))
+        } else {
+            LoginError::Kerberos(error).into()
         }
     }
 }
@@ -121,9 +122,10 @@ impl Verifier<'_> {
 
     /// Refuses a credential that ZooKeeper has, unless it may have changed without a notification.
     fn refuse_unless_new(&self, why: LoginError) -> Failure {
-        match self.broker.zk.is_connected() {
-            true => why.into(),
-            false => Failure::Unready(LoginError::NoZooKeeper),
+        if self.broker.zk.is_connected() {
+            why.into()
+        } else {
+            Failure::Unready(LoginError::NoZooKeeper)
         }
     }
 

@@ -214,9 +214,10 @@ struct View<'a> {
 
 impl View<'_> {
     fn authorized_operations(&self, topic: &str) -> i32 {
-        match self.has_operations {
-            true => self.call.authorized_operations(ResourceType::Topic, topic),
-            false => NOT_ASKED,
+        if self.has_operations {
+            self.call.authorized_operations(ResourceType::Topic, topic)
+        } else {
+            NOT_ASKED
         }
     }
 
@@ -310,7 +311,8 @@ impl View<'_> {
         let shown = |ids: &[i32]| -> Vec<i32> {
             ids.iter().copied().filter(|id| !strict || self.is_reachable(*id)).collect()
         };
-        let (replica_nodes, isr_nodes) = (shown(&partition.replicas), shown(&partition.isr));
+        let replica_nodes = shown(&partition.replicas);
+        let isr_nodes = shown(&partition.isr);
         let offline = partition.replicas.iter().copied();
         let offline =
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
@@ -338,9 +340,10 @@ impl View<'_> {
             partition_index: partition.index,
             leader_id,
             // The leader may return in the same epoch, and librdkafka 2.4 to 2.7 takes a leader only with a higher epoch.
-            leader_epoch: match is_hidden {
-                true => partition.leader_epoch.max(0) - 1,
-                false => partition.leader_epoch,
+            leader_epoch: if is_hidden {
+                partition.leader_epoch.max(0) - 1
+            } else {
+                partition.leader_epoch
             },
             replica_nodes,
             isr_nodes,

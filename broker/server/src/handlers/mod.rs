@@ -175,7 +175,9 @@ impl Call {
     /// The answer as a frame; an answer that does not fit its version is our fault, and closes
     /// the connection.
     pub fn answer<M: Message>(&self, body: &M) -> Answer {
-        let (key, version, id) = (self.api_key, self.api_version, self.correlation_id);
+        let key = self.api_key;
+        let version = self.api_version;
+        let id = self.correlation_id;
         let throttled = self.throttle_time();
         match frame::encode_response_counted(key, version, id, throttled, body) {
             Ok((frame, errors)) => {

@@ -52,12 +52,13 @@ fn check(call: &Call, request: &OffsetCommitRequest, metadata: &ClusterImage) ->
     let has_unknown_id = |name: &Str| call.api_version >= WITH_TOPIC_IDS && name.is_empty();
     let names = request.topics.iter().map(|topic| &topic.name).filter(|name| !has_unknown_id(name));
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let topics = request.topics.iter();
-    let checked = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|p| match has_unknown_id(&topic.name) {
-            true => Err(ErrorCode::UNKNOWN_TOPIC_ID),
-            false => check_allowed(&denied, metadata, &topic.name, p.partition_index),
+    let checked = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|p| {
+            if has_unknown_id(&topic.name) {
+                Err(ErrorCode::UNKNOWN_TOPIC_ID)
+            } else {
+                check_allowed(&denied, metadata, &topic.name, p.partition_index)
+            }
         })
     });
     checked.collect()
@@ -68,8 +69,9 @@ fn accepted_partitions<'a>(
     request: &'a OffsetCommitRequest,
     checked: &'a [Checked],
 ) -> impl Iterator<Item = (&'a Str, &'a OffsetCommitRequestPartition)> {
-    let topics = request.topics.iter();
-    topics
+    request
+        .topics
+        .iter()
         .flat_map(|topic| topic.partitions.iter().map(|p| (&topic.name, p)))
         .zip(checked)
         .filter_map(|(partition, checked)| checked.is_ok().then_some(partition))
@@ -81,7 +83,8 @@ fn merged_response(
     checked: &[Checked],
     codes: Vec<ErrorCode>,
 ) -> OffsetCommitResponse {
-    let (mut checked, mut codes) = (checked.iter(), codes.into_iter());
+    let mut checked = checked.iter();
+    let mut codes = codes.into_iter();
     response(request, || match checked.next() {
         Some(Err(code)) => *code,
         _ => codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE),
@@ -138,16 +141,19 @@ fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Ch
             (path, p.committed_offset)
         });
         let mut set = consumer_offsets::set(&client, offsets).await.into_iter();
-        let codes = accepted_partitions(&request, &checked).map(|(_, p)| match fits(p) {
-            false => ErrorCode::OFFSET_METADATA_TOO_LARGE,
-            true => match set.next() {
-                Some(Ok(())) => ErrorCode::NONE,
-                Some(Err(error)) => {
-                    warn!("offset of group {}: {error}", request.group_id);
-                    ErrorCode::UNKNOWN_SERVER_ERROR
+        let codes = accepted_partitions(&request, &checked).map(|(_, p)| {
+            if fits(p) {
+                match set.next() {
+                    Some(Ok(())) => ErrorCode::NONE,
+                    Some(Err(error)) => {
+                        warn!("offset of group {}: {error}", request.group_id);
+                        ErrorCode::UNKNOWN_SERVER_ERROR
+                    }
+                    None => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 }
-                None => ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            },
+            } else {
+                ErrorCode::OFFSET_METADATA_TOO_LARGE
+            }
         });
         let codes = codes.collect();
         call.answer(&merged_response(&request, &checked, codes))

@@ -17,12 +17,11 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
     Handled::pending(async move {
         let mut response = OffsetForLeaderEpochResponse::default();
         // brokers ask as well as consumers (KIP-320)
-        let denied = match call.is_allowed_on_cluster(Operation::ClusterAction) {
-            true => DeniedNames::default(),
-            false => {
-                let names = request.topics.iter().map(|topic| &topic.topic);
-                call.denied_names(Operation::Describe, ResourceType::Topic, names)
-            }
+        let denied = if call.is_allowed_on_cluster(Operation::ClusterAction) {
+            DeniedNames::default()
+        } else {
+            let names = request.topics.iter().map(|topic| &topic.topic);
+            call.denied_names(Operation::Describe, ResourceType::Topic, names)
         };
         for topic in &request.topics {
             let mut partitions = Vec::new();

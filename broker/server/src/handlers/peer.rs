@@ -101,7 +101,8 @@ impl Peer {
 
     /// The time is over, unless it is another by now.
     pub(crate) fn unmute(&self, ms: u64) {
-        let (exchanged, failed) = (Ordering::Relaxed, Ordering::Relaxed);
+        let exchanged = Ordering::Relaxed;
+        let failed = Ordering::Relaxed;
         let _ = self.held_until_ms.compare_exchange(ms, 0, exchanged, failed);
     }
 

@@ -89,7 +89,8 @@ fn begin(call: Call, request: ProduceRequest) -> Handled {
 
 /// Whether this broker is sure of those partitions of a request that it leads.
 fn may_lead_all_of(call: &Call, request: &ProduceRequest) -> bool {
-    let (broker, image) = (&call.broker, call.broker.metadata.load());
+    let broker = &call.broker;
+    let image = call.broker.metadata.load();
     request.topic_data.iter().all(|topic| {
         let indexes = topic.partition_data.iter().map(|data| data.index);
         let mut known = indexes.filter_map(|index| image.partition(&topic.name, index));
@@ -195,8 +196,7 @@ impl Produce {
             base_offset: -1,
             ..PartitionProduceResponse::default()
         };
-        let topics = request.topic_data.iter();
-        let responses = topics.map(|topic| TopicProduceResponse {
+        let responses = request.topic_data.iter().map(|topic| TopicProduceResponse {
             name: topic.name.clone(),
             partition_responses: topic.partition_data.iter().map(partition).collect(),
             ..TopicProduceResponse::default()
@@ -215,7 +215,8 @@ impl Produce {
         for topic in request.topic_data {
             let mut partitions = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
-                let (mut error_code, mut error_message) = (ErrorCode::NONE, None);
+                let mut error_code = ErrorCode::NONE;
+                let mut error_message = None;
                 match self.check((&denied, &image), &topic.name, &data, transactional_id) {
                     // Up to version 2 these are no error, and a megabyte names a hundred thousand partitions with none.
                     Ok(records) if records.is_empty() => {}
@@ -233,7 +234,8 @@ impl Produce {
                         });
                     }
                     Err(Refusal { code, message: why }) => {
-                        (error_code, error_message) = (code, why);
+                        error_code = code;
+                        error_message = why;
                     }
                 }
                 partitions.push(PartitionProduceResponse {
@@ -337,9 +339,10 @@ impl Produce {
     fn hide_gaps_behind_unacknowledged(&mut self, done: &[Appended]) {
         let behind = &self.call.peer.behind_unacknowledged;
         let left = behind.load(Ordering::Relaxed);
-        let next = match done.iter().any(|appended| appended.uncommitted.is_some()) {
-            true => MAX_IN_FLIGHT - 1,
-            false => left.saturating_sub(1),
+        let next = if done.iter().any(|appended| appended.uncommitted.is_some()) {
+            MAX_IN_FLIGHT - 1
+        } else {
+            left.saturating_sub(1)
         };
         behind.store(next, Ordering::Relaxed);
         if left == 0 {
@@ -357,7 +360,8 @@ impl Produce {
         let broker = &self.call.broker;
         for topic in &mut self.response.responses {
             for answer in &mut topic.partition_responses {
-                let (name, index) = (&topic.name, answer.index);
+                let name = &topic.name;
+                let index = answer.index;
                 let may_acknowledge = || broker.may_acknowledge(name, index);
                 if answer.error_code.is_none() && !broker.lease.wait_until(may_acknowledge).await {
                     answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -506,10 +510,7 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     if records.is_empty() && !has_reason && !is_own_limit {
         return;
     }
-    let message = match has_reason {
-        true => explain(code, error),
-        false => error.to_string(),
-    };
+    let message = if has_reason { explain(code, error) } else { error.to_string() };
     answer.error_message = Some(Str::from(message));
     answer.record_errors = records
         .iter()

@@ -75,15 +75,15 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                 Ok(lines) => response.unknown_tags = Extension::Deletions.to_tags(&lines),
                 Err(error) => {
                     let refusal = topics::zk_refusal(&error);
-                    (response.error_code, response.error_message) = (refusal.code, refusal.message);
+                    response.error_code = refusal.code;
+                    response.error_message = refusal.message;
                     return call.answer(&response);
                 }
             }
         }
         let wanted = request.topics.as_ref().map(|topics| {
             let all = topics.iter().flat_map(|topic| {
-                let indexes = topic.partition_indexes.iter();
-                indexes.map(|index| TopicPartition::new(&topic.name, *index))
+                topic.partition_indexes.iter().map(|index| TopicPartition::new(&topic.name, *index))
             });
             let all: Vec<TopicPartition> = all.collect();
             unique_by(&all, |tp| tp).cloned().collect()

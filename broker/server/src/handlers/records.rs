@@ -29,9 +29,10 @@ pub(super) fn check_allowed(
     topic: &str,
     partition: i32,
 ) -> Result<(), ErrorCode> {
-    match denied.contains(topic) {
-        true => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-        false => check_known(image, topic, partition),
+    if denied.contains(topic) {
+        Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+    } else {
+        check_known(image, topic, partition)
     }
 }
 

@@ -177,8 +177,7 @@ impl Refusable for reassign::AlterPartitionReassignmentsRequest {
                 error_code: CODE,
                 ..Default::default()
             };
-        let topics = self.topics.iter();
-        let responses = topics.map(|topic| reassign::ReassignableTopicResponse {
+        let responses = self.topics.iter().map(|topic| reassign::ReassignableTopicResponse {
             name: topic.name.clone(),
             partitions: topic.partitions.iter().map(partition).collect(),
             ..Default::default()
@@ -216,8 +215,7 @@ impl Refusable for alter_quotas::AlterClientQuotasRequest {
             entity_name: part.entity_name.clone(),
             ..Default::default()
         };
-        let entries = self.entries.iter();
-        let entries = entries.map(|entry| alter_quotas::ResponseEntryData {
+        let entries = self.entries.iter().map(|entry| alter_quotas::ResponseEntryData {
             error_code: CODE,
             error_message: Some(why.clone()),
             entity: entry.entity.iter().map(part).collect(),

@@ -94,12 +94,15 @@ fn silent_refusal(why: LoginError) -> Refusal {
 }
 
 fn response<M: Message>(header: &RequestHeader, body: &M) -> Option<Bytes> {
-    let (key, version, id) = (header.api_key, header.api_version, header.correlation_id);
+    let key = header.api_key;
+    let version = header.api_version;
+    let id = header.correlation_id;
     frame::encode_response(key, version, id, body).ok()?.into_bytes()
 }
 
 fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R, Refusal> {
-    let (key, version) = (header.api_key, header.api_version);
+    let key = header.api_key;
+    let version = header.api_version;
     if !key.versions().contains(version) {
         return Err(silent_refusal(LoginError::Version { key, version }));
     }
@@ -248,10 +251,7 @@ impl Login {
                 let answer = answer.into_bytes().ok_or_else(unserved)?;
                 // behind length and correlation id is the error code, with which the client asks again
                 let is_answered = answer.get(8..10) == Some(&[0, 0]);
-                self.stage = match is_answered {
-                    true => Stage::Handshake,
-                    false => Stage::Start,
-                };
+                self.stage = if is_answered { Stage::Handshake } else { Stage::Start };
                 Ok(Step::Continue(answer))
             }
             (ApiKey::SaslHandshake, _) => self.handle_handshake(&header, &mut decoder),

@@ -53,7 +53,8 @@ impl Call {
     pub(super) fn charge_produce(&self) {
         let quotas = &self.broker.quotas;
         if quotas.are_set() {
-            let (now_ms, bytes) = (self.broker.uptime_ms(), self.size as f64);
+            let now_ms = self.broker.uptime_ms();
+            let bytes = self.size as f64;
             let wait_ms = quotas
                 .with_usage(|usage| usage.record(Kind::Produce, self.client(), bytes, now_ms));
             self.mute_for(Kind::Produce, wait_ms);
@@ -76,7 +77,8 @@ impl Call {
         if !quotas.are_set() || self.is_exempt() {
             return true;
         }
-        let (now_ms, bytes) = (self.broker.uptime_ms(), bytes() as f64);
+        let now_ms = self.broker.uptime_ms();
+        let bytes = bytes() as f64;
         let (gets_it, wait_ms) =
             quotas.with_usage(|usage| usage.fetch(self.client(), bytes, now_ms));
         self.mute_for(Kind::Fetch, wait_ms);
@@ -90,7 +92,8 @@ impl Call {
         if !quotas.are_set() {
             return Ok(());
         }
-        let (now_ms, count) = (self.broker.uptime_ms(), partitions as f64);
+        let now_ms = self.broker.uptime_ms();
+        let count = partitions as f64;
         let is_strict = self.api_version >= strict;
         let counted = quotas
             .with_usage(|usage| usage.record_mutations(self.client(), count, is_strict, now_ms));

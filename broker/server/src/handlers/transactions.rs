@@ -210,8 +210,7 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
             response.unknown_state_filters = unknown.cloned().collect();
             let is_seen =
                 |id: &str| call.may_list(Operation::Describe, ResourceType::TransactionalId, id);
-            let found = found.into_iter();
-            let found = found.filter(|one| is_seen(&one.transactional_id));
+            let found = found.into_iter().filter(|one| is_seen(&one.transactional_id));
             let listed = found.map(|one| Listed {
                 transactional_id: Str::from(&*one.transactional_id),
                 producer_id: one.producer_id,

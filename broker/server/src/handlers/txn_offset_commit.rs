@@ -32,10 +32,10 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let all = request.topics.iter().flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(move |one| (&topic.name, one))
-    });
+    let all = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(move |one| (&topic.name, one)));
     let check = |&(topic, one): &(&Str, &TxnOffsetCommitRequestPartition)| {
         check_allowed(&denied, &image, topic, one.partition_index)
     };
@@ -75,9 +75,10 @@ fn check_group(call: &Call, request: &TxnOffsetCommitRequest) -> Result<(), Erro
     if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
-    match call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
-        true => Ok(()),
-        false => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+    if call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        Ok(())
+    } else {
+        Err(ErrorCode::GROUP_AUTHORIZATION_FAILED)
     }
 }
 
@@ -100,12 +101,11 @@ async fn commit_verified(
         // without one, the commit itself gets the reason
         if let (Ok((is_open, end_count)), Some(partition)) = (status, partition) {
             let at = [TopicPartition::new(OFFSETS_TOPIC, partition)];
-            let code = match is_open {
-                true => ErrorCode::NONE,
-                false => {
-                    let knows_abortable = call.api_version >= WITH_ABORTABLE;
-                    verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
-                }
+            let code = if is_open {
+                ErrorCode::NONE
+            } else {
+                let knows_abortable = call.api_version >= WITH_ABORTABLE;
+                verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
             };
             if code != ErrorCode::NONE {
                 return vec![commit_error(code); commit.offsets.len()];
@@ -127,7 +127,8 @@ fn response(
     checked: &[Result<(), ErrorCode>],
     codes: Vec<ErrorCode>,
 ) -> TxnOffsetCommitResponse {
-    let (mut checked, mut codes) = (checked.iter(), codes.into_iter());
+    let mut checked = checked.iter();
+    let mut codes = codes.into_iter();
     let mut code = || match checked.next() {
         Some(Err(code)) => *code,
         _ => match codes.next() {
@@ -139,8 +140,7 @@ fn response(
         },
     };
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter();
-        let partitions = partitions.map(|one| TxnOffsetCommitResponsePartition {
+        let partitions = topic.partitions.iter().map(|one| TxnOffsetCommitResponsePartition {
             partition_index: one.partition_index,
             error_code: code(),
             ..TxnOffsetCommitResponsePartition::default()

@@ -162,7 +162,8 @@ fn validate_changes(
                 if iterations > Mechanism::MAX_ITERATIONS {
                     return unacceptable("Too many iterations");
                 }
-                let (salted, salt) = (&new.salted_password, new.salt.to_vec());
+                let salted = &new.salted_password;
+                let salt = new.salt.to_vec();
                 let credential = ScramCredential::from_salted(mechanism, salted, salt, iterations);
                 Some(credential_to_text(&credential))
             }
@@ -182,7 +183,8 @@ async fn store(
     user: &str,
     changes: BTreeMap<&'static str, Option<String>>,
 ) -> Result<(), Refusal> {
-    let (zk, path) = (&call.broker.zk, format!("users/{}", text::encode(user)));
+    let zk = &call.broker.zk;
+    let path = format!("users/{}", text::encode(user));
     let read = zk.read_config(&path).await;
     let before = read.map_err(|e| topics::zk_refusal(&e))?;
     let mut config = before.clone();

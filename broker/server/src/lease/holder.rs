@@ -68,9 +68,10 @@ impl Lease {
     }
 
     fn period_at(&self, now_ms: u64) -> u64 {
-        match now_ms < self.short_until_ms {
-            true => self.period_ms.min(SHORT_LEASE_MS),
-            false => self.period_ms,
+        if now_ms < self.short_until_ms {
+            self.period_ms.min(SHORT_LEASE_MS)
+        } else {
+            self.period_ms
         }
     }
 
@@ -214,8 +215,7 @@ impl Lease {
         if mutants::is_active(Mutant::IgnoreOwnVouch) {
             return 0;
         }
-        let grouped = request.topic_states.iter();
-        let states = grouped.flat_map(|topic| &topic.partition_states);
+        let states = request.topic_states.iter().flat_map(|topic| &topic.partition_states);
         let states = states.chain(&request.ungrouped_partition_states);
         let mut until_ms = now_ms;
         for state in states.filter(|state| BrokerId(state.leader) == id) {

@@ -68,7 +68,8 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
         broker.stored_settings.set_unknown(entity, why);
     }
-    let (updating, reading) = (broker.clone(), broker.clone());
+    let updating = broker.clone();
+    let reading = broker.clone();
     tokio::spawn(async move {
         loop {
             let topics = updating.stored_settings.take_outdated().await;
@@ -354,7 +355,8 @@ fn update_logs(broker: &Arc<Broker>, is_wanted: impl Fn(&str) -> bool) {
     for partition in broker.replicas.hosted_partitions().into_iter().filter(of_topic) {
         let broker = broker.clone();
         tokio::spawn(async move {
-            let (latest, topic) = (broker.clone(), partition.topic.clone());
+            let latest = broker.clone();
+            let topic = partition.topic.clone();
             let set = broker.replicas.shards().run_on(partition, move |hosted| {
                 hosted.set_config(latest.log_config(&topic));
                 Ok(())

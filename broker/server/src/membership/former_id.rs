@@ -266,7 +266,8 @@ impl IdSuccessor {
         topic: &str,
         is_first: bool,
     ) -> Result<Takeover, Error> {
-        let (former, new) = (self.former, self.new);
+        let former = self.former;
+        let new = self.new;
         let path = paths::topic(topic);
         let mut changed = BTreeSet::new();
         let znode = loop {

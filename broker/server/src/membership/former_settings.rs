@@ -14,7 +14,8 @@ const THROTTLED_REPLICAS: [&str; 2] =
 
 /// Adds the settings of broker `former` to those of broker `new`. Passwords stay encrypted with the same secret.
 pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(), String> {
-    let (from, to) = (read(client, former).await?, read(client, new).await?);
+    let from = read(client, former).await?;
+    let to = read(client, new).await?;
     if from.is_empty() {
         return Ok(());
     }

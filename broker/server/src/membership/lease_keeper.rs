@@ -133,7 +133,8 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             }
             continue;
         }
-        let (mut asked, mut tasks) = (BTreeSet::from([broker.id]), JoinSet::new());
+        let mut asked = BTreeSet::from([broker.id]);
+        let mut tasks = JoinSet::new();
         let mut has_ended = false;
         while due_in_ms() == 0 {
             let image = broker.metadata.load_full();

@@ -30,7 +30,8 @@ pub async fn register(
         access::create_all(client, path, None).await?;
     }
     let path = paths::broker_id(id);
-    let (acl, data) = ([OwnedAcl::OPEN], info.encode());
+    let acl = [OwnedAcl::OPEN];
+    let data = info.encode();
     match access::retry(|| client.create(&path, Some(&data), &acl, CreateMode::Ephemeral)).await {
         Ok(_) => {}
         Err(e) if e.code() == Some(ErrorCode::NodeExists) => {

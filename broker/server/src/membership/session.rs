@@ -189,7 +189,9 @@ pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
     let path = session_file(log_dir);
     let text = fs::read_to_string(&path).ok()?;
     let mut parts = text.split_whitespace();
-    let (id, password, inode) = (parts.next()?, parts.next()?, parts.next()?);
+    let id = parts.next()?;
+    let password = parts.next()?;
+    let inode = parts.next()?;
     if inode.parse() != Ok(fs::metadata(path).ok()?.ino()) {
         return None;
     }
@@ -206,7 +208,8 @@ pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
 /// Remembers the session, for the owner of the broker's files alone.
 pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()> {
     let hex: String = credentials.password.iter().map(|byte| format!("{byte:02x}")).collect();
-    let (file, new) = (session_file(log_dir), log_dir.join(".zookeeper-session.tmp"));
+    let file = session_file(log_dir);
+    let new = log_dir.join(".zookeeper-session.tmp");
     let mut out =
         fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     let inode = out.metadata()?.ino();

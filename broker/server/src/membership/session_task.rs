@@ -169,8 +169,10 @@ impl ClusterMembership {
                 }
                 Next::Serve => {
                     let client = self.client.clone();
-                    let (broker, info) = (self.broker.clone(), self.info.clone());
-                    let (logs, elections) = (self.logs.clone(), self.elections.clone());
+                    let broker = self.broker.clone();
+                    let info = self.info.clone();
+                    let logs = self.logs.clone();
+                    let elections = self.elections.clone();
                     let mut elections = elections.lock().await;
                     tokio::select! {
                         never = elections.keep(&client, &*logs) => match never {},
@@ -201,7 +203,8 @@ impl ClusterMembership {
     }
 
     fn log_obstacle(&self, obstacle: &Obstacle) {
-        let (settings, id) = (&self.broker.config().settings, self.broker.id);
+        let settings = &self.broker.config().settings;
+        let id = self.broker.id;
         match obstacle {
             Obstacle::Taken(by) => warn!(
                 "{}: broker.id={id} is taken {by}; waiting for that session to end. After a power cut that is the \
@@ -281,7 +284,8 @@ impl ClusterMembership {
     /// Returns an obstacle if ZooKeeper has got another cluster's data since this broker's start. Java checks only at a start.
     async fn check_cluster_id(&self) -> Option<Seen> {
         let (data, _) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()??;
-        let (found, own) = (json::decode_cluster_id(&data).ok()?, &self.broker.cluster_id);
+        let found = json::decode_cluster_id(&data).ok()?;
+        let own = &self.broker.cluster_id;
         (found != *own).then(|| {
             Seen::Refused(format!(
                 "ZooKeeper now has the cluster {found}, and this broker has started in {own}. Its next start says which side \
@@ -339,8 +343,7 @@ impl ClusterMembership {
             lease_keeper::record_renewal(&self.broker, client, sent_ms);
         }
         self.broker.set_epoch(epoch);
-        let points = self.info.end_points.iter();
-        let points: Vec<_> = points.map(ToString::to_string).collect();
+        let points: Vec<_> = self.info.end_points.iter().map(ToString::to_string).collect();
         info!(
             "Registered broker {} at path {} with addresses: {}, czxid (broker epoch): {epoch}",
             self.broker.id,

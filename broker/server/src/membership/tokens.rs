@@ -99,7 +99,8 @@ impl TokenChanges {
         } else {
             store.load(client).await?;
         }
-        (self.is_loaded, self.last) = (true, names.last().cloned());
+        self.is_loaded = true;
+        self.last = names.last().cloned();
         purge(client, TOKEN_CHANGES, &names).await
     }
 }

@@ -54,7 +54,8 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
         });
     };
     if let Some(known) = broker.scram_credential(user, mechanism) {
-        let (salt, iterations) = (known.salt.clone(), known.iterations);
+        let salt = known.salt.clone();
+        let iterations = known.iterations;
         let own = ScramCredential::new(mechanism, password, salt, iterations);
         return (own != known).then(|| {
             // The command below would lock out all brokers that have the right password.

@@ -34,7 +34,8 @@ fn counters(meters: &TopicMeters) -> [u64; 4] {
 }
 
 async fn record_traffic(broker: &Broker) {
-    let (mut growth, mut last_ms) = (Growth::default(), 0);
+    let mut growth = Growth::default();
+    let mut last_ms = 0;
     loop {
         let step = next_step(broker).await;
         let stats = &broker.metrics.topics;
@@ -45,8 +46,8 @@ async fn record_traffic(broker: &Broker) {
         let now_ms = broker.uptime_ms();
         let elapsed_ms = now_ms - std::mem::replace(&mut last_ms, now_ms);
         for (at, measure) in TRAFFIC.into_iter().enumerate() {
-            let rates = grown.iter();
-            let rates = rates.map(|(name, grown)| (&**name, per_second(grown[at], elapsed_ms)));
+            let rates =
+                grown.iter().map(|(name, grown)| (&**name, per_second(grown[at], elapsed_ms)));
             broker.curves.record(step, measure, rates);
         }
     }

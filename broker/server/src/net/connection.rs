@@ -175,7 +175,8 @@ impl Connection {
 
     /// Continues after the handshakes of a listener.
     pub(super) fn with_handshake(mut self, entered: AdmittedClient) -> Self {
-        (self.buf, self.session) = (entered.received, entered.session);
+        self.buf = entered.received;
+        self.session = entered.session;
         if let Some(tls) = entered.tls {
             self.outbox.set_tls(tls);
         }
@@ -431,8 +432,10 @@ impl Connection {
         };
         // asked before the next one is begun: what it does at once is done in the order of the requests
         let mut request = InProgress::new(work, timed, reserved);
-        (request.is_direct, request.span) = (is_direct, self.last_span);
-        let (place, mut clock) = (self.in_progress.len(), LazyClock::default());
+        request.is_direct = is_direct;
+        request.span = self.last_span;
+        let place = self.in_progress.len();
+        let mut clock = LazyClock::default();
         self.answered += request.answer_len();
         self.answered += if place < MAX_POLLED_REQUESTS {
             request.is_fresh = true;
@@ -519,10 +522,7 @@ impl Connection {
         let mut got = 0;
         let read = stream.try_io(Interest::READABLE, || {
             got = stream.try_read_buf(&mut (&mut buf.bytes).limit(spare))?;
-            match (1..spare).contains(&got) {
-                true => Err(io::ErrorKind::WouldBlock.into()),
-                false => Ok(()),
-            }
+            if (1..spare).contains(&got) { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
         });
         match got {
             0 => read.map(|()| 0),

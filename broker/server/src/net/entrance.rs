@@ -42,8 +42,10 @@ pub(super) struct AdmittedClient {
 /// Reads key stores and users.
 pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, SecurityError> {
     config.check_listeners()?;
-    let points = config.listeners.iter();
-    let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
+    let guarded = config
+        .listeners
+        .iter()
+        .filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {
         let secure = point.protocol.has_tls().then(|| Secure::new(config, point));
         let logins = point.protocol.has_sasl().then(|| Logins::new(config, point));
@@ -134,8 +136,9 @@ impl Entrance {
 
     /// A line for each thing that keeps clients out, or lets all in.
     pub(super) fn warnings(&self, config: &KafkaConfig) -> Vec<String> {
-        let secure = self.secure.iter();
-        let mut lines: Vec<String> = secure
+        let mut lines: Vec<String> = self
+            .secure
+            .iter()
             .flat_map(|one| [one.missing_name_warnings(config), one.certificate_warnings(config)])
             .flatten()
             .collect();

@@ -286,7 +286,8 @@ mod tests {
                      inter.broker.listener.name=IN\nmax.connections=2\n\
                      listener.name.in.max.connections=2";
         let mut limits = limits("IN://127.0.0.1:0,OUT://127.0.0.1:0", lines);
-        let (inside, outside): (Arc<str>, Arc<str>) = ("IN".into(), "OUT".into());
+        let inside: Arc<str> = "IN".into();
+        let outside: Arc<str> = "OUT".into();
         limits.open(&outside, A).unwrap();
         limits.open(&outside, A).unwrap();
         assert_eq!(limits.may_accept(&outside, 0), Err(None));

@@ -168,9 +168,10 @@ impl Net {
                     port: point.port,
                     by: proto_runtime::net::port_holder::find_holder(point.port)
                         .map_or_else(|| "a process of another user".to_owned(), String::from),
-                    stop: match proto_runtime::net::port_holder::may_be_stopped(point.port) {
-                        true => "stop it or ",
-                        false => "",
+                    stop: if proto_runtime::net::port_holder::may_be_stopped(point.port) {
+                        "stop it or "
+                    } else {
+                        ""
                     },
                 },
                 io::ErrorKind::AddrNotAvailable => BindError::Elsewhere {
@@ -365,7 +366,8 @@ impl Acceptor {
         let config = self.broker.config();
         self.shared.apply(&config);
         // the first of several listeners that is notified does it
-        let (threads, count) = (&self.shared.threads, network_thread_count(&config));
+        let threads = &self.shared.threads;
+        let count = network_thread_count(&config);
         if threads.count() != count {
             match threads.resize(count) {
                 Ok(()) => info!("Network threads are {count} now"),
@@ -429,9 +431,11 @@ impl Acceptor {
         let entrance = self.entrance.clone();
         let activity = self.shared.open().insert(protected);
         self.shared.evict_excess();
-        let (broker, rules) = (self.broker.clone(), self.rules.clone());
+        let broker = self.broker.clone();
+        let rules = self.rules.clone();
         let name = self.name.clone();
-        let (shared, stop) = (self.shared.clone(), wait_for_stop(self.stop.clone()));
+        let shared = self.shared.clone();
+        let stop = wait_for_stop(self.stop.clone());
         let open = self.meters.open();
         seat.spawn(async move {
             let end = match TcpStream::from_std(stream) {

@@ -109,7 +109,8 @@ impl Logins {
         let stranger = Arc::new(peer.to_stranger());
         let refusal = match self.run_exchange(&mut login, wire, &stranger, broker).await {
             Ok(granted) => {
-                let (kind, principal) = (login.auth_kind_name(), &granted.identity.principal);
+                let kind = login.auth_kind_name();
+                let principal = &granted.identity.principal;
                 debug!("{kind} of {}: {principal}", peer.address);
                 return Some(granted);
             }
@@ -119,7 +120,8 @@ impl Logins {
             }
             Err(End::Refused(refusal)) => refusal,
         };
-        let (name, protocol) = (&self.listener.name, self.listener.protocol);
+        let name = &self.listener.name;
+        let protocol = self.listener.protocol;
         let why = format!("{}: {}", login.describe_attempt(), refusal.why);
         let why = why.trim_start_matches(": ");
         if self.complaints.may_complain(peer.address.ip(), why) {

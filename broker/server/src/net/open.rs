@@ -80,10 +80,7 @@ impl Activity {
     /// Returns when this connection has to go.
     pub(super) async fn wait_for_eviction(&self) -> Eviction {
         self.evict.notified().await;
-        match self.is_slow.load(Ordering::Relaxed) {
-            true => Eviction::TooSlow,
-            false => Eviction::TooMany,
-        }
+        if self.is_slow.load(Ordering::Relaxed) { Eviction::TooSlow } else { Eviction::TooMany }
     }
 }
 
@@ -174,8 +171,7 @@ mod tests {
             activity.touch(now + Duration::from_secs(100 - age));
         }
         let going = || -> Vec<bool> {
-            let all = connections.iter();
-            all.map(|a| a.going.load(Ordering::Relaxed)).collect()
+            connections.iter().map(|a| a.going.load(Ordering::Relaxed)).collect()
         };
         all.evict(1);
         assert_eq!(going(), [false, true, false, false]);

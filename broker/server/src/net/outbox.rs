@@ -187,7 +187,8 @@ impl Outbox {
                 Some(Segment::Region(region)) => region,
             };
             let file = file_of(region)?;
-            let (position, len) = (region.position, region.len.min(SENDFILE));
+            let position = region.position;
+            let len = region.len.min(SENDFILE);
             let in_memory = region.in_memory;
             self.probe_page_cache(&file, position, len, in_memory);
             if self.warm == 0 {
@@ -235,7 +236,8 @@ impl Outbox {
             return Ok(Some(written));
         };
         let file = file_of(region)?;
-        let (position, len) = (region.position, region.len.min(SENDFILE));
+        let position = region.position;
+        let len = region.len.min(SENDFILE);
         let in_memory = region.in_memory;
         // a socket that takes nothing is no reason to look at the file
         let sent = stream.try_io(Interest::WRITABLE, || {
@@ -263,10 +265,7 @@ impl Outbox {
             return;
         }
         self.warm_at = Some(now);
-        self.warm = match in_memory {
-            true => len,
-            false => page_cache::cached_len(file, position, len),
-        };
+        self.warm = if in_memory { len } else { page_cache::cached_len(file, position, len) };
     }
 
     fn write_bytes(&self, stream: &TcpStream) -> io::Result<usize> {

@@ -93,8 +93,7 @@ impl Secure {
     pub(super) fn missing_name_warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let own = self.acceptor.live().certificates();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
-        let points = config.advertised_listeners.iter();
-        let points = points.filter(|point| point.name == self.listener);
+        let points = config.advertised_listeners.iter().filter(|point| point.name == self.listener);
         let hosts = points.filter_map(|point| match point.host.as_str() {
             "" => canonical_host_name().ok(),
             host => Some(host.to_owned()),
@@ -115,9 +114,10 @@ impl Secure {
     /// A line for each fault that clients or other brokers will find in the certificate.
     pub(super) fn certificate_warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let settings = self.acceptor.live().settings();
-        let usages = match self.listener == config.inter_broker_listener {
-            true => settings.usages_among_peers(),
-            false => &[Usage::Server],
+        let usages = if self.listener == config.inter_broker_listener {
+            settings.usages_among_peers()
+        } else {
+            &[Usage::Server]
         };
         self.name_listener(settings.own_warnings(usages))
     }

@@ -51,9 +51,10 @@ impl Session {
             self.handshake_at = Some(Instant::now());
             return Err(CloseReason::Reauthenticates);
         }
-        match read_at.saturating_duration_since(self.begun) < self.lifetime {
-            true => Ok(()),
-            false => Err(CloseReason::Expired),
+        if read_at.saturating_duration_since(self.begun) < self.lifetime {
+            Ok(())
+        } else {
+            Err(CloseReason::Expired)
         }
     }
 

@@ -50,9 +50,10 @@ impl Tls {
             let read = stream.try_io(Interest::READABLE, || {
                 got = stream.try_read(received)?;
                 // a short read has emptied the socket
-                match (1..MAX_READ_BYTES).contains(&got) {
-                    true => Err(io::ErrorKind::WouldBlock.into()),
-                    false => Ok(()),
+                if (1..MAX_READ_BYTES).contains(&got) {
+                    Err(io::ErrorKind::WouldBlock.into())
+                } else {
+                    Ok(())
                 }
             });
             if got == 0 {

@@ -62,8 +62,10 @@ mod tests {
 
     #[test]
     fn an_address_has_its_own_rate_or_the_default() {
-        let (a, b) = (Ipv4Addr::new(10, 0, 0, 1), Ipv4Addr::new(10, 0, 0, 2));
-        let (a, b) = (IpAddr::V4(a), IpAddr::V4(b));
+        let a = Ipv4Addr::new(10, 0, 0, 1);
+        let b = Ipv4Addr::new(10, 0, 0, 2);
+        let a = IpAddr::V4(a);
+        let b = IpAddr::V4(b);
         let mut addresses = Addresses::default();
         assert_eq!(addresses.rate(&a), None);
         addresses.set("host", Some((a, 5)));

@@ -63,9 +63,10 @@ impl Quotas {
 
     pub(crate) fn record_entity(&self, path: &str, has_settings: bool) {
         let mut entities = self.entities.lock().unwrap_or_else(PoisonError::into_inner);
-        match has_settings {
-            true => entities.insert(path.to_owned()),
-            false => entities.remove(path),
+        if has_settings {
+            entities.insert(path.to_owned());
+        } else {
+            entities.remove(path);
         };
     }
 

@@ -96,10 +96,11 @@ impl Rate {
             return 0;
         }
         let time_ms = self.time_ms(window, now_ms) as f64;
-        match limit > 0.0 {
-            true => round_half_up((rate - limit) / limit * time_ms),
+        if limit > 0.0 {
+            round_half_up((rate - limit) / limit * time_ms)
+        } else {
             // It never is: one look each window. (Java's number overflows here, and the client does not wait.)
-            false => window.all_ms(),
+            window.all_ms()
         }
     }
 }

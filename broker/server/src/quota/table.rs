@@ -113,7 +113,8 @@ impl Table {
     /// With whom this client is counted: a part that is empty does not matter.
     pub fn quota_entity<'a>(&self, kind: Kind, client: Client<'a>) -> Client<'a> {
         let Client { user, id } = client;
-        let (of_user, of_client) = (Client { user, id: "" }, Client { user: "", id });
+        let of_user = Client { user, id: "" };
+        let of_client = Client { user: "", id };
         match self.levels {
             0 | CLIENTS => return of_client,
             USERS => return of_user,

@@ -171,10 +171,7 @@ impl Usage {
         }
         account.rate.record(window, count, now_ms);
         account.bucket.take_tokens(window, limit, count, now_ms);
-        match is_strict {
-            true => Ok(0),
-            false => Ok(account.bucket.excess_ms(window, limit, now_ms)),
-        }
+        if is_strict { Ok(0) } else { Ok(account.bucket.excess_ms(window, limit, now_ms)) }
     }
 
     /// Records the throttle time that was sent to a client.
@@ -253,7 +250,8 @@ mod tests {
     #[test]
     fn producer_that_obeys_throttle_times_keeps_to_its_rate() {
         let mut usage = usage(&[("users/u", "producer_byte_rate", "1000")]);
-        let (mut now, mut sent) = (0, 0.0);
+        let mut now = 0;
+        let mut sent = 0.0;
         while now < 600_000 {
             now += 1 + usage.record(Kind::Produce, CLIENT, 700.0, now);
             sent += 700.0;

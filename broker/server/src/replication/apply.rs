@@ -84,7 +84,8 @@ pub(super) fn apply(
             current,
         });
     }
-    let (mut compared, mut comparison) = (true, None);
+    let mut compared = true;
+    let mut comparison = None;
     let has_room = partition.has_room();
     let log = &mut partition.log;
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
@@ -170,7 +171,8 @@ fn read_header(log: &mut Log, offset: i64) -> Result<Option<BatchHeader>, LogErr
 }
 
 fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
-    let (high_watermark, end) = (log.high_watermark(), log.log_end());
+    let high_watermark = log.high_watermark();
+    let end = log.log_end();
     log.truncate_to(offset, now_ms)?;
     if offset < high_watermark {
         warn!(
@@ -235,7 +237,8 @@ mod tests {
 
     #[test]
     fn role_with_an_older_epoch_than_the_log_cuts_nothing() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         follow(&mut shard, &partition, LeaderEpoch(6));
         for work in [
@@ -270,7 +273,8 @@ mod tests {
     #[test]
     fn follower_cuts_other_records_of_the_same_epoch_after_a_jump() {
         for (value, fetched, end) in [(b"a", &[1][..], 2), (b"b", &[1, 0, 0], 1)] {
-            let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+            let dir = tempfile::tempdir().unwrap();
+            let partition = TopicPartition::new("t", 0);
             let mut shard = shard_with_log(dir.path(), &partition);
             let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
             let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
@@ -300,7 +304,8 @@ mod tests {
 
     #[test]
     fn records_that_the_leader_cannot_confirm_are_set_aside_and_keep_their_offsets() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         follow(&mut shard, &partition, LeaderEpoch(1010));
         let done =
@@ -311,7 +316,8 @@ mod tests {
 
     #[test]
     fn follower_with_later_records_sends_nothing_until_its_role_has_their_epoch() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
         let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));

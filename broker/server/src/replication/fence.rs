@@ -57,14 +57,16 @@ impl AssignedRole {
 
     /// All partitions of a request of any version, those without topics first.
     pub fn from_request(request: &LeaderAndIsrRequest) -> Vec<Self> {
-        let ungrouped = request.ungrouped_partition_states.iter();
-        let mut all: Vec<Self> = ungrouped
+        let mut all: Vec<Self> = request
+            .ungrouped_partition_states
+            .iter()
             .map(|state| Self::new(&(*state.topic_name).into(), Uuid::ZERO, state))
             .collect();
         for topic in &request.topic_states {
             let name: Arc<str> = (*topic.topic_name).into();
-            let states = topic.partition_states.iter();
-            all.extend(states.map(|state| Self::new(&name, topic.topic_id, state)));
+            all.extend(
+                topic.partition_states.iter().map(|state| Self::new(&name, topic.topic_id, state)),
+            );
         }
         all
     }
@@ -97,16 +99,17 @@ impl StopOrder {
             leader_epoch,
             delete,
         };
-        let v0 = request.ungrouped_partitions.iter();
-        let v0 = v0.map(|p| one(&p.topic_name, p.partition_index, epoch, all));
+        let v0 = request
+            .ungrouped_partitions
+            .iter()
+            .map(|p| one(&p.topic_name, p.partition_index, epoch, all));
         let v1 = request.topics.iter().flat_map(|topic| {
-            let indexes = topic.partition_indexes.iter();
-            indexes.map(move |index| one(&topic.name, *index, epoch, all))
+            topic.partition_indexes.iter().map(move |index| one(&topic.name, *index, epoch, all))
         });
         let v3 = request.topic_states.iter().flat_map(|topic| {
-            let states = topic.partition_states.iter();
-            states.map(move |state| {
-                let (index, epoch) = (state.partition_index, LeaderEpoch(state.leader_epoch));
+            topic.partition_states.iter().map(move |state| {
+                let index = state.partition_index;
+                let epoch = LeaderEpoch(state.leader_epoch);
                 one(&topic.topic_name, index, epoch, state.delete_partition)
             })
         });
@@ -256,7 +259,8 @@ impl Fence {
     /// Notes that a full disk has refused the log of a partition without a role.
     pub fn record_refused_log(&mut self, assigned: &AssignedRole) {
         if !self.hosted.contains_key(&assigned.partition) {
-            let (partition, epoch) = (assigned.partition.clone(), assigned.state.leader_epoch);
+            let partition = assigned.partition.clone();
+            let epoch = assigned.state.leader_epoch;
             self.refused_logs.insert(partition, epoch);
         }
     }
@@ -275,11 +279,14 @@ impl Fence {
 
     /// Records the topic ids of the partitions that have a replica here. A controller lists a topic before it deletes it.
     pub fn record_topic_ids(&mut self, request: &UpdateMetadataRequest) {
-        let ungrouped = request.ungrouped_partition_states.iter();
-        let ungrouped =
-            ungrouped.map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
-        let grouped = request.topic_states.iter();
-        let grouped = grouped.map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+        let ungrouped = request
+            .ungrouped_partition_states
+            .iter()
+            .map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
+        let grouped = request
+            .topic_states
+            .iter()
+            .map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
         for (name, topic_id, states) in ungrouped.chain(grouped) {
             let topic: Arc<str> = (**name).into();
             for state in states.iter().filter(|state| state.replicas.contains(&self.id.get())) {

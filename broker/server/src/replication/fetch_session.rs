@@ -117,7 +117,8 @@ mod tests {
         let mut request = FetchRequest::default();
         session.fill_request(version, changes, &mut request);
         let forgotten = request.forgotten_topics_data.len();
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         (id, epoch, request.topics.len(), forgotten)
     }
 

@@ -219,7 +219,8 @@ impl Fetcher {
                 Ok(false) => Wait::ForOrders,
                 Err(FetchError::Over) => return,
                 Err(FetchError::Interrupted) => {
-                    (self.link, self.was_interrupted) = (None, true);
+                    self.link = None;
+                    self.was_interrupted = true;
                     Wait::No
                 }
                 Err(error) => Wait::AtMost(self.on_failure(&error)),
@@ -271,7 +272,8 @@ impl Fetcher {
 
     /// Whether there is a partition more.
     fn apply_orders(&mut self, orders: Vec<Order>) -> bool {
-        let (mut come, mut gone) = (false, false);
+        let mut come = false;
+        let mut gone = false;
         for order in orders {
             match order {
                 Order::Follow { partition, topic_id, leader_epoch } => {
@@ -361,7 +363,8 @@ impl Fetcher {
         let address = self.peers.address_of(self.identity.leader);
         let (host, port) =
             address.ok_or_else(|| FetchError::NoAddress(config.inter_broker_listener.clone()))?;
-        let (replica, fetcher) = (self.identity.replica, self.identity.fetcher);
+        let replica = self.identity.replica;
+        let fetcher = self.identity.fetcher;
         let limit = millis(config.replica_socket_timeout_ms);
         let client_id = format!("broker-{replica}-fetcher-{fetcher}");
         let options = Options {
@@ -389,7 +392,8 @@ impl Fetcher {
         let Some(link) = self.link.as_ref().filter(|_| !asked.is_empty()) else {
             return Ok(());
         };
-        let (replica, versions) = (self.identity.replica, (link.epochs, link.offsets));
+        let replica = self.identity.replica;
+        let versions = (link.epochs, link.offsets);
         let answers =
             offset_queries::query_leader(&link.connection, versions, replica, asked).await?;
         let now = Instant::now();
@@ -406,9 +410,10 @@ impl Fetcher {
         let Some(link) = &self.link else {
             return Ok(());
         };
-        let version = match self.followers.all_have_topic_ids() {
-            true => link.fetch,
-            false => link.fetch.min(BY_ID - 1),
+        let version = if self.followers.all_have_topic_ids() {
+            link.fetch
+        } else {
+            link.fetch.min(BY_ID - 1)
         };
         let config = self.peers.config();
         let mut request = FetchRequest {
@@ -515,14 +520,17 @@ impl Fetcher {
         let is_inline = self.run_by == RunBy::ShardOrCaller
             && works.len() <= MAX_INLINE_PARTITIONS
             && !syncs_first;
-        let (mut items, mut steps) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut steps = Vec::new();
         for (partition, work) in works {
             let Some(epoch) = self.followers.leader_epoch(&partition) else { continue };
-            let (step, item) = (Step::from_work(&work), (epoch, work));
+            let step = Step::from_work(&work);
+            let item = (epoch, work);
             // Nothing overtakes work that is left to a shard.
-            let tried = match is_inline && items.is_empty() {
-                true => self.shards.try_run_on(&partition, item, run),
-                false => Err(item),
+            let tried = if is_inline && items.is_empty() {
+                self.shards.try_run_on(&partition, item, run)
+            } else {
+                Err(item)
             };
             match tried {
                 Ok(done) => self.followers.on_step_done(partition, step, done, Instant::now()),

@@ -194,7 +194,8 @@ impl Fetchers {
                 (self.threads.next_slot(), RunBy::Shard)
             }
         };
-        let (peers, shards) = (self.peers.clone(), self.shards.clone());
+        let peers = self.peers.clone();
+        let shards = self.shards.clone();
         let fetcher = Fetcher::new(identity, peers, shards, run_by, orders);
         // a thread is missing only when the broker has ended
         if let Some(seat) = seat {

@@ -223,8 +223,7 @@ impl Followers {
         self.partitions.shrink_to(self.partitions.len() * 2);
         self.due.shrink_to_fit();
         self.ready.shrink_to_fit();
-        let all = self.partitions.iter();
-        self.topics = all.map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
+        self.topics = self.partitions.iter().map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
         if self.all_have_topic_ids() != names_were_ids {
             self.session.reset();
         }
@@ -597,11 +596,14 @@ impl Followers {
                  out of log.dirs",
                 self.name, followed.leader_epoch
             );
-            (followed.is_ahead, followed.paused, followed.follower) = (true, true, None);
+            followed.is_ahead = true;
+            followed.paused = true;
+            followed.follower = None;
             followed.failures = PERSISTENT_FAILURES;
             return self.remove_from_session(&partition);
         }
-        (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
+        followed.has_room = done.has_room;
+        followed.is_room_check_due = false;
         followed.is_missing_records &= !done.has_room;
         match (step, &mut followed.search) {
             (Step::Compare(offset), Some(search)) => {
@@ -668,8 +670,7 @@ impl Followers {
 
     /// Partitions that fail again and again.
     pub(super) fn failing_count(&self) -> usize {
-        let all = self.partitions.values();
-        all.filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
+        self.partitions.values().filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
     }
 }
 

@@ -89,8 +89,14 @@ impl ForkSearch {
         debug_assert!((self.low..self.high).contains(&offset), "{offset} in {self:?}");
         let first = self.hole.take().map_or(offset, |hole| hole.start);
         match comparison {
-            Comparison::Same => (self.low, self.is_low_deleted) = (offset + 1, false),
-            Comparison::Different => (self.high, self.has_other_record) = (first, true),
+            Comparison::Same => {
+                self.low = offset + 1;
+                self.is_low_deleted = false;
+            }
+            Comparison::Different => {
+                self.high = first;
+                self.has_other_record = true;
+            }
             Comparison::MissingUntil(next) if next < self.high => self.hole = Some(first..next),
             Comparison::MissingUntil(_) => self.high = first,
         }
@@ -98,7 +104,9 @@ impl ForkSearch {
 
     /// The leader's log starts after this offset.
     pub(super) fn on_deleted(&mut self, offset: i64) {
-        (self.low, self.is_low_deleted, self.hole) = (offset + 1, true, None);
+        self.low = offset + 1;
+        self.is_low_deleted = true;
+        self.hole = None;
     }
 }
 
@@ -146,11 +154,10 @@ mod tests {
         for (fork, leader_start) in (3..=20).flat_map(|fork| (0..25).map(move |at| (fork, at))) {
             let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
             while let SearchStep::Compare(offset) = search.next_step() {
-                match offset < leader_start {
-                    true => search.on_deleted(offset),
-                    false => {
-                        search.on_compared(offset, if offset < fork { Same } else { Different })
-                    }
+                if offset < leader_start {
+                    search.on_deleted(offset)
+                } else {
+                    search.on_compared(offset, if offset < fork { Same } else { Different })
                 }
             }
             let expected = match fork {
@@ -193,9 +200,10 @@ mod tests {
             let is_in_both = |at: i64| own & leaders & (1 << at) != 0;
             for fork in 0..=END {
                 let confirmed = (0..fork).rfind(|at| is_in_both(*at)).map_or(0, |at| at + 1);
-                let expected = match (fork..END).any(is_in_both) {
-                    true => SearchStep::Cut(confirmed),
-                    false => SearchStep::Finish,
+                let expected = if (fork..END).any(is_in_both) {
+                    SearchStep::Cut(confirmed)
+                } else {
+                    SearchStep::Finish
                 };
                 let found = search_with_holes(END, [own, leaders], fork);
                 assert_eq!(found, expected, "{own:b} {leaders:b} {fork}");

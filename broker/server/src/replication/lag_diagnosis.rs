@@ -81,7 +81,8 @@ impl Behind {
         if lacking.is_held_back {
             return "follower.replication.throttled.rate holds it back".into();
         }
-        let (waiting, writing) = (self.waiting.as_millis(), self.writing.as_millis());
+        let waiting = self.waiting.as_millis();
+        let writing = self.writing.as_millis();
         let share = |part: u128| part * 100 / (waiting + writing).max(1);
         if writing > waiting {
             return format!(

@@ -39,9 +39,10 @@ pub fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
 impl ReplicaManager {
     /// Decides whether a log may be opened for this assignment.
     pub(super) fn action_before_opening(&self, assigned: &AssignedRole) -> MissingLogAction {
-        match self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
-            true => action_for(self.id(), &assigned.state),
-            false => MissingLogAction::Create,
+        if self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
+            action_for(self.id(), &assigned.state)
+        } else {
+            MissingLogAction::Create
         }
     }
 

@@ -255,7 +255,9 @@ impl ReplicaManager {
         is_retry: bool,
     ) -> Vec<ErrorCode> {
         let mut codes = vec![ErrorCode::NONE; all.len()];
-        let (mut taken, mut to_open, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
+        let mut taken = Vec::new();
+        let mut to_open = Vec::new();
+        let mut repeated = Vec::new();
         for (at, assigned) in all.into_iter().enumerate() {
             let meaning = self.lock().check(&assigned);
             match meaning {
@@ -273,9 +275,10 @@ impl ReplicaManager {
                         Ok(())
                     });
                     let _ = mark.await;
-                    match assigned.state.replicas.contains(&self.id) {
-                        true => to_open.push((at, assigned)),
-                        false => codes[at] = code,
+                    if assigned.state.replicas.contains(&self.id) {
+                        to_open.push((at, assigned))
+                    } else {
+                        codes[at] = code;
                     }
                 }
                 Err(code) => codes[at] = code,
@@ -405,10 +408,12 @@ impl ReplicaManager {
     fn record_role(&self, assigned: AssignedRole, led: bool) -> (TopicPartition, Following) {
         self.lock().record_role(&assigned);
         let AssignedRole { partition, topic_id, state } = assigned;
-        let (leader, leader_epoch) = (state.leader, state.leader_epoch);
+        let leader = state.leader;
+        let leader_epoch = state.leader_epoch;
         let leads = leader == self.id;
         for listener in self.listeners.get().into_iter().flatten() {
-            let (topic, index) = (&partition.topic, partition.partition);
+            let topic = &partition.topic;
+            let index = partition.partition;
             // one that continues to lead has nothing to learn from its log
             match (led, leads) {
                 (false, true) => listener.leads(topic, index, leader_epoch),
@@ -587,7 +592,8 @@ mod tests {
         let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
         let replicas = ReplicaManager::new(BrokerId(1), logs.shards().clone(), Some(logs));
         let config = |_: &str| LogConfig::default();
-        let (old, new) = (assigned(1), assigned(2));
+        let old = assigned(1);
+        let new = assigned(2);
         let answers = tokio::join!(
             replicas.apply_leader_and_isr(&old, &config),
             replicas.apply_leader_and_isr(&new, &config),

@@ -121,10 +121,7 @@ impl SimFetcher {
         let Some(changes) = changes else {
             return Vec::new();
         };
-        let version = match self.leader.compares_on_fetch {
-            true => VERSION,
-            false => VERSION_WITHOUT_EPOCHS,
-        };
+        let version = if self.leader.compares_on_fetch { VERSION } else { VERSION_WITHOUT_EPOCHS };
         let mut request =
             FetchRequest { replica_id: self.replica.get(), ..FetchRequest::default() };
         self.followers.session.fill_request(version, changes, &mut request);

@@ -65,7 +65,8 @@ fn find_doubt(stored: &StoredLog, listed: Option<Uuid>, epoch: LeaderEpoch) -> O
             Some(format!("has topic id {id}, and the controller deletes a topic of unknown id"))
         }
         _ => {
-            let (epoch, latest) = (epoch.known()?, stored.latest_epoch?);
+            let epoch = epoch.known()?;
+            let latest = stored.latest_epoch?;
             (latest > epoch).then(|| {
                 format!("has leader epoch {latest}, but the controller deletes it in epoch {epoch}")
             })
@@ -145,7 +146,8 @@ impl ReplicaManager {
         topic_id: Uuid,
         config: LogConfig,
     ) -> Result<bool, ErrorCode> {
-        let (logs, topic_id) = (self.logs().await, topic_id.to_string());
+        let logs = self.logs().await;
+        let topic_id = topic_id.to_string();
         let Some(logs) = logs.as_ref() else { return Ok(false) };
         let other = logs.loaded_topic_id(partition).flatten().filter(|id| *id != topic_id);
         let stray = logs.find_set_aside(partition, &topic_id).await.unwrap_or_default();
@@ -209,9 +211,10 @@ impl ReplicaManager {
         };
         // Any other replica starts empty: its leader may have written another history since.
         let is_relied_on = is_relied_on(state, self.id());
-        let former = match is_relied_on {
-            true => logs.find_set_aside(partition, topic_id).await.unwrap_or_default(),
-            false => None,
+        let former = if is_relied_on {
+            logs.find_set_aside(partition, topic_id).await.unwrap_or_default()
+        } else {
+            None
         };
         if let Some((stored, why)) = other {
             // An empty log must not stand in for committed records.

@@ -43,7 +43,8 @@ impl Channels {
         let Ok(client) = self.broker.zk.client() else {
             return;
         };
-        let (id, config) = (watched.id, Arc::clone(&self.broker.config()));
+        let id = watched.id;
+        let config = Arc::clone(&self.broker.config());
         let mut task = JoinSet::new();
         task.spawn(
             async move { broker_watch::wait_until_replaced(&client, &config, &watched).await },
@@ -53,8 +54,8 @@ impl Channels {
 
     /// Number of queued requests for each broker.
     pub(crate) fn queued_counts(&self) -> Vec<(BrokerId, usize)> {
-        let channels = self.channels.iter();
-        let mut waiting: Vec<_> = channels.map(|(id, one)| (*id, one.queued_count())).collect();
+        let mut waiting: Vec<_> =
+            self.channels.iter().map(|(id, one)| (*id, one.queued_count())).collect();
         waiting.sort_unstable();
         waiting
     }
@@ -105,7 +106,8 @@ impl BrokerTransport for Channels {
     }
 
     fn topics_found(&mut self, names: &[String]) {
-        let (broker, names) = (self.broker.clone(), names.to_vec());
+        let broker = self.broker.clone();
+        let names = names.to_vec();
         tokio::spawn(async move {
             let reads = names.iter().map(|name| broker.read_topic_overrides(name));
             join_bounded(reads.collect()).await;
@@ -143,7 +145,8 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
 
 pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> Rules {
     let config = broker.config();
-    let (topics, logs) = (broker.clone(), broker.clone());
+    let topics = broker.clone();
+    let logs = broker.clone();
     Rules {
         id: BrokerId(broker.id),
         epoch,

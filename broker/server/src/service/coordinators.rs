@@ -46,7 +46,8 @@ fn loader<M: Machine>(
     coordinator: Arc<Coordinator<M>>,
     buffer: i32,
 ) -> Loader<M> {
-    let (following, metadata) = (coordinator.clone(), broker.clone());
+    let following = coordinator.clone();
+    let metadata = broker.clone();
     tokio::spawn(async move { follow_partition_count(following, &metadata.metadata).await });
     Loader {
         coordinator,

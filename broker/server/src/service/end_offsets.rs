@@ -43,7 +43,8 @@ pub(crate) async fn fetch_end_offsets(
     }
     let mut answers = JoinSet::new();
     for (leader, partitions) in by_leader {
-        let (broker, connections) = (broker.clone(), connections.clone());
+        let broker = broker.clone();
+        let connections = connections.clone();
         answers.spawn(async move {
             let answered = async {
                 if leader == broker.id {
@@ -111,8 +112,7 @@ pub(crate) async fn list_offsets(
     let mut ends = Vec::new();
     for topic in answer.topics {
         let name: Arc<str> = topic.name.as_str().into();
-        let sound = topic.partitions.iter();
-        let sound = sound.filter(|found| found.error_code == ErrorCode::NONE);
+        let sound = topic.partitions.iter().filter(|found| found.error_code == ErrorCode::NONE);
         ends.extend(sound.map(|found| {
             let at = TopicPartition { topic: name.clone(), partition: found.partition_index };
             // version 0 answers with a list

@@ -42,10 +42,10 @@ pub(crate) async fn reply(broker: &Arc<Broker>, inquiry: &Inquiry) -> Option<Rep
         return None;
     }
     let mut reply = Reply::default();
-    let (curves, step) = (&broker.curves, broker.uptime_ms() / STEP_MS);
+    let curves = &broker.curves;
+    let step = broker.uptime_ms() / STEP_MS;
     let read = |measures: &[Measure], subject: &str| -> Vec<_> {
-        let each = measures.iter();
-        each.filter_map(|measure| curves.read(step, *measure, subject)).collect()
+        measures.iter().filter_map(|measure| curves.read(step, *measure, subject)).collect()
     };
     match inquiry {
         Inquiry::Why(pairs) => {

@@ -135,15 +135,16 @@ fn removal_reason(worst: &ReplicaLag) -> String {
     let behind = worst.records.filter(|records| *records > 0);
     let behind = behind
         .map_or_else(String::new, |records| format!(", and was up to {records} records behind"));
-    match is_silent(worst) {
-        true => format!(
+    if is_silent(worst) {
+        format!(
             "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader?",
             time(worst.silent_ms)
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "it fetched, but had not caught up {}{behind}. Is its disk or the network too slow, or is replication throttled?",
             time(worst.behind_ms)
-        ),
+        )
     }
 }
 

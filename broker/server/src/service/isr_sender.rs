@@ -84,7 +84,8 @@ struct IsrSender {
 impl IsrSender {
     /// One request at a time: what is wanted meanwhile goes with the next.
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<IsrEvent>) {
-        let (mut events, mut wanted) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut wanted = Vec::new();
         let mut is_failing = false;
         loop {
             self.log_report();
@@ -104,7 +105,8 @@ impl IsrSender {
             for one in events.drain(..) {
                 match one {
                     IsrEvent::Wanted(one) => {
-                        let (tp, asked) = (&one.partition, &one.proposal);
+                        let tp = &one.partition;
+                        let asked = &one.proposal;
                         self.broker.lease.with(|lease, _| {
                             lease.on_isr_proposed(tp, asked.partition_epoch, &asked.isr)
                         });
@@ -308,7 +310,8 @@ impl IsrSender {
         let changed = changed.map(|(one, _)| (&*one.partition.topic, one.partition.partition));
         let note = json::encode_partitions(changed);
         let prefix = format!("{}/isr_change_", paths::ISR_CHANGES);
-        let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::PersistentSequential);
+        let acl = [OwnedAcl::OPEN];
+        let mode = CreateMode::PersistentSequential;
         // one more than is needed does no harm
         access::retry(|| client.create(&prefix, Some(&note), &acl, mode))
             .await

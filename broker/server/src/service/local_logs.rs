@@ -117,8 +117,10 @@ impl BrokerLogs {
 
     /// Logs the partitions that have no log here: those that wait for it, and those that start empty. Java logs nothing.
     pub(crate) fn report_missing(&self, missing: &[TopicPartition], begun: &[TopicPartition]) {
-        let (config, id) = (self.broker.config(), self.broker.id);
-        let (place, dirs) = (config.place_of_log_dirs(), config.log_dirs.join(","));
+        let config = self.broker.config();
+        let id = self.broker.id;
+        let place = config.place_of_log_dirs();
+        let dirs = config.log_dirs.join(",");
         if !missing.is_empty() {
             error!(
                 target: STARTUP,

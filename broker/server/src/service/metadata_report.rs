@@ -91,7 +91,8 @@ fn changes_by_decider(
             if decider == me || decider < 0 {
                 continue;
             }
-            let (from, to) = (old.leader, new.leader);
+            let from = old.leader;
+            let to = new.leader;
             let moved = (from != to).then_some(Change::Leader { from, to });
             let left = old.isr.iter().filter(|id| !new.isr.contains(id));
             for change in left.map(|id| Change::LeftIsr(*id)).chain(moved) {

@@ -58,7 +58,8 @@ impl TokenStore {
     ) -> Option<ScramCredential> {
         let slot = &stored.credentials[usize::from(mechanism == Mechanism::Sha512)];
         if slot.get().is_none() {
-            let (rules, id) = (self.rules.clone(), stored.token.id.clone());
+            let rules = self.rules.clone();
+            let id = stored.token.id.clone();
             let derived = tokio::task::spawn_blocking(move || rules.credential(&id, mechanism));
             let _ = slot.set(derived.await.ok()?);
         }
@@ -126,7 +127,8 @@ impl TokenStore {
         stored: &StoredToken,
         expires_ms: Option<i64>,
     ) -> Result<bool, Error> {
-        let (path, version) = (DelegationToken::path(&stored.token.id), stored.version);
+        let path = DelegationToken::path(&stored.token.id);
+        let version = stored.version;
         let change = match expires_ms {
             None => Op::Delete { path, version },
             Some(expires_ms) => {

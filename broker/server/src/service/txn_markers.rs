@@ -34,9 +34,12 @@ type Queue = mpsc::UnboundedSender<Markers>;
 /// coordinator's lock.
 pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
     let partitions = std::mem::take(&mut markers.partitions);
-    let (strong, shared) = (broker.upgrade(), Arc::new(markers.clone()));
+    let strong = broker.upgrade();
+    let shared = Arc::new(markers.clone());
     for partition in partitions {
-        let (broker, all, at) = (broker.clone(), shared.clone(), partition.clone());
+        let broker = broker.clone();
+        let all = shared.clone();
+        let at = partition.clone();
         let done = Box::new(move |code| {
             if let Some(broker) = broker.upgrade() {
                 notify_coordinator(&broker, &all, vec![(at, MarkerResult::Answered(code))]);
@@ -98,9 +101,10 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
         };
         tokio::spawn(async move {
             let request = build_request(&all);
-            let answers = match leader == broker.id {
-                true => Some(write_markers(&broker, &request.markers).await),
-                false => send_request(&broker, leader, &request).await,
+            let answers = if leader == broker.id {
+                Some(write_markers(&broker, &request.markers).await)
+            } else {
+                send_request(&broker, leader, &request).await
             };
             report_results(&broker, &all, answers);
             drop(place);

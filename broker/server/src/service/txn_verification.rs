@@ -80,8 +80,7 @@ async fn ask_coordinator(
         return Err(answer.error_code);
     }
     let mut codes = BTreeMap::new();
-    let topics = answer.results_by_transaction.into_iter();
-    for topic in topics.flat_map(|one| one.topic_results) {
+    for topic in answer.results_by_transaction.into_iter().flat_map(|one| one.topic_results) {
         for one in topic.results_by_partition {
             let at = TopicPartition::new(&topic.name, one.partition_index);
             codes.insert(at, ErrorCode(one.partition_error_code));

@@ -108,9 +108,11 @@ async fn describe_topic(
         return answer.add(Note::topic(&topic, "does not exist, or is being deleted"));
     };
     let count = text::format_count(known.partitions.len(), "partition");
-    let all = known.partitions.values();
-    let states: Vec<_> =
-        all.filter(|state| wanted.is_none_or(|index| index == state.index)).collect();
+    let states: Vec<_> = known
+        .partitions
+        .values()
+        .filter(|state| wanted.is_none_or(|index| index == state.index))
+        .collect();
     for state in states.iter().take(MAX_DESCRIBED_PARTITIONS) {
         let tp = TopicPartition::new(topic, state.index);
         let leader = match state.leader {

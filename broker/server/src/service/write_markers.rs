@@ -31,7 +31,8 @@ pub(crate) async fn write_markers(
     markers: &[WritableTxnMarker],
 ) -> Vec<WritableTxnMarkerResult> {
     let mut results = Vec::with_capacity(markers.len());
-    let (mut items, mut places) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut places = Vec::new();
     let mut of_groups: Vec<(Place, oneshot::Receiver<Reply>)> = Vec::new();
     for (m, wanted) in markers.iter().enumerate() {
         let producer = Producer { id: wanted.producer_id, epoch: wanted.producer_epoch };
@@ -165,8 +166,7 @@ fn group_by_producer(results: Vec<WritableTxnMarkerResult>) -> Vec<WritableTxnMa
     for result in results {
         let topics = producers.entry(result.producer_id).or_default();
         for topic in result.topics {
-            let partitions = topic.partitions.iter();
-            let codes = partitions.map(|one| (one.partition_index, one.error_code));
+            let codes = topic.partitions.iter().map(|one| (one.partition_index, one.error_code));
             topics.entry(topic.name).or_default().extend(codes);
         }
     }
@@ -180,8 +180,7 @@ fn group_by_producer(results: Vec<WritableTxnMarkerResult>) -> Vec<WritableTxnMa
         partitions: codes.into_iter().map(partition).collect(),
         ..WritableTxnMarkerTopicResult::default()
     };
-    let producers = producers.into_iter();
-    let results = producers.map(|(producer_id, topics)| WritableTxnMarkerResult {
+    let results = producers.into_iter().map(|(producer_id, topics)| WritableTxnMarkerResult {
         producer_id,
         topics: topics.into_iter().map(topic).collect(),
         ..WritableTxnMarkerResult::default()
@@ -238,7 +237,8 @@ mod tests {
 
     #[test]
     fn producer_id_has_one_result_with_all_partitions() {
-        let (none, moved) = (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let none = ErrorCode::NONE;
+        let moved = ErrorCode::NOT_LEADER_OR_FOLLOWER;
         let results = group_by_producer(vec![
             result(7, "t", &[(0, none)]),
             result(8, "t", &[(0, none)]),

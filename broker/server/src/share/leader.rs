@@ -94,7 +94,9 @@ impl ShareLeader {
         if self.groups.len().max(self.session_count) > MAX_CHECKED_ITEMS {
             return;
         }
-        let (mut sessions, mut partitions, mut states) = (0, 0, 0);
+        let mut sessions = 0;
+        let mut partitions = 0;
+        let mut states = 0;
         for group in self.groups.values() {
             debug_assert!(!group.sessions.is_empty() || !group.partitions.is_empty());
             sessions += group.sessions.len();
@@ -129,7 +131,8 @@ impl ShareLeader {
     ) -> Option<T> {
         let group = self.groups.get_mut(name)?;
         let partition = group.partitions.get_mut(&key)?;
-        (self.ctx.now_ms, partition.settings) = (now_ms, group.settings);
+        self.ctx.now_ms = now_ms;
+        partition.settings = group.settings;
         self.touched.push((name.clone(), key));
         Some(input(partition, &mut self.ctx))
     }
@@ -255,8 +258,8 @@ impl ShareLeader {
     pub fn on_disconnect(&mut self, now_ms: u64, connection: u64) {
         let mut ended = Vec::new();
         for (name, group) in &self.groups {
-            let sessions = group.sessions.iter();
-            let sessions = sessions.filter(|(_, session)| session.connection == connection);
+            let sessions =
+                group.sessions.iter().filter(|(_, session)| session.connection == connection);
             ended.extend(sessions.map(|(member, session)| SessionId {
                 group: name.clone(),
                 member: member.clone(),

@@ -253,7 +253,8 @@ impl SharePartition {
         ctx: &mut Context,
         matches: impl Fn(&Waiter) -> bool,
     ) {
-        let (key, window) = (self.key, &mut self.window);
+        let key = self.key;
+        let window = &mut self.window;
         self.waiters.retain(|waiter| {
             if !matches(waiter) {
                 return true;
@@ -307,7 +308,8 @@ impl SharePartition {
         match (self.link, &self.window, &self.stored) {
             (Link::Closed, ..) if !self.waiters.is_empty() => self.read(ctx),
             (Link::Open, Some(window), Some(stored)) if self.wanted > self.confirmed => {
-                let (state_epoch, state) = (stored.state_epoch, window.to_state());
+                let state_epoch = stored.state_epoch;
+                let state = window.to_state();
                 let call = self.call(ctx);
                 self.link = Link::Writing(call.id);
                 self.attempted = Some(state.clone());
@@ -370,7 +372,8 @@ impl SharePartition {
         if let (Some(stored), Some(state)) = (self.stored.take(), self.attempted.take()) {
             self.set_stored(OpenedState { state, ..stored }, ctx);
         }
-        (self.confirmed, self.failures) = (id.0, 0);
+        self.confirmed = id.0;
+        self.failures = 0;
         if let Some(window) = &mut self.window {
             window.lock_reserved(id.0, ctx.now_ms + self.settings.lock_duration_ms);
         }
@@ -378,8 +381,11 @@ impl SharePartition {
     }
 
     fn set_stored(&mut self, stored: OpenedState, ctx: &Context) {
-        (self.stored, self.attempted, self.reads) = (Some(stored), None, 0);
-        (self.link, self.stored_ms) = (Link::Open, ctx.now_ms);
+        self.stored = Some(stored);
+        self.attempted = None;
+        self.reads = 0;
+        self.link = Link::Open;
+        self.stored_ms = ctx.now_ms;
     }
 
     fn pause(&mut self, ctx: &Context) {
@@ -394,7 +400,9 @@ impl SharePartition {
 
     /// Forgets the window, and fails all of its tickets.
     fn discard(&mut self, ctx: &mut Context) {
-        (self.window, self.stored, self.attempted) = (None, None, None);
+        self.window = None;
+        self.stored = None;
+        self.attempted = None;
         self.answer(Err(state_replaced()), ctx, |_| true);
         self.loaded = ctx.next_number();
         self.confirmed = self.loaded;
@@ -422,7 +430,8 @@ impl SharePartition {
     /// Does what is due. Returns whether the partition is still needed.
     pub(super) fn on_timer(&mut self, ctx: &mut Context) -> bool {
         let now_ms = ctx.now_ms;
-        (self.timer, self.timer_ms) = (None, u64::MAX);
+        self.timer = None;
+        self.timer_ms = u64::MAX;
         let settings = self.settings;
         let expire = |window: &mut Window| window.release(&settings, |_, until| until <= now_ms);
         if self.window.as_mut().is_some_and(expire) {

@@ -65,10 +65,15 @@ pub fn scan(
     let mut aborted = plan.aborted.clone().unwrap_or_default();
     aborted.sort_unstable_by_key(|txn| (txn.producer_id, txn.first_offset));
     let first_offset = limit.read_offset.max(limit.next_offset);
-    let (mut batches, mut positions) = (Vec::new(), Vec::new());
-    let (mut position, end) = (plan.position, plan.position + plan.len as u64);
-    let (mut offset, mut record_count, mut byte_count) = (limit.read_offset, 0, 0);
-    let (mut chunk, mut size) = (Bytes::new(), plan.first_batch_len);
+    let mut batches = Vec::new();
+    let mut positions = Vec::new();
+    let mut position = plan.position;
+    let end = plan.position + plan.len as u64;
+    let mut offset = limit.read_offset;
+    let mut record_count = 0;
+    let mut byte_count = 0;
+    let mut chunk = Bytes::new();
+    let mut size = plan.first_batch_len;
     for _ in 0..MAX_SCANNED_BATCHES {
         let left = (end - position) as usize;
         if left == 0 || record_count >= limit.max_records {
@@ -107,16 +112,18 @@ pub fn scan(
             positions.push(position);
             batches.push(LogBatch { offsets, is_deliverable });
         }
-        (offset, position) = (header.next_offset(), position + size as u64);
+        offset = header.next_offset();
+        position += size as u64;
         chunk = chunk.slice(size.min(chunk.len())..);
     }
     positions.push(position);
     if plan.first_batch_len == 0 {
         // compaction has left no batch up to the end of what the group may see
         let is_read_committed = plan.aborted.is_some();
-        offset = offset.max(match is_read_committed {
-            true => plan.offsets.last_stable,
-            false => plan.offsets.high_watermark,
+        offset = offset.max(if is_read_committed {
+            plan.offsets.last_stable
+        } else {
+            plan.offsets.high_watermark
         });
     }
     let slice = LogSlice {

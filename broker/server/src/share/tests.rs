@@ -417,9 +417,10 @@ fn leader_at_the_end_of_the_log_notices_a_reset() {
         rig.advance(1);
         rig.position(&a);
         rig.reset(1);
-        match has_new_member {
-            true => drop(rig.open("b")),
-            false => rig.advance(CHECK_INTERVAL_MS - 1),
+        if has_new_member {
+            drop(rig.open("b"));
+        } else {
+            rig.advance(CHECK_INTERVAL_MS - 1);
         }
         assert_eq!(rig.position(&a), Position::Blocked);
         rig.advance(1000);
@@ -472,9 +473,10 @@ fn memory_is_freed_when_a_group_is_idle_or_its_partition_moves() {
         rig.run();
         assert_eq!(rig.stored(), (0, "b4".into()));
         assert!(!rig.leader.is_empty());
-        match has_moved {
-            true => rig.leader.retain_led(|_| false),
-            false => rig.advance(IDLE_TIMEOUT_MS),
+        if has_moved {
+            rig.leader.retain_led(|_| false);
+        } else {
+            rig.advance(IDLE_TIMEOUT_MS);
         }
         assert!(rig.leader.is_empty());
         assert_eq!(rig.leader.next_deadline_ms(), None);

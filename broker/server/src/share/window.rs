@@ -35,10 +35,7 @@ enum State {
 
 impl State {
     fn released(count: u8, settings: &ShareSettings) -> Self {
-        match count < settings.delivery_count_limit {
-            true => Self::Available(count),
-            false => Self::Ended,
-        }
+        if count < settings.delivery_count_limit { Self::Available(count) } else { Self::Ended }
     }
 }
 
@@ -59,7 +56,8 @@ pub(super) struct Window {
 impl Window {
     /// Returns `None` for a state without a start offset.
     pub(super) fn from_state(state: &ShareState) -> Option<Self> {
-        let (start, mut end) = (state.start_offset, state.start_offset);
+        let start = state.start_offset;
+        let mut end = state.start_offset;
         let run = |run: &StateRun| {
             end = end.saturating_add(run.len);
             let state = run.delivery_count.map_or(State::Ended, State::Available);
@@ -177,7 +175,8 @@ impl Window {
         let mut is_changed = false;
         for run in &mut self.runs {
             if let Some(state) = change(&run.state) {
-                (run.state, is_changed) = (state, true);
+                run.state = state;
+                is_changed = true;
             }
         }
         self.normalize();
@@ -197,7 +196,8 @@ impl Window {
         // Offsets after the last run were never delivered, and an edit may reach them.
         let after = Run { end: last.end, state: State::Available(0) };
         let mut runs = Vec::with_capacity(self.runs.len() + 2);
-        let (mut at, mut is_changed) = (self.start, false);
+        let mut at = self.start;
+        let mut is_changed = false;
         let mut edits = edits.iter().peekable();
         for run in self.runs.iter().chain([&after]) {
             while at < run.end {
@@ -250,7 +250,8 @@ impl Window {
         let limit = self.start.saturating_add(MAX_IN_FLIGHT_RECORDS);
         let deliverable = slice.batches.iter().filter(|batch| batch.is_deliverable);
         let ends = deliverable.map(|batch| batch.offsets.clone());
-        let (mut gaps, mut at) = (Vec::new(), slice.offsets.start);
+        let mut gaps = Vec::new();
+        let mut at = slice.offsets.start;
         for offsets in ends.chain(std::iter::once(slice.offsets.end..slice.offsets.end)) {
             if at < offsets.start && at < limit {
                 gaps.push((at..offsets.start, ()));
@@ -296,11 +297,13 @@ impl Window {
     ) -> Vec<Acquired> {
         let lock_limit = self.lock_limit(settings);
         let mut stop = self.start.saturating_add(MAX_IN_FLIGHT_RECORDS);
-        let (mut acquired, mut left) = (Vec::<Acquired>::new(), limit.max_records);
+        let mut acquired = Vec::<Acquired>::new();
+        let mut left = limit.max_records;
         let mut is_isolating = false;
         let mut available = self.available().peekable();
         for batch in slice.batches.iter().filter(|batch| batch.is_deliverable) {
-            let (mut at, mut is_begun) = (batch.offsets.start, false);
+            let mut at = batch.offsets.start;
+            let mut is_begun = false;
             loop {
                 while available.next_if(|(run, _)| run.end <= at).is_some() {}
                 let Some((run, count)) = available.peek().cloned() else {
@@ -324,7 +327,8 @@ impl Window {
                     if !acquired.is_empty() {
                         return acquired;
                     }
-                    (stop, is_isolating) = (stop.min(first + len), true);
+                    stop = stop.min(first + len);
+                    is_isolating = true;
                 }
                 at = run.end.min(batch.offsets.end).min(stop);
                 if limit.is_exact {
@@ -346,7 +350,8 @@ impl Window {
                     }
                     _ => acquired.push(Acquired { offsets: first..at, delivery_count }),
                 }
-                (left, is_begun) = (left - (at - first), true);
+                left -= (at - first);
+                is_begun = true;
             }
         }
         acquired
@@ -440,9 +445,10 @@ pub(super) fn not_acquired() -> Refusal {
 fn isolated_len(len: i64, count: u8, settings: &ShareSettings) -> Option<i64> {
     let limit = settings.delivery_count_limit;
     let failures = count.checked_sub(limit.div_ceil(2).max(2))?;
-    match count >= limit.saturating_sub(1) {
-        true => Some(1),
-        false => Some((len >> (failures + 1).min(62)).max(1)),
+    if count >= limit.saturating_sub(1) {
+        Some(1)
+    } else {
+        Some((len >> (failures + 1).min(62)).max(1))
     }
 }
 
@@ -454,8 +460,8 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
         if batch.first_offset <= previous || batch.last_offset < batch.first_offset {
             return invalid("The acknowledged offsets are not in ascending order.");
         }
-        let (more_types, span) =
-            (batch.types.len() as i64 - 1, batch.last_offset - batch.first_offset);
+        let more_types = batch.types.len() as i64 - 1;
+        let span = batch.last_offset - batch.first_offset;
         if more_types != 0 && more_types != span {
             return invalid("An acknowledgement needs one type, or one for each offset.");
         }
@@ -467,9 +473,10 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
     }
     if previous >= window.end {
         // Java's broker has the same two codes
-        return match window.is_empty() {
-            true => Err(not_acquired()),
-            false => invalid("The acknowledged offsets reach past the acquired records."),
+        return if window.is_empty() {
+            Err(not_acquired())
+        } else {
+            invalid("The acknowledged offsets reach past the acquired records.")
         };
     }
     let mut ranges = Vec::new();

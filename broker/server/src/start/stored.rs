@@ -77,11 +77,12 @@ pub(super) async fn mistake_in_file(config: &KafkaConfig) -> StartError {
 
 /// Adds to an error of `--check` that a start may find the missing setting in ZooKeeper.
 pub(super) fn explain_check(config: &KafkaConfig, why: SecurityError) -> Problem {
-    let problem = match config.settings.is_set(stored::SECRET) {
-        true => ProblemKind::Security.on_machine(format!(
+    let problem = if config.settings.is_set(stored::SECRET) {
+        ProblemKind::Security.on_machine(format!(
             "{why}. A start also reads the settings in ZooKeeper, and this check does not"
-        )),
-        false => ProblemKind::Security.in_scope(why.scope(), &why),
+        ))
+    } else {
+        ProblemKind::Security.in_scope(why.scope(), &why)
     };
     match why {
         SecurityError::Config(error) => Problem { key: Problem::from(error).key, ..problem },

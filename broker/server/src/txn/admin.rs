@@ -33,13 +33,15 @@ impl TransactionCoordinator {
         }
         let passes = |transaction: &Transaction| {
             let state = &transaction.state;
-            let (status, id) = (state.status.name(), state.producer.id);
+            let status = state.status.name();
+            let id = state.producer.id;
             (filter.states.is_empty() || filter.states.iter().any(|wanted| wanted == status))
                 && (filter.producer_ids.is_empty() || filter.producer_ids.contains(&id))
                 && (filter.duration_ms < 0 || now.wall_ms - state.started_ms > filter.duration_ms)
         };
-        let all = self.transactions.iter();
-        Ok(all
+        Ok(self
+            .transactions
+            .iter()
             .filter(|(_, transaction)| passes(transaction))
             .map(|(id, transaction)| Listing {
                 transactional_id: id.clone(),

@@ -274,9 +274,12 @@ impl TransactionCoordinator {
         if transaction.state.status.pending_decision().is_some() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
-        let code = |at| match transaction.state.partitions.contains(at) {
-            true => ErrorCode::NONE,
-            false => ErrorCode::TRANSACTION_ABORTABLE,
+        let code = |at| {
+            if transaction.state.partitions.contains(at) {
+                ErrorCode::NONE
+            } else {
+                ErrorCode::TRANSACTION_ABORTABLE
+            }
         };
         Ok(partitions.iter().map(code).collect())
     }
@@ -342,7 +345,8 @@ impl TransactionCoordinator {
         if result.is_ok() {
             transaction.state = next;
         }
-        let (producer, partition) = (transaction.state.producer, transaction.partition);
+        let producer = transaction.state.producer;
+        let partition = transaction.partition;
         match (&step, result) {
             (Step::Init { former, .. }, Ok(())) => {
                 transaction.former = *former;

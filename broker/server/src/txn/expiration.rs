@@ -26,8 +26,9 @@ impl TransactionCoordinator {
 
     /// The transactional ids that match `which` and have no change in progress.
     fn idle_ids(&self, which: impl Fn(&Transaction) -> bool) -> Vec<Arc<str>> {
-        let all = self.transactions.iter();
-        all.filter(|(_, transaction)| !transaction.is_busy() && which(transaction))
+        self.transactions
+            .iter()
+            .filter(|(_, transaction)| !transaction.is_busy() && which(transaction))
             .map(|(id, _)| id.clone())
             .collect()
     }
@@ -52,13 +53,14 @@ impl TransactionCoordinator {
 
     /// Premise: an id has no open transaction, and has been unused for long enough by the earliest time that may be right.
     pub(super) fn remove_expired(&mut self) {
-        let (clock, kept_ms) =
-            ((self.ages)(self.now.wall_ms), self.config.transactional_id_expiration_ms);
+        let clock = (self.ages)(self.now.wall_ms);
+        let kept_ms = self.config.transactional_id_expiration_ms;
         let expired = self.idle_ids(|transaction| {
             let state = &transaction.state;
             state.status != Status::Ongoing && clock.age_ms(state.updated_ms) >= kept_ms
         });
-        let (mut batch, mut size) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut size = 0;
         let mut of_partition = -1;
         let mut sorted: Vec<(i32, Arc<str>)> = expired
             .into_iter()
@@ -68,7 +70,8 @@ impl TransactionCoordinator {
         for (partition, id) in sorted {
             if partition != of_partition || size + id.len() > TOMBSTONES {
                 self.write_tombstones(of_partition, std::mem::take(&mut batch));
-                (of_partition, size) = (partition, 0);
+                of_partition = partition;
+                size = 0;
             }
             size += id.len();
             batch.push(id);

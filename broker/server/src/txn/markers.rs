@@ -25,8 +25,7 @@ pub fn group_by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Ma
         }
     }
     let part = |partitions| Markers { partitions, ..markers.clone() };
-    let leaders = leaders.into_iter();
-    let leaders = leaders.map(|(id, of_it)| (id, part(of_it)));
+    let leaders = leaders.into_iter().map(|(id, of_it)| (id, part(of_it)));
     (leaders.collect(), failed)
 }
 

@@ -83,10 +83,12 @@ fn decode_state(bytes: &Bytes) -> Result<State, StoredError> {
     state.started_ms = value.transaction_start_timestamp_ms;
     for topic in value.transaction_partitions.into_iter().flatten() {
         let name: Arc<str> = topic.topic.as_str().into();
-        let all = topic.partition_ids.into_iter();
-        state
-            .partitions
-            .extend(all.map(|partition| TopicPartition { topic: name.clone(), partition }));
+        state.partitions.extend(
+            topic
+                .partition_ids
+                .into_iter()
+                .map(|partition| TopicPartition { topic: name.clone(), partition }),
+        );
     }
     Ok(state)
 }

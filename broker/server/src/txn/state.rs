@@ -147,10 +147,7 @@ impl Transaction {
             // the former producer may have missed the answer with the new id
             _ => own.id == id || own.id == self.former.id && is_exhausted(own.epoch),
         };
-        match epoch == NO_EPOCH || is_ours {
-            true => Ok(()),
-            false => Err(ErrorCode::PRODUCER_FENCED),
-        }
+        if epoch == NO_EPOCH || is_ours { Ok(()) } else { Err(ErrorCode::PRODUCER_FENCED) }
     }
 
     /// Returns the next id and epoch of a producer without an open transaction, and the previous
@@ -239,19 +236,13 @@ impl State {
     }
 
     pub(super) fn prepared(&self, commit: bool, now_ms: i64) -> Self {
-        let status = match commit {
-            true => Status::PrepareCommit,
-            false => Status::PrepareAbort,
-        };
+        let status = if commit { Status::PrepareCommit } else { Status::PrepareAbort };
         Self { status, updated_ms: now_ms, ..self.clone() }
     }
 
     /// All partitions have their markers.
     pub(super) fn completed(&self, commit: bool, now_ms: i64) -> Self {
-        let status = match commit {
-            true => Status::CompleteCommit,
-            false => Status::CompleteAbort,
-        };
+        let status = if commit { Status::CompleteCommit } else { Status::CompleteAbort };
         Self { status, partitions: BTreeSet::new(), updated_ms: now_ms, ..self.clone() }
     }
 }

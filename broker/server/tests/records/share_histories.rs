@@ -302,10 +302,8 @@ impl World {
         };
         let (mut batches, mut ended) = (Vec::<AckBatch>::new(), Vec::new());
         for offset in self.members[member].held.clone() {
-            let kind = match self.is_unlucky(2) {
-                true => 1 + self.chance.below(4) as i8,
-                false => AckBatch::ACCEPT,
-            };
+            let kind =
+                if self.is_unlucky(2) { 1 + self.chance.below(4) as i8 } else { AckBatch::ACCEPT };
             if self.is_unlucky(5) {
                 continue;
             }

@@ -151,9 +151,10 @@ impl Stored {
             // larger than their fetch size, and report that.
             converted.truncate(self.len);
         }
-        Ok(match converted.is_empty() && !stored.is_empty() {
-            true => oversized_message_stub(self.len),
-            false => converted,
+        Ok(if converted.is_empty() && !stored.is_empty() {
+            oversized_message_stub(self.len)
+        } else {
+            converted
         })
     }
 }

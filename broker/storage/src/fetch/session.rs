@@ -223,7 +223,8 @@ impl Session {
         if self.is_unanswered || self.conditions != conditions {
             self.active = self.slots.iter().map(|(slot, _)| slot).collect();
         }
-        (self.is_unanswered, self.conditions) = (true, conditions);
+        self.is_unanswered = true;
+        self.conditions = conditions;
         let cancelled = forgotten.into_iter().chain(self.active.iter().copied());
         let (round, changed) = self.subscription.begin_round(cancelled);
         let known = changed.into_iter().filter(|slot| self.slots.contains(*slot));
@@ -245,9 +246,10 @@ impl Session {
         let Some(cached) = self.slots.get_mut(slot) else {
             return true;
         };
-        match answer.stays_active() {
-            true => self.active.insert(slot),
-            false => self.active.remove(&slot),
+        if answer.stays_active() {
+            self.active.insert(slot);
+        } else {
+            self.active.remove(&slot);
         };
         if !answer.data.records.is_empty() {
             self.last_turn += 1;
@@ -389,15 +391,19 @@ impl FetchSessions {
     ) -> BegunFetch {
         let by_id = conditions.by_id();
         let mut wanted = requested_partitions(request, by_id, image);
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         let may_stay = !wanted.iter().any(Wanted::is_impossible);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             if id != NO_SESSION {
                 lock(&self.cache).remove(id);
             }
-            let context = |round: &Round| match epoch == INITIAL_EPOCH && may_stay {
-                true => Context::Full { conditions, subscription: round.subscription().clone() },
-                false => Context::Sessionless,
+            let context = |round: &Round| {
+                if epoch == INITIAL_EPOCH && may_stay {
+                    Context::Full { conditions, subscription: round.subscription().clone() }
+                } else {
+                    Context::Sessionless
+                }
             };
             return BegunFetch::full(context, wanted);
         }
@@ -431,7 +437,8 @@ impl FetchSessions {
             return BegunFetch::full(|_| Context::Sessionless, sessionless.unwrap_or_default());
         }
         state.epoch = next_epoch(epoch);
-        let (size, epoch) = (state.slots.len(), state.epoch);
+        let size = state.slots.len();
+        let epoch = state.epoch;
         let round = state.begin_round(conditions, forgotten, image, &mut wanted);
         drop(state);
         if !lock(&self.cache).touch(id, size, now_ms) {

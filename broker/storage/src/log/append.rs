@@ -150,7 +150,8 @@ impl Log {
         let content = Content::Parts(batch.head, batch.records);
         let taken = self.append_batch(&header, content, marker, now_ms);
         self.check_append_result(taken, now_ms)?;
-        let (first_offset, last_offset) = (header.offset, header.last_offset());
+        let first_offset = header.offset;
+        let last_offset = header.last_offset();
         Ok(AppendInfo {
             first_offset,
             last_offset,
@@ -220,7 +221,8 @@ impl Log {
         let Some(batch) = Batch::first(records)? else {
             return Ok(());
         };
-        let (first, last) = (first_offset(&batch.header), batch.header.last_offset());
+        let first = first_offset(&batch.header);
+        let last = batch.header.last_offset();
         if first < self.log_end && last >= self.log_end {
             if self.log_start == self.log_end {
                 self.truncate_fully(first, now_ms)?;

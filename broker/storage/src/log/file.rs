@@ -219,12 +219,12 @@ impl DataFile {
 
     /// Returns the buffered batches with their file and position, up to [`MAX_COPIED_BYTES`].
     pub(super) fn copy_unwritten(&self) -> Option<(Arc<File>, u64, Bytes)> {
-        let batches = self.unwritten.iter();
-        let len: usize = batches.map(|(head, rest)| head.len() + rest.len()).sum();
+        let len: usize = self.unwritten.iter().map(|(head, rest)| head.len() + rest.len()).sum();
         if !(1..=MAX_COPIED_BYTES).contains(&len) {
             return None;
         }
-        let (file, mut bytes) = (self.file.clone()?, Vec::with_capacity(len));
+        let file = self.file.clone()?;
+        let mut bytes = Vec::with_capacity(len);
         for (head, records) in &self.unwritten {
             bytes.extend_from_slice(head);
             bytes.extend_from_slice(records);
@@ -390,11 +390,10 @@ impl DataFile {
                 sectors::copy_readable(&file, range, &copy)
             })
             .map_err(|e| with_path_context(to, "write", e))?;
-        match copied == len {
-            true => Ok(()),
-            false => {
-                Err(with_path_context(&self.path, "read", io::ErrorKind::UnexpectedEof.into()))
-            }
+        if copied == len {
+            Ok(())
+        } else {
+            Err(with_path_context(&self.path, "read", io::ErrorKind::UnexpectedEof.into()))
         }
     }
 
@@ -404,7 +403,8 @@ impl DataFile {
         crash::step()?;
         match exchange(&self.path, head) {
             Ok(()) => {
-                (self.file, self.len) = (None, len);
+                self.file = None;
+                self.len = len;
                 self.written_back = len - len % WRITE_BACK_BYTES;
                 Ok(())
             }

@@ -80,8 +80,10 @@ impl<const N: usize> Entries<N> {
         disk: Disk,
         below: impl Fn(&[u8; N]) -> bool,
     ) -> io::Result<Found<N>> {
-        let (mut low, mut high) = (0, self.len());
-        let (mut last, mut next) = (None, None);
+        let mut low = 0;
+        let mut high = self.len();
+        let mut last = None;
+        let mut next = None;
         let mut near = [0; LINEAR_SEARCH_BYTES];
         let mut near_from = usize::MAX;
         while low < high {

@@ -46,10 +46,7 @@ impl KnownProducers {
 
     /// Expiry of an inactive producer, for a given `producer.id.expiration.ms`.
     pub(super) fn expiration_ms(&self, configured_ms: i64) -> i64 {
-        match self.is_crowded() {
-            true => configured_ms.min(ACTIVE_MS),
-            false => configured_ms,
-        }
+        if self.is_crowded() { configured_ms.min(ACTIVE_MS) } else { configured_ms }
     }
 }
 

@@ -94,7 +94,8 @@ impl Log {
             return Ok(false);
         }
         self.poison_on_error(stored)?;
-        (self.shared.offset, self.dir_changed) = (offset, true);
+        self.shared.offset = offset;
+        self.dir_changed = true;
         Ok(true)
     }
 
@@ -152,7 +153,8 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<Vec<StableSegment>, LogError> {
         self.check_usable()?;
-        let (mut found, last_stable) = (Vec::new(), self.last_stable());
+        let mut found = Vec::new();
+        let last_stable = self.last_stable();
         for i in 0..self.segments.len() {
             let end_offset = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
             if end_offset > last_stable || self.is_last_and_empty(i) {

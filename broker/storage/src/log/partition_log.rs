@@ -284,7 +284,8 @@ impl Log {
         let id = header.producer_id;
         let status = self.txn_status(id);
         if status != ProducerTxnStatus::InTransaction {
-            let (epoch, first) = (header.producer_epoch, header.base_sequence);
+            let epoch = header.producer_epoch;
+            let first = header.base_sequence;
             self.producers.begin_verification(id, epoch, first);
         }
         status
@@ -384,7 +385,8 @@ impl Log {
         max_timestamp: i64,
         now_ms: i64,
     ) -> io::Result<()> {
-        let (max_bytes, max_index) = (self.config.segment_bytes, self.config.segment_index_bytes);
+        let max_bytes = self.config.segment_bytes;
+        let max_index = self.config.segment_index_bytes;
         let max_ms = self.config.max_segment_ms();
         let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
         let active = self.active_segment();

@@ -160,7 +160,8 @@ impl ProducerState {
     /// Clears the state, and keeps the existing snapshots.
     pub(super) fn forget_all(&mut self) {
         self.clear();
-        (self.map_end_offset, self.last_snapshot_offset) = (0, 0);
+        self.map_end_offset = 0;
+        self.last_snapshot_offset = 0;
     }
 
     pub(super) fn producers(&self) -> &HashMap<i64, Producer> {
@@ -223,7 +224,9 @@ impl ProducerState {
                 return Ok(Some(duplicate));
             }
         }
-        let (id, offset, partition) = (batch.producer_id, batch.offset, &self.partition);
+        let id = batch.producer_id;
+        let offset = batch.offset;
+        let partition = &self.partition;
         if batch.producer_epoch < known.epoch {
             return Err(LogError::InvalidProducerEpoch(format!(
                 "Epoch of producer {id} at offset {offset} in {partition} is {}, which is smaller than the last seen epoch {}",
@@ -251,8 +254,10 @@ impl ProducerState {
     }
 
     fn check_sequence(&self, known: &Producer, batch: &BatchHeader) -> Result<(), LogError> {
-        let (id, offset, partition, first) =
-            (batch.producer_id, batch.offset, &self.partition, batch.base_sequence);
+        let id = batch.producer_id;
+        let offset = batch.offset;
+        let partition = &self.partition;
+        let first = batch.base_sequence;
         // Without a current epoch (all its records were deleted) any sequence is taken, but for one whose batch before that
         // has been here.
         if known.epoch == NO_PRODUCER_EPOCH {
@@ -508,8 +513,8 @@ impl ProducerState {
 
     /// Content of a snapshot: the producers in the order of their ids.
     fn encode_snapshot(&self) -> Vec<u8> {
-        let producers = self.producers.iter();
-        let mut entries: Vec<_> = producers.map(|(id, one)| one.to_entry(*id)).collect();
+        let mut entries: Vec<_> =
+            self.producers.iter().map(|(id, one)| one.to_entry(*id)).collect();
         entries.sort_unstable_by_key(|entry| entry.id);
         ProducerEntry::format_all(&entries)
     }

@@ -46,7 +46,8 @@ impl Log {
     /// Premise: the records below `offset` are committed, so no replica still needs them from this log.
     pub fn advance_log_start(&mut self, offset: i64) -> Result<bool, LogError> {
         if offset > self.high_watermark {
-            let (start, end) = (self.log_start, self.high_watermark);
+            let start = self.log_start;
+            let end = self.high_watermark;
             return Err(LogError::OffsetOutOfRange {
                 partition: self.name.clone(),
                 offset,
@@ -76,7 +77,8 @@ impl Log {
 
     /// Applies retention at a time that is known to be right; returns how many segments went.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let (limits, clock) = (self.retention_limits().into_iter(), AgeClock::trusted(now_ms));
+        let limits = self.retention_limits().into_iter();
+        let clock = AgeClock::trusted(now_ms);
         limits.map(|limit| self.delete_beyond(limit, &clock)).sum()
     }
 
@@ -112,7 +114,8 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<usize, LogError> {
         self.check_usable()?;
-        let (mut count, mut size) = (0, self.size());
+        let mut count = 0;
+        let mut size = self.size();
         while count < self.segments.len()
             && self.is_replicated(count)
             && self.is_beyond_limit(limit, (count, size), clock)?

@@ -79,8 +79,10 @@ fn retention_ms(ms: i64) -> String {
 impl Log {
     /// Explains why the oldest segment is not deleted.
     pub fn explain_kept(&mut self, clock: &AgeClock) -> Result<String, LogError> {
-        let (kept, now_ms) = (self.retention_reason(clock)?, clock.wall_ms());
-        let (name, config) = (&self.name, &self.config);
+        let kept = self.retention_reason(clock)?;
+        let now_ms = clock.wall_ms();
+        let name = &self.name;
+        let config = &self.config;
         let by_size = match config.retention_bytes {
             ..0 => "retention.bytes sets no limit".to_owned(),
             bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
@@ -97,7 +99,8 @@ impl Log {
             Kept::Young { newest_ms } => {
                 let limit = retention_ms(config.retention_ms);
                 let corrected_ms = clock.correct(newest_ms);
-                let (newest, due) = (text::format_time(newest_ms), corrected_ms.saturating_add(config.retention_ms));
+                let newest = text::format_time(newest_ms);
+                let due = corrected_ms.saturating_add(config.retention_ms);
                 if let Some(doubt) = clock.describe_doubt().filter(|_| due < now_ms) {
                     return Ok(self.describe_kept(&format!(
                         "its newest record is from {newest}, which is older than {limit}, but {doubt}"

@@ -314,7 +314,8 @@ impl<'a> Scanner<'a> {
     /// Checks a batch without holding it in memory.
     fn has_right_checksum(&mut self, position: u64, header: &BatchHeader) -> io::Result<bool> {
         let is_legacy = header.magic < 2;
-        let (mut checksum, mut legacy_checksum) = (0, crc32fast::Hasher::new());
+        let mut checksum = 0;
+        let mut legacy_checksum = crc32fast::Hasher::new();
         let mut buffer = vec![0; 16 * CHUNK];
         let mut at = position + if is_legacy { LEGACY_CHECKSUM_START } else { CHECKSUM_START };
         let end = position + header.size as u64;

@@ -577,7 +577,8 @@ impl Segment {
         let mut scanner = self.scan_from(at, Disk::Wait)?;
         while let Some((_, header)) = scanner.next_header_past_damage(base)? {
             if header.max_timestamp > newest {
-                (newest, at) = (header.max_timestamp, header.last_offset());
+                newest = header.max_timestamp;
+                at = header.last_offset();
             }
         }
         self.max_timestamp = Some((newest, at));

@@ -118,7 +118,9 @@ impl Log {
             Err(error) => error,
         };
         remove_unfinished_cut(&self.dir);
-        let (name, first, last) = (&self.name, note.first_offset, note.end_offset - 1);
+        let name = &self.name;
+        let first = note.first_offset;
+        let last = note.end_offset - 1;
         match (file::is_full(&error), self.room.broker) {
             // Premise: no record of the cut is known to be committed.
             (true, _) if !note.is_committed() => {
@@ -185,7 +187,8 @@ impl Log {
         let parent = self.dir.join(FOLDER);
         let last = set_aside::numbered_folders(&self.dir)?.pop();
         let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
-        let (dir, unfinished) = (parent.join(number.to_string()), parent.join(UNFINISHED));
+        let dir = parent.join(number.to_string());
+        let unfinished = parent.join(UNFINISHED);
         remove_unfinished_cut(&self.dir);
         file::require_space(&self.dir, CUT_OVERHEAD_BYTES)?;
         file::create_dir(&unfinished)?;
@@ -238,7 +241,9 @@ impl Log {
         };
         let synced = prepared.sync_renames(&self.dir);
         self.poison_on_error(synced)?;
-        let (name, note, place) = (&self.name, prepared.note, prepared.dir.display());
+        let name = &self.name;
+        let note = prepared.note;
+        let place = prepared.dir.display();
         let size = format_size(prepared.bytes);
         let offsets = format!("offsets {} to {} ({size})", note.first_offset, note.end_offset - 1);
         if !note.is_committed() {

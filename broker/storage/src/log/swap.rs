@@ -94,7 +94,8 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
         .collect();
     if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
         // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
-        let (mut end, mut are_whole) = (*last, true);
+        let mut end = *last;
+        let mut are_whole = true;
         for base in &logs {
             let (next, is_whole) = swap_file_end_offset(dir, *base)?;
             end = if is_whole { next } else { next.max(base + 1) };

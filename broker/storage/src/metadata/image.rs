@@ -234,7 +234,8 @@ fn to_node(broker: &UpdateMetadataBroker) -> Node {
         })
         .collect();
     if end_points.is_empty() && !broker.v0_host.is_empty() {
-        let (host, port) = (broker.v0_host.detach(), broker.v0_port);
+        let host = broker.v0_host.detach();
+        let port = broker.v0_port;
         end_points.push(NodeEndPoint {
             listener: "PLAINTEXT".into(),
             host,

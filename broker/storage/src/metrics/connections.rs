@@ -100,7 +100,8 @@ mod tests {
     #[test]
     fn shares_are_bounded_and_end_with_their_connections() {
         let meters = Arc::<ConnectionMeters>::default();
-        let (mut one, mut two) = (meters.track_unsent(), meters.track_unsent());
+        let mut one = meters.track_unsent();
+        let mut two = meters.track_unsent();
         one.set(5);
         two.set(1);
         one.set(2);

@@ -59,7 +59,8 @@ impl WaitMeter {
 
     /// Requests and partitions.
     pub fn waiting_counts(&self) -> (i64, i64) {
-        let (requests, partitions) = (&self.requests, &self.partitions);
+        let requests = &self.requests;
+        let partitions = &self.partitions;
         (requests.load(Ordering::Relaxed), partitions.load(Ordering::Relaxed))
     }
 }

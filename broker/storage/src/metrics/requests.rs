@@ -142,7 +142,9 @@ impl RequestTimer {
 
     /// The handler has its answer.
     pub fn mark_ready(&mut self, now: Instant, account: Account) {
-        (self.ready, self.sends, self.account) = (now, now, account);
+        self.ready = now;
+        self.sends = now;
+        self.account = account;
     }
 
     /// The answer's turn has come.
@@ -378,7 +380,9 @@ mod tests {
         let names: Vec<_> = apis.iter().map(|f| f.request).collect();
         assert_eq!(names, ["Produce", "FetchConsumer", "Fetch"]);
         let sums = |at: usize| -> Vec<f64> { apis[at].parts.iter().map(|p| p.sum).collect() };
-        let (converted, temporary, throttled) = (0.0, 0.0, 0.0);
+        let converted = 0.0;
+        let temporary = 0.0;
+        let throttled = 0.0;
         assert_eq!(sums(1)[..7], [512.0, 2.0, 10.0, 490.0, 3.0, 7.0, 5.0]);
         assert_eq!(sums(1)[7..], [converted, temporary, throttled]);
         assert_eq!(sums(2), sums(1));

@@ -112,12 +112,11 @@ impl BrokerTopicStats {
     ) {
         self.count(topic, |meters| {
             meters.fetch_requests.add(1);
-            match of_follower {
-                true => meters.replication_bytes_out.add(bytes),
-                false => {
-                    meters.bytes_out.add(bytes);
-                    meters.records_out.add(records);
-                }
+            if of_follower {
+                meters.replication_bytes_out.add(bytes);
+            } else {
+                meters.bytes_out.add(bytes);
+                meters.records_out.add(records);
             }
             meters.failed_fetch_requests.add(u64::from(our_fault));
         });

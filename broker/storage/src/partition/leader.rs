@@ -173,7 +173,8 @@ impl Leader {
                 // earlier fetches do not bring a follower back into the ISR
                 let since = if assigned.isr.contains(&follower.id) { now_ms } else { LONG_AGO_MS };
                 follower.leaders_end = log_end;
-                (follower.fetched_ms, follower.caught_up_ms) = (since, since);
+                follower.fetched_ms = since;
+                follower.caught_up_ms = since;
             }
         }
         debug_assert!(self.since <= self.epoch, "leader epochs never fall");
@@ -325,9 +326,10 @@ impl Leader {
         inputs: &LagInputs<'_>,
     ) -> Option<IsrChange> {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
-        let least = match mutants::is_active(Mutant::JoinBeforeEpochStart) {
-            true => high_watermark,
-            false => high_watermark.max(self.replicated_end).max(self.epoch_start),
+        let least = if mutants::is_active(Mutant::JoinBeforeEpochStart) {
+            high_watermark
+        } else {
+            high_watermark.max(self.replicated_end).max(self.epoch_start)
         };
         let has_all = follower.log_end >= least;
         let joins =

@@ -83,7 +83,8 @@ pub(super) fn remove_boot_note(dir: PathBuf) {
 impl BootNotes {
     /// To be called before the logs are loaded, which takes the marks of a clean shutdown away.
     pub fn read(dirs: &LogDirs) -> io::Result<Self> {
-        let (mut due, mut unsynced) = (Vec::new(), Vec::new());
+        let mut due = Vec::new();
+        let mut unsynced = Vec::new();
         for dir in dirs.paths() {
             if !is_same_boot(dir)? {
                 unsynced.extend((!checkpoint::was_clean_shutdown(dir)).then(|| dir.to_owned()));
@@ -109,10 +110,7 @@ impl BootNotes {
         // one that cannot be written keeps none of the others from it
         due.map(|dir| {
             checkpoint::write_boot(dir, &current_note(dir))?;
-            match has_failed(dir) {
-                true => checkpoint::forget_boot(dir),
-                false => Ok(()),
-            }
+            if has_failed(dir) { checkpoint::forget_boot(dir) } else { Ok(()) }
         })
         .fold(Ok(()), io::Result::and)
     }

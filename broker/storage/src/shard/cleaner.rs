@@ -234,10 +234,7 @@ impl Shards {
 
     pub fn cleaner_metrics(&self) -> CleanerMetrics {
         let state = self.cleaner().lock();
-        let wanted = match state.settings.enabled {
-            true => state.settings.threads,
-            false => 0,
-        };
+        let wanted = if state.settings.enabled { state.settings.threads } else { 0 };
         let mut uncleanable = BTreeMap::<PathBuf, (usize, u64)>::new();
         for aside in state.aside.values() {
             let (count, bytes) = uncleanable.entry(aside.dir.clone()).or_default();
@@ -533,7 +530,8 @@ impl CleanerHost for CompactionHost<'_> {
     }
 
     fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
-        let (survey, end) = (self.survey.clone(), cleaned.end);
+        let survey = self.survey.clone();
+        let end = cleaned.end;
         let taken = self.thread.shards.blocking_run_on(self.partition, move |hosted| {
             // Premise: the log may still be compacted. Its role or its settings may have changed since it was read.
             Ok(hosted.may_compact() && hosted.log.install_cleaned(&survey, cleaned)?)

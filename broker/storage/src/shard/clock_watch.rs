@@ -79,9 +79,10 @@ fn last_write_ms(dir: &Path) -> Option<i64> {
 
 fn write_note(dirs: &[&Path], note: &str) {
     for path in dirs.iter().map(|dir| dir.join(NOTE_FILE)) {
-        let written = match note.is_empty() {
-            true => file::remove_if_exists(&path).map(drop),
-            false => file::write_atomically(&path, note.as_bytes()),
+        let written = if note.is_empty() {
+            file::remove_if_exists(&path).map(drop)
+        } else {
+            file::write_atomically(&path, note.as_bytes())
         };
         if let Err(e) = written {
             warn!(
@@ -177,7 +178,8 @@ impl ClockWatch {
         if !state.has_changed && !is_stopping && mono_ms - state.saved_ms < SAVE_EVERY_MS {
             return;
         }
-        (state.has_changed, state.saved_ms) = (false, mono_ms);
+        state.has_changed = false;
+        state.saved_ms = mono_ms;
         let note = state.guard.to_note(mono_ms);
         if note != state.saved {
             state.saved.clone_from(&note);

@@ -185,7 +185,8 @@ impl WaitingAppends {
 impl Worker {
     pub(super) fn park_appends(&mut self, request: WaitingRequest, max_wait: Duration) {
         let waiting = &mut self.waiting_appends;
-        let (id, due) = (waiting.next_id, request.begun + max_wait);
+        let id = waiting.next_id;
+        let due = request.begun + max_wait;
         waiting.next_id += 1;
         waiting.deadlines.insert((due, id));
         waiting.requests.insert(id, (request, due));

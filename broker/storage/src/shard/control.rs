@@ -66,8 +66,7 @@ pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<LogCheckpoint> {
     let mut logs = query_shards(shards, |reply| Command::Collect { reply });
     if !unready.is_empty() {
         let ready: HashSet<_> = logs.iter().map(|log| log.partition.clone()).collect();
-        let unready = unready.into_iter();
-        logs.extend(unready.filter(|log| !ready.contains(&log.partition)));
+        logs.extend(unready.into_iter().filter(|log| !ready.contains(&log.partition)));
     }
     logs
 }
@@ -249,9 +248,10 @@ pub(super) fn run_control_loop(
     let mut marks = again(settings.high_watermark_checkpoint_interval);
     let mut producers = again(settings.producer_expiration_check_interval);
     let mut crowd = again(Duration::from_secs(30));
-    let mut room = match space.is_enabled() {
-        true => Timer::new(Duration::ZERO, space::MAX_CHECK_INTERVAL),
-        false => again(Duration::MAX),
+    let mut room = if space.is_enabled() {
+        Timer::new(Duration::ZERO, space::MAX_CHECK_INTERVAL)
+    } else {
+        again(Duration::MAX)
     };
     let mut trim = again(Duration::MAX);
     let mut clock = Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL);
@@ -304,18 +304,20 @@ pub(super) fn run_control_loop(
                     waits.push(done);
                 }
                 Event::RemoveDir(dir) => {
-                    let delay = match space.is_full(&dir) {
-                        true => Duration::ZERO,
-                        false => settings.file_delete_delay,
+                    let delay = if space.is_full(&dir) {
+                        Duration::ZERO
+                    } else {
+                        settings.file_delete_delay
                     };
                     removals.schedule(now + delay, Removal::Dir(dir));
                 }
                 Event::RemoveCopy(dir) => removals.schedule(now, Removal::Dir(dir)),
                 Event::RemoveFiles(files) => {
                     for file in files {
-                        let delay = match space.is_full(file.path()) {
-                            true => Duration::ZERO,
-                            false => Duration::from_millis(file.delay_ms.max(0) as u64),
+                        let delay = if space.is_full(file.path()) {
+                            Duration::ZERO
+                        } else {
+                            Duration::from_millis(file.delay_ms.max(0) as u64)
                         };
                         // A time that no clock reaches: left to the next start.
                         if let Some(at) = now.checked_add(delay) {
@@ -496,7 +498,8 @@ mod tests {
 
     #[test]
     fn timers_begin_after_their_delay_and_repeat() {
-        let (delay, every) = (Duration::from_secs(30), Duration::from_secs(5));
+        let delay = Duration::from_secs(30);
+        let every = Duration::from_secs(5);
         let mut timer = Timer::new(delay, every);
         let start = timer.due.unwrap();
         assert!(!timer.is_due(start - Duration::from_millis(1)));

@@ -89,7 +89,8 @@ impl MetaProperties {
             Properties::parse(&name, bytes).map_err(|e| StartError::Meta(e.to_string()))?;
         let mut meta = Self::default();
         for property in properties.iter() {
-            let (key, value) = (property.key.as_str(), trim(&property.value));
+            let key = property.key.as_str();
+            let value = trim(&property.value);
             match key {
                 "cluster.id" => meta.cluster_id = Some(value.to_owned()),
                 "broker.id" => {
@@ -285,8 +286,9 @@ impl LogDirs {
 
     /// Marks the directories as an outdated copy: their broker runs elsewhere, and its new writes are missing here.
     pub fn mark_outdated(&mut self, broker_id: i32) -> io::Result<()> {
-        let dirs = self.dirs.iter_mut();
-        for (path, meta) in dirs.filter(|(_, meta)| meta.broker_id == Some(broker_id)) {
+        for (path, meta) in
+            self.dirs.iter_mut().filter(|(_, meta)| meta.broker_id == Some(broker_id))
+        {
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
             let mark = (OUTDATED_COPY_OF.to_owned(), broker_id.to_string());
             meta.other.push(mark);
@@ -415,9 +417,10 @@ fn lock(dir: &Path) -> Result<File, StartError> {
             Err(StartError::Locked {
                 dir: dir.display().to_string(),
                 by: if known { format!(" (process {})", holder.l_pid) } else { String::new() },
-                stop: match known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
-                    true => "it is this container's broker. Use it, or ",
-                    false => "stop it, or ",
+                stop: if known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
+                    "it is this container's broker. Use it, or "
+                } else {
+                    "stop it, or "
                 },
             })
         }

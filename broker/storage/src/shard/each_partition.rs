@@ -43,7 +43,8 @@ impl Shards {
     ) -> Vec<T> {
         let (reply, answers) = std::sync::mpsc::channel();
         for sender in self.senders() {
-            let (reply, describe) = (reply.clone(), describe.clone());
+            let reply = reply.clone();
+            let describe = describe.clone();
             let visit = move |hosted: &mut Partition| drop(reply.send(describe(hosted)));
             let _ = sender.blocking_send(Command::Survey(Box::new(visit)));
         }

@@ -117,7 +117,8 @@ impl Worker {
         pending: Option<PendingShard>,
         tries: Tries,
     ) {
-        let (mut cold, mut again) = (Vec::new(), Vec::new());
+        let mut cold = Vec::new();
+        let mut again = Vec::new();
         let mut budget = MAX_CHECKED_BYTES;
         for mut read in reads.drain(..) {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {

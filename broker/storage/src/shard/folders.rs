@@ -176,7 +176,9 @@ fn visit_batches_from(
     let mut left = file.metadata()?.len().saturating_sub(position);
     file.seek(SeekFrom::Start(position))?;
     let mut reader = BufReader::new(file);
-    let (mut offset, mut length, mut rest) = ([0; 8], [0; 4], [0; 9]);
+    let mut offset = [0; 8];
+    let mut length = [0; 4];
+    let mut rest = [0; 9];
     while left >= OFFSET_AND_LENGTH_BYTES + rest.len() as u64 {
         reader.read_exact(&mut offset)?;
         reader.read_exact(&mut length)?;

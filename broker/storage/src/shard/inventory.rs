@@ -193,7 +193,8 @@ impl Disk {
         let (mut listing, mut lines) =
             Listing::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default()));
         if listing.broker.is_some_and(|broker| !owners.contains(&broker)) {
-            (listing, lines) = (Listing::default(), None);
+            listing = Listing::default();
+            lines = None;
         }
         // Apache's broker leaves the note of a restore where it is.
         listing.is_restored &= !facts.is_own;
@@ -317,7 +318,8 @@ impl Inventory {
         let mut disks = self.disks();
         for disk in disks.iter_mut().filter(|disk| disk.listing.cluster.as_ref() != Some(&id)) {
             if disk.listing.cluster.replace(id.clone()).is_some() {
-                (disk.listing.run, disk.listing.next) = (0, 0);
+                disk.listing.run = 0;
+                disk.listing.next = 0;
             }
             disk.lines = None;
         }
@@ -397,10 +399,12 @@ impl Inventory {
             }
         }
         for ((disk, missing), marks) in disks.iter_mut().zip(by_disk).zip(marks_by_disk) {
-            let (broker, has) = (Some(self.id), disk.folders.clone());
+            let broker = Some(self.id);
+            let has = disk.folders.clone();
             let settled =
                 Listing { broker, is_restored: false, has, missing, marks, ..disk.listing.clone() };
-            (disk.facts.is_own, disk.facts.may_lack_records) = (true, false);
+            disk.facts.is_own = true;
+            disk.facts.may_lack_records = false;
             disk.synced.clear();
             if disk.listing != settled || disk.lines.is_none() {
                 disk.listing = settled;

@@ -209,17 +209,15 @@ fn jobs_for_dir(
             ),
             Some(DirKind::Partition(partition)) => {
                 let of = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
-                let (log_start, recovery_point) = (of(&starts), of(&recovery));
+                let log_start = of(&starts);
+                let recovery_point = of(&recovery);
                 let noted = stamp.and_then(|stamp| stamp.noted_in(&folder));
                 let high_watermark = noted.unwrap_or_else(|| of(&marks));
                 let cleaned_to = cleaned.get(&partition).copied();
                 let sole_isr_epoch = alone.get(&partition).map(|epoch| LeaderEpoch(*epoch as i32));
                 let note = file::read_if_exists(&folder.join(REPLACED_BY))?;
                 let replaced_by = note.map(|by| String::from_utf8(by).unwrap_or_default().into());
-                let to_check = match clean {
-                    true => 0,
-                    false => file::size_of_logs(&folder, recovery_point)?,
-                };
+                let to_check = if clean { 0 } else { file::size_of_logs(&folder, recovery_point)? };
                 jobs.push(Job {
                     partition,
                     dir: folder,
@@ -251,7 +249,8 @@ fn jobs_for_dir(
             None => {}
         }
     }
-    let (found, at) = (jobs.len(), dir.display());
+    let found = jobs.len();
+    let at = dir.display();
     match (found, clean) {
         (0, _) => tracing::info!("No logs found to be loaded in {at}"),
         (_, true) => tracing::info!(
@@ -365,7 +364,8 @@ pub(super) fn load_all(
 /// Divides the logs into those that the start loads and those that it leaves for later. In both, those of one directory
 /// stay next to each other.
 fn split_deferred(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
-    let (mut now, mut later) = (Vec::with_capacity(jobs.len()), Vec::new());
+    let mut now = Vec::with_capacity(jobs.len());
+    let mut later = Vec::new();
     while let Some(first) = jobs.first() {
         let log_dir = first.log_dir();
         let count = jobs.iter().take_while(|job| job.log_dir() == log_dir);

@@ -134,11 +134,14 @@ impl LogManager {
         }
         let routes = Routes::new(log_dirs.paths().map(Path::to_owned).collect(), cores);
         let threads = Threads::start(THREADS, routes.thread_count(settings.io_threads))?;
-        let (mut senders, mut inline) = (Vec::new(), Vec::new());
+        let mut senders = Vec::new();
+        let mut inline = Vec::new();
         for i in 0..routes.shard_count() {
             let (sender, commands) = tokio::sync::mpsc::channel(MAX_QUEUED_COMMANDS);
-            let (own, events) = (sender.downgrade(), events.clone());
-            let (times, context) = (flush_times.clone(), context.clone());
+            let own = sender.downgrade();
+            let events = events.clone();
+            let times = flush_times.clone();
+            let context = context.clone();
             let worker = Worker::new(flushes.clone(), own, events, times, context);
             let seat = threads.slot_at(i);
             inline.extend(seat.map(|seat| super::runner::start(worker, commands, seat)));
@@ -169,7 +172,9 @@ impl LogManager {
         let threads = settings.move_threads.unwrap_or(dirs.log_dirs.count());
         let moves = Moves::new(shards.clone(), dirs.clone(), threads);
         let control = {
-            let (dirs, shards, settings) = (dirs.clone(), shards.clone(), settings.clone());
+            let dirs = dirs.clone();
+            let shards = shards.clone();
+            let settings = settings.clone();
             let thread = std::thread::Builder::new().name("log-control".into());
             let removals = Removals::start()?;
             let space = SpaceWatch::new(settings.min_free_bytes, full);
@@ -207,7 +212,9 @@ impl LogManager {
 
     /// All log directories with what lies in them.
     pub async fn describe(&self) -> Result<Vec<LogDir>, ShardGone> {
-        let (dirs, shards, moves) = (self.dirs.clone(), self.shards.clone(), self.moves.clone());
+        let dirs = self.dirs.clone();
+        let shards = self.shards.clone();
+        let moves = self.moves.clone();
         run_blocking(move || dirs.describe(&collect_checkpoints(&shards), &moves)).await
     }
 
@@ -234,7 +241,8 @@ impl LogManager {
                 Err(MoveRefused::NoLog)
             }
             Some(source) => {
-                let (moves, partition) = (self.moves.clone(), partition.clone());
+                let moves = self.moves.clone();
+                let partition = partition.clone();
                 let begun = run_blocking(move || {
                     if source.parent() == Some(&to) {
                         moves.cancel(&partition);
@@ -276,7 +284,8 @@ impl LogManager {
         self.shards.recovery().wait_for(&partition).await;
         let prepared = {
             let dirs = self.dirs.clone();
-            let (name, topic_id) = (partition.to_string(), topic_id.map(str::to_owned));
+            let name = partition.to_string();
+            let topic_id = topic_id.map(str::to_owned);
             run_blocking(move || dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new))
                 .await?
         };
@@ -457,10 +466,7 @@ impl Dirs {
                 has_failed,
                 space: file::volume_space(dir).ok(),
                 shortage: self.full.shortage(dir),
-                logs: match has_failed {
-                    true => Vec::new(),
-                    false => here.chain(coming).collect(),
-                },
+                logs: if has_failed { Vec::new() } else { here.chain(coming).collect() },
             }
         });
         dirs.collect()

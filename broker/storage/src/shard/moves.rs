@@ -194,8 +194,7 @@ impl Moves {
 
     pub(super) fn all(&self) -> Vec<MoveProgress> {
         let state = self.0.lock();
-        let all = state.moves.values();
-        all.map(|entry| entry.moving.clone()).collect()
+        state.moves.values().map(|entry| entry.moving.clone()).collect()
     }
 
     /// Ends all threads. An unfinished move starts over at the next start.
@@ -245,7 +244,8 @@ impl Shared {
         }
         let is_empty = folders::has_records(copy).is_ok_and(|has| !has);
         let has_source = self.dirs.usable_dir_of(partition).is_some();
-        let (from, log) = (copy.display(), copy.with_file_name(partition.to_string()));
+        let from = copy.display();
+        let log = copy.with_file_name(partition.to_string());
         // Premise: the copy is empty, or its source is on a working disk and has its records. Operators move logs off disks
         // that are about to fail, so the copy may be all that is left.
         let renamed = if is_empty || has_source && is_in_source {
@@ -299,7 +299,8 @@ impl Shared {
         let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
         let folder = found.with_file_name(future_name(partition));
         file::create_dir(&folder)?;
-        (entry.folder, entry.is_inherited) = (folder.clone(), false);
+        entry.folder = folder.clone();
+        entry.is_inherited = false;
         self.discard_copy(partition, &found, is_in_source);
         Ok(folder)
     }
@@ -307,10 +308,7 @@ impl Shared {
     fn next_move(&self) -> Option<(u64, MoveProgress)> {
         let mut state = self.lock();
         let waits = |entry: &&mut Entry| !entry.is_begun;
-        let next = match state.is_over {
-            true => None,
-            false => state.moves.values_mut().find(waits),
-        };
+        let next = if state.is_over { None } else { state.moves.values_mut().find(waits) };
         let next = next.map(|entry| {
             entry.is_begun = true;
             (entry.id, entry.moving.clone())
@@ -352,7 +350,8 @@ impl Shared {
         let mut state = self.lock();
         self.check_wanted(&state, id, partition)?;
         if let Some(entry) = state.moves.get_mut(partition) {
-            (entry.moving.size, entry.moving.end) = (copy.size(), copy.log_end());
+            entry.moving.size = copy.size();
+            entry.moving.end = copy.log_end();
         }
         Ok(())
     }
@@ -440,7 +439,8 @@ impl Shared {
         let (start, cleaned_to, config, source) = loop {
             let asked = self.shards.blocking_run_on(partition, |hosted| {
                 let log = &hosted.log;
-                let (config, dir) = (log.config().clone(), log.dir().to_owned());
+                let config = log.config().clone();
+                let dir = log.dir().to_owned();
                 Ok((log.first_offset(), log.cleaned_to(), config, dir))
             });
             let is_there = || self.dirs.usable_dir_of(partition).is_some();

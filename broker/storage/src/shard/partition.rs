@@ -108,7 +108,8 @@ impl Partition {
 
     /// Leads from now on, or continues to lead with what the controller has decided since.
     pub fn become_leader(&mut self, assigned: &Assignment) -> Result<(), LogError> {
-        let (epoch, end) = (assigned.leader_epoch, self.log.log_end());
+        let epoch = assigned.leader_epoch;
+        let end = self.log.log_end();
         let now_ms = self.context.now_ms();
         self.is_of_former_topic = false;
         self.record_idle_followers();
@@ -149,14 +150,12 @@ impl Partition {
     /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
     /// are on the disk, it has the records of every epoch.
     pub fn last_active_epoch(&self) -> LeaderEpoch {
-        match self.context.syncs_first {
-            true => LeaderEpoch::MAX,
-            false => self.log.last_active_epoch(),
-        }
+        if self.context.syncs_first { LeaderEpoch::MAX } else { self.log.last_active_epoch() }
     }
 
     pub fn become_follower(&mut self, assigned: &Assignment) {
-        let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
+        let leader = assigned.leader;
+        let epoch = assigned.leader_epoch;
         self.role = Role::Follower { leader, epoch };
         self.is_of_former_topic = false;
         self.room.on_new_epoch();
@@ -172,7 +171,8 @@ impl Partition {
 
     /// Marks everything as changed, so that all waiting requests are checked.
     pub(super) fn mark_changed(&mut self) {
-        (self.newly_committed, self.grown) = (true, true);
+        self.newly_committed = true;
+        self.grown = true;
         self.context.note_commit();
     }
 
@@ -201,7 +201,8 @@ impl Partition {
     /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
     /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
-        let (mut to, min_isr) = (self.local_end_offset(), self.min_isr());
+        let mut to = self.local_end_offset();
+        let min_isr = self.min_isr();
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
@@ -340,7 +341,8 @@ impl Partition {
         let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
             || self.grown && self.reads.has_followers();
         if !waits {
-            (self.newly_committed, self.grown) = (false, false);
+            self.newly_committed = false;
+            self.grown = false;
         }
         waits
     }
@@ -351,7 +353,8 @@ impl Partition {
             self.record_idle_followers();
             self.reads.move_to(out, self.newly_committed);
         }
-        (self.newly_committed, self.grown) = (false, false);
+        self.newly_committed = false;
+        self.grown = false;
     }
 
     /// Has sessions read this partition with their next request.

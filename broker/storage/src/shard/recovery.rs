@@ -166,10 +166,7 @@ impl Recovery {
             log.is_begun
         });
         let Some(is_begun) = unwanted else { return };
-        match is_begun {
-            true => self.wait_for(partition).await,
-            false => self.remove(partition),
-        }
+        if is_begun { self.wait_for(partition).await } else { self.remove(partition) }
     }
 
     /// Ends all threads. What is not ready is recovered by the next start.
@@ -222,7 +219,9 @@ pub(super) fn recover(
         let count = threads.clamp(1, queue.len());
         let queue: Queue = Arc::new(Mutex::new(queue));
         for _ in 0..count {
-            let (queue, dirs, shards) = (queue.clone(), dirs.clone(), shards.clone());
+            let queue = queue.clone();
+            let dirs = dirs.clone();
+            let shards = shards.clone();
             let thread = std::thread::Builder::new().name("log-recovery".into());
             let handle = thread.spawn(move || run_queue(&queue, &dirs, &shards))?;
             recovery.lock().threads.push(handle);
@@ -246,7 +245,8 @@ fn run_queue(queue: &Queue, dirs: &Dirs, shards: &Shards) {
 
 /// Whether that is settled: what the end of this broker interrupts stays in the checkpoints.
 fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bool {
-    let (recovery, log_dir) = (shards.recovery(), job.log_dir());
+    let recovery = shards.recovery();
+    let log_dir = job.log_dir();
     if dirs.has_failed(log_dir) {
         return true;
     }

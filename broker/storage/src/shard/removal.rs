@@ -87,9 +87,10 @@ impl Removals {
                 Removal::Dir(folder) => folder.as_path(),
                 Removal::File(file) => file.path(),
             };
-            match path.starts_with(dir) {
-                true => _ = self.due.send(removal),
-                false => _ = self.planned.insert(key, removal),
+            if path.starts_with(dir) {
+                _ = self.due.send(removal);
+            } else {
+                _ = self.planned.insert(key, removal);
             }
         }
     }

@@ -44,7 +44,8 @@ impl LogManager {
         &self,
         partition: &TopicPartition,
     ) -> Result<io::Result<Option<StoredLog>>, ShardGone> {
-        let (dirs, name) = (self.dirs.clone(), partition.to_string());
+        let dirs = self.dirs.clone();
+        let name = partition.to_string();
         let stored = run_blocking(move || dirs.dir_of(&name).map(StoredLog::read).transpose());
         let mut stored = stored.await?;
         if let Ok(Some(stored)) = &mut stored {
@@ -106,7 +107,9 @@ impl LogManager {
         partition: &TopicPartition,
         stray: PathBuf,
     ) -> Result<Result<(), LogError>, ShardGone> {
-        let (dirs, name, partition) = (self.dirs.clone(), partition.to_string(), partition.clone());
+        let dirs = self.dirs.clone();
+        let name = partition.to_string();
+        let partition = partition.clone();
         run_blocking(move || {
             let _naming = dirs.lock_naming();
             dirs.check_name_is_free(&name)?;
@@ -140,7 +143,8 @@ impl LogManager {
         shards.send(shards.shard_index(partition), evict).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
         shards.routes().remove(partition);
-        let (dirs, partition) = (self.dirs.clone(), partition.clone());
+        let dirs = self.dirs.clone();
+        let partition = partition.clone();
         run_blocking(move || {
             let folder = match log {
                 Some(mut log) => {

@@ -27,7 +27,8 @@ pub(super) struct ReplicaRoom {
 
 impl ReplicaRoom {
     pub(super) fn on_new_epoch(&mut self) {
-        (self.is_handing_over, self.behind_at_ms) = (false, None);
+        self.is_handing_over = false;
+        self.behind_at_ms = None;
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -53,9 +54,10 @@ impl Partition {
         }
 
         let full = &self.context.full;
-        match self.room.is_handing_over || full.contains_log(self.log.dir()) {
-            true => Err(full.error()),
-            false => Ok(()),
+        if self.room.is_handing_over || full.contains_log(self.log.dir()) {
+            Err(full.error())
+        } else {
+            Ok(())
         }
     }
 

@@ -66,7 +66,8 @@ fn choose(
     cuts.sort_by_key(|one| {
         (!one.cut.is_committed(), one.age_ms, Reverse((one.cut.time_ms, one.cut.number)))
     });
-    let (mut bytes, mut chosen) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut chosen = Vec::new();
     for one in cuts {
         // Premise: a broker has run with the cut for the whole time, whatever the clock says.
         if one.age_ms >= max_age_ms {
@@ -77,9 +78,10 @@ fn choose(
         } else if !one.is_newest {
             // Premise: the cut is not the newest truncation of committed records in its partition.
             let size = one.cut.bytes + CUT_OVERHEAD_BYTES;
-            match bytes + size > max_bytes {
-                true => chosen.push((one, "log.set.aside.bytes is exceeded")),
-                false => bytes += size,
+            if bytes + size > max_bytes {
+                chosen.push((one, "log.set.aside.bytes is exceeded"))
+            } else {
+                bytes += size;
             }
         }
     }
@@ -203,7 +205,8 @@ impl SetAsideWatch {
         }
         let online = dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir));
         let online: Vec<_> = online.map(|dir| (dir.to_owned(), dirs.full.contains(dir))).collect();
-        let (expiry, uptime_ms) = (self.expiry.clone(), self.clock.uptime_ms());
+        let expiry = self.expiry.clone();
+        let uptime_ms = self.clock.uptime_ms();
         let pass = move || {
             if let Ok(mut expiry) = expiry.lock() {
                 expiry.run(&online, uptime_ms);
@@ -228,7 +231,8 @@ mod tests {
         let (partition, number) = name.split_once('/').unwrap();
         let folder = dir.join(partition).join(FOLDER).join(number);
         file::create_dir(&folder).unwrap();
-        let (high_watermark, time_ms) = (is_committed.into(), (hour * HOUR_MS) as i64);
+        let high_watermark = is_committed.into();
+        let time_ms = (hour * HOUR_MS) as i64;
         let note = Note {
             first_offset: 0,
             end_offset: 1,

@@ -378,9 +378,10 @@ impl Shards {
             let parts = parts.map(|(shard, at, items)| Ok((at, submit(shard, items)?)));
             AppendParts::Several(count, parts.collect::<Result<_, _>>()?)
         });
-        Ok(match commands.is_empty() {
-            true => Submitted::Queued(pending),
-            false => Submitted::Full(FullQueue { pending, commands }),
+        Ok(if commands.is_empty() {
+            Submitted::Queued(pending)
+        } else {
+            Submitted::Full(FullQueue { pending, commands })
         })
     }
 

@@ -134,9 +134,11 @@ impl SimShard {
 
     /// Returns the offers of replicas without room to leave their ISRs, in the order of the partitions.
     pub fn withdrawals(&mut self) -> Vec<(TopicPartition, Withdrawal)> {
-        let all = self.worker.partitions.iter_mut();
-        let offers =
-            all.filter_map(|(name, hosted)| Some((name.clone(), hosted.offer_withdrawal()?)));
+        let offers = self
+            .worker
+            .partitions
+            .iter_mut()
+            .filter_map(|(name, hosted)| Some((name.clone(), hosted.offer_withdrawal()?)));
         let mut offers: Vec<_> = offers.collect();
         offers.sort_by(|a, b| a.0.cmp(&b.0));
         offers
@@ -237,8 +239,11 @@ impl SimShard {
 
     /// Offsets for the checkpoints.
     pub fn offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
-        let all = self.worker.partitions.iter();
-        all.map(|(name, hosted)| (name.clone(), hosted.log.offsets())).collect()
+        self.worker
+            .partitions
+            .iter()
+            .map(|(name, hosted)| (name.clone(), hosted.log.offsets()))
+            .collect()
     }
 
     /// Flushes and closes all logs; whether that went well for all.

@@ -166,7 +166,8 @@ impl SpaceWatch {
                 format_megabytes(volume.free_bytes)
             ),
         }
-        let (name, free) = (dir.display(), format_megabytes(volume.free_bytes));
+        let name = dir.display();
+        let free = format_megabytes(volume.free_bytes);
         let sentence = match state.shortage() {
             Some(shortage) => format!(
                 "The disk of {name} is full: {free} are free, and {shortage}. Its replicas take no further records."
@@ -174,8 +175,10 @@ impl SpaceWatch {
             None => format!("The disk of {name} has room again: {free} are free."),
         };
         history::record(Event::new(Kind::Disk, &sentence));
-        let all = self.dirs.iter();
-        let full = all.filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
+        let full = self
+            .dirs
+            .iter()
+            .filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
         self.full.set(full.collect());
     }
 }

@@ -14,9 +14,10 @@ use crate::log::{FlushJob, LogError};
 impl Partition {
     /// Where this replica ends for the high watermark.
     pub(super) fn local_end_offset(&self) -> i64 {
-        match self.context.syncs_first {
-            true => self.log.offsets().recovery_point,
-            false => self.log.log_end(),
+        if self.context.syncs_first {
+            self.log.offsets().recovery_point
+        } else {
+            self.log.log_end()
         }
     }
 
@@ -61,7 +62,8 @@ impl Shards {
             Ok(Some((ticket, result)))
         });
         let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
-        let (mut synced, mut reports) = (Vec::new(), Vec::new());
+        let mut synced = Vec::new();
+        let mut reports = Vec::new();
         for (at, (partition, run)) in partitions.into_iter().zip(runs).enumerate() {
             synced.push(run.map(|run| {
                 reports.extend(run.map(|run| (at, (partition, run))));

@@ -149,8 +149,9 @@ impl Worker {
                 }
             }
             Command::FailDir(dir) => {
-                let all = self.partitions.values_mut();
-                for hosted in all.filter(|h| h.log.dir().parent() == Some(&dir)) {
+                for hosted in
+                    self.partitions.values_mut().filter(|h| h.log.dir().parent() == Some(&dir))
+                {
                     hosted.log.poison();
                     hosted.failure_reported = true;
                 }
@@ -175,7 +176,8 @@ impl Worker {
                 self.for_each_partition("flush", |hosted| hosted.log.queue_due_flush(now_ms()));
             }
             Command::ExpireProducers => {
-                let (set_by, now) = (self.take_clock_jump_ms(), now_ms());
+                let set_by = self.take_clock_jump_ms();
+                let now = now_ms();
                 self.for_each_partition("expiry of producers", |Partition { log, .. }| {
                     if set_by != 0 {
                         log.on_clock_jump(set_by, now);
@@ -227,7 +229,8 @@ impl Worker {
     /// Comes each eighth of the time that a follower may be behind. One that is late shows that this shard stood
     /// still.
     fn check_followers(&mut self) {
-        let (now_ms, every_ms) = (self.context.now_ms(), self.context.max_lag_ms / 8);
+        let now_ms = self.context.now_ms();
+        let every_ms = self.context.max_lag_ms / 8;
         let late_ms = now_ms - self.followers_checked_ms.unwrap_or(now_ms) - every_ms;
         self.followers_checked_ms = Some(now_ms);
         let pause_ms = if late_ms > every_ms { late_ms } else { 0 };
@@ -264,7 +267,8 @@ impl Worker {
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     ) {
-        let (now, disk) = (now_ms(), tries.disk_access());
+        let now = now_ms();
+        let disk = tries.disk_access();
         let mut found = Vec::with_capacity(items.len());
         for (partition, query, epoch) in &items {
             found.push(match self.partitions.get_mut(partition) {
@@ -288,7 +292,8 @@ impl Worker {
     /// Loads `cold` on another thread, and then queues the command again. Appends and reads of data in memory continue
     /// meanwhile.
     pub(super) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
-        let (own, seat) = (self.own.clone(), self.seat.clone());
+        let own = self.own.clone();
+        let seat = self.seat.clone();
         // a simulator's shard has no thread, and reads by itself
         let Some(seat) = seat else { return };
         seat.spawn_blocking(move || {
@@ -368,7 +373,8 @@ impl Worker {
 
     /// Applies retention to all logs at this time of day.
     pub(super) fn retain(&mut self, wall_ms: i64) {
-        let (report, clock) = (RetentionReport::default(), self.context.clock_watch.read(wall_ms));
+        let report = RetentionReport::default();
+        let clock = self.context.clock_watch.read(wall_ms);
         self.for_each_partition("retention", |hosted| hosted.retain(&report, &clock));
         report.record();
     }

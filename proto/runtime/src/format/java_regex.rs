@@ -106,7 +106,9 @@ impl JavaRegex {
 
     /// Replaces the first `count` matches.
     pub fn replace(&self, text: &str, replacement: &str, count: usize) -> String {
-        let (mut out, mut copied, mut from) = (String::new(), 0, 0);
+        let mut out = String::new();
+        let mut copied = 0;
+        let mut from = 0;
         for _ in 0..count {
             let Ok(Some(groups)) = self.0.captures_from_pos(text, from) else {
                 break;

@@ -54,7 +54,8 @@ impl LocalTime {
     }
 
     fn in_zone(zone: &TimeZone, millis: i64) -> Self {
-        let (least, most) = (Timestamp::MIN, Timestamp::MAX);
+        let least = Timestamp::MIN;
+        let most = Timestamp::MAX;
         let millis = millis.clamp(least.as_millisecond(), most.as_millisecond());
         let moment = Timestamp::from_millisecond(millis).unwrap_or(Timestamp::UNIX_EPOCH);
         let info = zone.to_offset_info(moment);

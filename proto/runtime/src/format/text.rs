@@ -49,19 +49,22 @@ pub fn format_size(bytes: u64) -> String {
     let power = bytes.max(1).ilog2() / 10;
     let tenths = (u128::from(bytes) * 10) >> (power * 10);
     let unit = units[power as usize];
-    match power > 0 && tenths < 100 {
-        true => format!("{}.{} {unit}", tenths / 10, tenths % 10),
-        false => format!("{} {unit}", tenths / 10),
+    if power > 0 && tenths < 100 {
+        format!("{}.{} {unit}", tenths / 10, tenths % 10)
+    } else {
+        format!("{} {unit}", tenths / 10)
     }
 }
 
 /// The local time of day, with the date unless it is today's.
 pub fn format_clock(ms: i64, now_ms: i64) -> String {
-    let (at, now) = (LocalTime::from_millis(ms), LocalTime::from_millis(now_ms));
+    let at = LocalTime::from_millis(ms);
+    let now = LocalTime::from_millis(now_ms);
     let time = format!("{:02}:{:02}:{:02}", at.hour, at.minute, at.second);
-    match (at.year, at.month, at.day) == (now.year, now.month, now.day) {
-        true => time,
-        false => format!("{}-{:02}-{:02} {time}", at.year, at.month, at.day),
+    if (at.year, at.month, at.day) == (now.year, now.month, now.day) {
+        time
+    } else {
+        format!("{}-{:02}-{:02} {time}", at.year, at.month, at.day)
     }
 }
 
@@ -72,10 +75,7 @@ pub fn format_age(ms: i64, now_ms: i64) -> String {
         0 => "0 s".to_owned(),
         _ => format_duration(seconds * 1000),
     };
-    match ms > now_ms && seconds > 0 {
-        true => format!("in {span}"),
-        false => format!("{span} ago"),
-    }
+    if ms > now_ms && seconds > 0 { format!("in {span}") } else { format!("{span} ago") }
 }
 
 /// Local time: `2026-11-21 13:08:14`.

@@ -223,7 +223,8 @@ fn write_line(
     metadata: &Metadata<'_>,
     event: &Event<'_>,
 ) -> fmt::Result {
-    let (time, level) = (LocalTime::from_millis(now_ms()), metadata.level().as_str());
+    let time = LocalTime::from_millis(now_ms());
+    let level = metadata.level().as_str();
     match pattern {
         Pattern::ZooKeeper { myid, class } => {
             let thread = std::thread::current();

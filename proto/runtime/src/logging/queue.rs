@@ -60,8 +60,8 @@ impl LineQueue {
     fn write_next(&self, write: &mut impl FnMut(&[Line], u64)) {
         let waited = self.has_lines.wait_while(self.lock(), |state| state.lines.is_empty());
         let mut state = waited.unwrap_or_else(PoisonError::into_inner);
-        let (lines, dropped) =
-            (std::mem::take(&mut state.lines), std::mem::take(&mut state.dropped));
+        let lines = std::mem::take(&mut state.lines);
+        let dropped = std::mem::take(&mut state.dropped);
         state.bytes = 0;
         drop(state);
         let begun = Instant::now();
@@ -124,7 +124,8 @@ mod tests {
         drop(release);
         queue.flush(Duration::from_secs(60));
         let (batches, dropped): (Vec<_>, Vec<_>) = reports.try_iter().unzip();
-        let (written, dropped) = (batches.concat(), dropped.iter().sum::<u64>());
+        let written = batches.concat();
+        let dropped = dropped.iter().sum::<u64>();
         assert!(dropped > 0 && written.is_sorted() && written[0] == 0);
         assert_eq!(written.len() as u64 + dropped, 20_000);
     }

@@ -46,17 +46,19 @@ pub fn is_every_interface(host: &str) -> bool {
 /// Every interface, by the addresses to try one after the other: a machine without IPv6 has the second.
 pub fn every_interface(port: u16) -> Vec<SocketAddr> {
     let ipv4 = (Ipv4Addr::UNSPECIFIED, port).into();
-    match IS_IPV4_ONLY.load(Ordering::Relaxed) {
-        true => vec![ipv4],
-        false => vec![(Ipv6Addr::UNSPECIFIED, port).into(), ipv4],
+    if IS_IPV4_ONLY.load(Ordering::Relaxed) {
+        vec![ipv4]
+    } else {
+        vec![(Ipv6Addr::UNSPECIFIED, port).into(), ipv4]
     }
 }
 
 /// The addresses to try for a configured host. Waits for the name service.
 pub fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    match is_every_interface(host) {
-        true => Ok(every_interface(port)),
-        false => (host, port).to_socket_addrs().map(ipv4_first),
+    if is_every_interface(host) {
+        Ok(every_interface(port))
+    } else {
+        (host, port).to_socket_addrs().map(ipv4_first)
     }
 }
 
@@ -74,9 +76,10 @@ pub fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<Tcp
 
 /// Listens where a configuration says.
 pub async fn bind_host(host: &str, port: u16) -> io::Result<TcpListener> {
-    let addresses = match is_every_interface(host) {
-        true => every_interface(port),
-        false => resolver::look_up(host, port).await?,
+    let addresses = if is_every_interface(host) {
+        every_interface(port)
+    } else {
+        resolver::look_up(host, port).await?
     };
     bind_first(&addresses, &Options::default())
 }

@@ -143,7 +143,8 @@ impl Resolver {
             return Ok((name.last.clone(), pending.clone()));
         }
         let (sender, answer) = watch::channel(None);
-        let (this, looked_up) = (self.clone(), host.to_owned());
+        let this = self.clone();
+        let looked_up = host.to_owned();
         // A thread of its own: the runtime's would keep others waiting, and its end.
         let thread = std::thread::Builder::new().name("names".to_owned());
         thread.spawn(move || {
@@ -198,7 +199,8 @@ mod tests {
     /// Answers with what the test sends, one message a look-up.
     fn by_hand() -> (Arc<Resolver>, mpsc::Sender<Option<&'static str>>, Arc<AtomicUsize>) {
         let (sender, answers) = mpsc::channel::<Option<&str>>();
-        let (answers, count) = (Mutex::new(answers), Arc::new(AtomicUsize::new(0)));
+        let answers = Mutex::new(answers);
+        let count = Arc::new(AtomicUsize::new(0));
         let counted = count.clone();
         let resolver = Resolver::new(move |_| {
             counted.fetch_add(1, Ordering::Relaxed);

@@ -61,7 +61,8 @@ fn tcp_info(socket: &Socket) -> io::Result<libc::tcp_info> {
     // SAFETY: the struct has integers only, so zeros are a valid value. The call writes at most `len` bytes into it.
     unsafe {
         let mut info: libc::tcp_info = std::mem::zeroed();
-        let (fd, into) = (socket.as_raw_fd(), (&raw mut info).cast());
+        let fd = socket.as_raw_fd();
+        let into = (&raw mut info).cast();
         match libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, into, &raw mut len) {
             0 => Ok(info),
             _ => Err(io::Error::last_os_error()),

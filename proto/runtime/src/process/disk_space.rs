@@ -147,7 +147,8 @@ impl DiskState {
     pub fn update(&mut self, found: Option<Shortage>, now: Instant) -> bool {
         let before = self.shortage;
         if found.is_some() {
-            (self.shortage, self.has_room_since) = (found, None);
+            self.shortage = found;
+            self.has_room_since = None;
         } else if now.duration_since(*self.has_room_since.get_or_insert(now)) >= SETTLE_TIME {
             self.shortage = None;
         }
@@ -213,7 +214,8 @@ mod tests {
 
     #[test]
     fn disk_is_full_until_it_has_had_room_for_ten_seconds() {
-        let (mut state, start) = (DiskState::default(), Instant::now());
+        let mut state = DiskState::default();
+        let start = Instant::now();
         let mut is_full = |is_short: bool, seconds| {
             let now = start + Duration::from_secs(seconds);
             state.update(is_short.then_some(Shortage::Inodes), now);

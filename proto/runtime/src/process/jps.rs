@@ -58,10 +58,7 @@ fn ensure_own_folder(folder: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(folder)?;
     let is_ours =
         found.is_dir() && found.uid() == Uid::effective().as_raw() && found.mode() & 0o022 == 0;
-    match is_ours {
-        true => Ok(()),
-        false => Err(io::ErrorKind::PermissionDenied.into()),
-    }
+    if is_ours { Ok(()) } else { Err(io::ErrorKind::PermissionDenied.into()) }
 }
 
 /// Files of daemons that were killed. JVMs see to their own.

@@ -22,7 +22,8 @@ pub fn respell(
     args: impl IntoIterator<Item = String>,
     look_up: impl Fn(&str) -> (String, Takes),
 ) -> Vec<String> {
-    let (mut args, mut all) = (args.into_iter().peekable(), Vec::new());
+    let mut args = args.into_iter().peekable();
+    let mut all = Vec::new();
     while let Some(arg) = args.next_if(|arg| arg != "--") {
         let Some(text) = option_text(&arg) else {
             all.push(arg);

@@ -48,18 +48,20 @@ impl Account {
     /// Reads the module of a client.
     pub fn for_client(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
-        match account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
-            true => Ok(account),
-            false => Err(ModuleError::KerberosClient),
+        if account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
+            Ok(account)
+        } else {
+            Err(ModuleError::KerberosClient)
         }
     }
 
     /// Reads the module of a server.
     pub fn for_server(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
-        match account.keytab.is_some() && module.option("principal").is_some() {
-            true => Ok(account),
-            false => Err(ModuleError::KerberosServer),
+        if account.keytab.is_some() && module.option("principal").is_some() {
+            Ok(account)
+        } else {
+            Err(ModuleError::KerberosServer)
         }
     }
 
@@ -69,11 +71,10 @@ impl Account {
 
     /// The account as a server with the same `krb5.conf` sees it. `None`: only its ticket cache has the principal.
     pub fn as_client(&self) -> Option<Client> {
-        let (name, default_realm) = (self.principal()?, gss::realm(None).unwrap_or_default());
-        let principal = match name.contains('@') {
-            true => name.to_owned(),
-            false => format!("{name}@{default_realm}"),
-        };
+        let name = self.principal()?;
+        let default_realm = gss::realm(None).unwrap_or_default();
+        let principal =
+            if name.contains('@') { name.to_owned() } else { format!("{name}@{default_realm}") };
         Some(Client { principal, authzid: String::new(), default_realm })
     }
 
@@ -88,9 +89,10 @@ impl Account {
                 error: SharedError::new(error),
             })?;
         }
-        match self.keytab.is_some() && !self.uses_cache {
-            true => self.acceptor_credential().map(drop),
-            false => Ok(()),
+        if self.keytab.is_some() && !self.uses_cache {
+            self.acceptor_credential().map(drop)
+        } else {
+            Ok(())
         }
     }
 

@@ -71,7 +71,8 @@ impl ClientExchange {
         run_on_new_thread(&CLIENT_THREADS, move || {
             let principal = service.principal();
             account.with_tickets(|credential| {
-                let (mut context, server) = (Context::new(), Name::new(&principal)?);
+                let mut context = Context::new();
+                let server = Name::new(&principal)?;
                 let (ticket, _) = context.initiate(&credential, &server, &[]).map_err(|error| {
                     KerberosError::NoTicket { server: principal.clone(), cause: error.into() }
                 })?;
@@ -192,9 +193,10 @@ impl ServerExchange {
                 },
                 has_offered: false,
             });
-            match proof.is_empty() {
-                true => exchange.step(&[]),
-                false => Ok(ServerStep::Challenge(exchange, proof)),
+            if proof.is_empty() {
+                exchange.step(&[])
+            } else {
+                Ok(ServerStep::Challenge(exchange, proof))
             }
         })
         .await

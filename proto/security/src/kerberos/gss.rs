@@ -145,7 +145,8 @@ struct Output(&'static Api, Buffer);
 
 impl Output {
     fn new(api: &'static Api) -> Self {
-        let (length, value) = (0, null());
+        let length = 0;
+        let value = null();
         Self(api, Buffer { length, value })
     }
 
@@ -220,7 +221,9 @@ impl Name {
 
     /// A principal without a realm is in the default realm.
     pub(super) fn new(principal: &str) -> Result<Self, KerberosError> {
-        let (api, mut name, mut minor) = (api()?, Self::none(), 0);
+        let api = api()?;
+        let mut name = Self::none();
+        let mut minor = 0;
         let text = Buffer::from_slice(principal.as_bytes());
         // SAFETY: all pointers are to live values, and the library copies the text.
         let major =
@@ -229,7 +232,8 @@ impl Name {
     }
 
     fn display_name(&self) -> Result<String, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         let mut text = Output::new(api);
         // SAFETY: the name is live or null, which is an error. The type of the name is optional.
         let major =
@@ -256,7 +260,8 @@ impl Credential {
         usage: Usage,
         store: &[(&CStr, String)],
     ) -> Result<Self, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         let name = principal.map_or_else(|| Ok(Name::none()), Name::new)?;
         let values = store.iter().map(|(_, value)| CString::new(value.as_str()));
         let values: Result<Vec<CString>, _> = values.collect();
@@ -306,8 +311,10 @@ impl Context {
         server: &Name,
         token: &[u8],
     ) -> Result<(Vec<u8>, bool), KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let input = Buffer::from_slice(token);
+        let mut output = Output::new(api);
         // SAFETY: the context is live or null, and all other handles are live. The null pointers are optional.
         let major = unsafe {
             (api.gss_init_sec_context)(
@@ -335,9 +342,12 @@ impl Context {
         credential: &Credential,
         token: &[u8],
     ) -> Result<(Self, String, Vec<u8>), KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (mut context, mut client) = (Self::new(), Name::none());
-        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let mut context = Self::new();
+        let mut client = Name::none();
+        let input = Buffer::from_slice(token);
+        let mut output = Output::new(api);
         // SAFETY: the credential is live, and context and name are null. The null pointers are optional.
         let major = unsafe {
             (api.gss_accept_sec_context)(
@@ -354,16 +364,19 @@ impl Context {
                 null_mut(),
             )
         };
-        match api.check(major, minor)? {
-            true => Ok((context, client.display_name()?, output.to_vec())),
-            false => Err(KerberosError::IncompleteTicket),
+        if api.check(major, minor)? {
+            Ok((context, client.display_name()?, output.to_vec()))
+        } else {
+            Err(KerberosError::IncompleteTicket)
         }
     }
 
     /// Signs a message.
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::from_slice(message), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let input = Buffer::from_slice(message);
+        let mut output = Output::new(api);
         // SAFETY: the context is live or null, which is an error. The null pointer is optional.
         let major = unsafe {
             (api.gss_wrap)(&mut minor, self.0.0, 0, 0, &input, null_mut(), &mut output.1)
@@ -373,7 +386,8 @@ impl Context {
 
     /// Checks a signed message.
     pub(super) fn verify(&mut self, token: &[u8]) -> Result<Vec<u8>, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         // Some versions of the library work in the input.
         let mut token = token.to_vec();
         let input = Buffer { length: token.len(), value: token.as_mut_ptr() };

@@ -143,12 +143,14 @@ fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
 impl Rules {
     /// Reads `zookeeper.security.auth_to_local`: rules with blanks between them.
     pub fn parse_zookeeper(text: &str) -> Result<Self, RuleError> {
-        let (mut rules, mut rest) = (Vec::new(), trim(text));
+        let mut rules = Vec::new();
+        let mut rest = trim(text);
         while !rest.is_empty() {
             rules.push(take_rule(&mut rest)?);
             rest = trim(rest);
         }
-        let (text, rules) = (text.to_owned(), rules.into());
+        let text = text.to_owned();
+        let rules = rules.into();
         Ok(Self { text, rules })
     }
 
@@ -166,7 +168,8 @@ impl Rules {
             }
             rules.push(rule);
         }
-        let (text, rules) = (items.join(","), rules.into());
+        let text = items.join(",");
+        let rules = rules.into();
         Ok(Self { text, rules })
     }
 

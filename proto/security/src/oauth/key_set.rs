@@ -137,7 +137,8 @@ impl Key {
     }
 
     fn verifies(&self, algorithm: &Algorithm, token: &Jwt<'_>) -> bool {
-        let (message, signature) = (token.signed.as_bytes(), &token.signature[..]);
+        let message = token.signed.as_bytes();
+        let signature = &token.signature[..];
         match (&self.material, algorithm) {
             (Material::Rsa { n, e }, Algorithm::Rsa(parameters)) => {
                 let key = RsaPublicKeyComponents { n, e };

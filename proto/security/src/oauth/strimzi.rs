@@ -190,7 +190,8 @@ impl Options<'_> {
     fn key_settings(&self) -> Result<KeySettings, InvalidKey> {
         const REFRESH: &str = "oauth.jwks.refresh.seconds";
         const EXPIRY: &str = "oauth.jwks.expiry.seconds";
-        let (interval, max_age) = (self.seconds(REFRESH, 300)?, self.seconds(EXPIRY, 360)?);
+        let interval = self.seconds(REFRESH, 300)?;
+        let max_age = self.seconds(EXPIRY, 360)?;
         if interval.is_zero() {
             return Err(self.error(REFRESH, Problem::Zero));
         }

@@ -159,10 +159,8 @@ impl TokenSource {
             Origin::Provider(provider) => provider.token().await,
         };
         self.first_message(&token.map_err(|error| {
-            let kind = match error.is_final() {
-                true => io::ErrorKind::InvalidData,
-                false => io::ErrorKind::Other,
-            };
+            let kind =
+                if error.is_final() { io::ErrorKind::InvalidData } else { io::ErrorKind::Other };
             io::Error::new(kind, NoToken { key: self.key, error })
         })?)
     }
@@ -175,8 +173,8 @@ impl TokenSource {
     }
 
     fn first_message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
-        let extensions = self.extensions.iter();
-        let extensions: Vec<(&str, &str)> = extensions.map(|(a, b)| (&**a, &**b)).collect();
+        let extensions: Vec<(&str, &str)> =
+            self.extensions.iter().map(|(a, b)| (&**a, &**b)).collect();
         OauthClient::new(token, &extensions)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
@@ -265,7 +263,8 @@ impl Provider {
 
     /// Retries for as long as the longest backoff.
     async fn request_with_retries(&self) -> Result<Issued, RequestError> {
-        let (begun, (mut backoff, limit)) = (Instant::now(), self.backoff);
+        let begun = Instant::now();
+        let (mut backoff, limit) = self.backoff;
         loop {
             match self.request_token().await {
                 Err(error) if !error.is_final() && begun.elapsed() + backoff < limit => {}

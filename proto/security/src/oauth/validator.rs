@@ -270,7 +270,8 @@ impl ProviderKeys {
     }
 
     async fn reload_keys(&self) -> Result<(), KeysError> {
-        let (endpoint, authorization) = (&self.settings.endpoint, &self.settings.authorization);
+        let endpoint = &self.settings.endpoint;
+        let authorization = &self.settings.authorization;
         let json = endpoint.read(authorization.as_deref(), None).await;
         let keys = self.settings.parse_key_set(&json?)?;
         if self.current.load().as_deref().map(|(known, _)| known) != Some(&keys) {
@@ -302,7 +303,8 @@ mod tests {
             keys.current.store(Some(Arc::new((set, time))));
             keys.verify(&token).unwrap_err()
         };
-        let (now, hour) = (Instant::now(), Duration::from_secs(3600));
+        let now = Instant::now();
+        let hour = Duration::from_secs(3600);
         assert_eq!(verify_with_keys_of(now + hour), SignatureError::Wrong);
         let earlier = now - Duration::from_secs(2);
         assert_eq!(verify_with_keys_of(earlier), SignatureError::UnknownKey);

@@ -339,9 +339,12 @@ impl Acceptor {
 }
 
 fn describe_certificates(all: &[Summary]) -> String {
-    let describe = |own: &Summary| match own.names.is_empty() {
-        true => own.subject.clone(),
-        false => format!("{} for {}", own.subject, own.names.join(", ")),
+    let describe = |own: &Summary| {
+        if own.names.is_empty() {
+            own.subject.clone()
+        } else {
+            format!("{} for {}", own.subject, own.names.join(", "))
+        }
     };
     all.iter().map(describe).collect::<Vec<_>>().join(" or ")
 }
@@ -382,7 +385,8 @@ fn run_handshake_jobs(mut jobs: mpsc::Receiver<Job>) {
         if done.is_closed() {
             continue;
         }
-        let (mut plain, mut out) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut out = Vec::new();
         let progress = records.receive(&mut received, &mut plain, &mut out);
         let _ = done.send(Done { records, plain, out, progress });
     }

@@ -91,10 +91,7 @@ pub fn describe_needed_name(host: &str) -> String {
 
 /// The names and addresses of a certificate, for a message.
 pub(super) fn describe_hosts(hosts: &[String]) -> String {
-    match hosts.is_empty() {
-        true => "no host".to_owned(),
-        false => hosts.join(", "),
-    }
+    if hosts.is_empty() { "no host".to_owned() } else { hosts.join(", ") }
 }
 
 /// Whether the bytes have the outline of a certificate. A trust store may have one whose fields cannot be read: it
@@ -131,7 +128,8 @@ impl<'a> Fields<'a> {
 
     /// Host names and addresses of `subjectAltName`.
     pub(super) fn names(&self) -> (Vec<String>, Vec<IpAddr>) {
-        let (mut hosts, mut addresses) = (Vec::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut addresses = Vec::new();
         let names = extension!(self, SubjectAlternativeName).into_iter();
         for name in names.flat_map(|names| &names.general_names) {
             match name {
@@ -155,9 +153,10 @@ impl<'a> Fields<'a> {
         if let Ok(wanted) = host.parse::<IpAddr>() {
             return addresses.contains(&wanted);
         }
-        match hosts.is_empty() {
-            true => common_name().is_some_and(|cn| matches(host, &cn)),
-            false => hosts.iter().any(|name| matches(host, name)),
+        if hosts.is_empty() {
+            common_name().is_some_and(|cn| matches(host, &cn))
+        } else {
+            hosts.iter().any(|name| matches(host, name))
         }
     }
 }

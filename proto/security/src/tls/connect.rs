@@ -143,7 +143,8 @@ impl Connector {
         let mut records = Box::new(records.map_err(broken)?);
         let mut received = BytesMut::new();
         loop {
-            let (mut plain, mut out) = (Vec::new(), Vec::new());
+            let mut plain = Vec::new();
+            let mut out = Vec::new();
             let progress = records.receive(&mut received, &mut plain, &mut out);
             // After an error it is the reason for the other side.
             let sent = socket.write_all(&out).await;

@@ -82,10 +82,7 @@ impl Hash {
 
     /// HMAC with this key (RFC 2104).
     pub(super) fn hmac(self, key: &[u8]) -> impl Fn(&[u8]) -> Vec<u8> + use<> {
-        let mut key = match key.len() > self.block_len() {
-            true => self.digest(&[key]),
-            false => key.to_vec(),
-        };
+        let mut key = if key.len() > self.block_len() { self.digest(&[key]) } else { key.to_vec() };
         key.resize(self.block_len(), 0);
         let [inner, outer] =
             [0x36, 0x5c].map(|pad| key.iter().map(|byte| byte ^ pad).collect::<Vec<u8>>());

@@ -111,10 +111,12 @@ impl HostRule {
         // The name that was dialled must be in the certificate. Any name of the address would also do for an impostor.
         let uses_members = self.allows_lookups && (is_of_script || dialled.is_none());
         for member in remote.members.iter().filter(|_| uses_members) {
-            let (hosts, member) = (hosts.clone(), member.clone());
-            match is_of_script {
-                true => proofs.spawn(async move { hosts.is_of_member(&member, address).await }),
-                false => proofs.spawn(async move { hosts.is_at_member(&member, address).await }),
+            let hosts = hosts.clone();
+            let member = member.clone();
+            if is_of_script {
+                proofs.spawn(async move { hosts.is_of_member(&member, address).await });
+            } else {
+                proofs.spawn(async move { hosts.is_at_member(&member, address).await });
             };
         }
         let is_proven = async {

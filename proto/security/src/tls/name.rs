@@ -142,8 +142,10 @@ pub fn is_valid(text: &str) -> bool {
 
 /// The attributes between commas, semicolons and plus signs that are neither quoted nor escaped.
 fn split(text: &str) -> Option<Vec<&str>> {
-    let (mut parts, mut begin) = (Vec::new(), 0);
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut parts = Vec::new();
+    let mut begin = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (at, c) in text.char_indices() {
         match c {
             _ if is_escaped => is_escaped = false,

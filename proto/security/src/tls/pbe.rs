@@ -148,18 +148,12 @@ pub(super) fn check_mac(
     let hash = Hash::from_oid(&name).ok_or_else(|| unsupported_scheme(&name))?;
     let expected = info.read_octets().ok_or(Damaged)?;
     let salt = mac.read_octets().ok_or(Damaged)?;
-    let rounds = match mac.0.is_empty() {
-        true => 1,
-        false => read_rounds(&mut mac)?,
-    };
+    let rounds = if mac.0.is_empty() { 1 } else { read_rounds(&mut mac)? };
     let fits = |secret: Vec<u8>| {
         let mut blocks = hash.pkcs12_blocks(&secret, &salt, rounds, Purpose::Mac);
         blocks.next().is_some_and(|key| hash.hmac(&key)(content) == *expected)
     };
-    match pkcs12_secrets(password).any(fits) {
-        true => Ok(()),
-        false => Err(WrongPassword),
-    }
+    if pkcs12_secrets(password).any(fits) { Ok(()) } else { Err(WrongPassword) }
 }
 
 /// The password as PKCS12 takes it: two bytes a letter, and two zeros. For an empty one some programs take no bytes.

@@ -46,9 +46,10 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
         if body.lines().any(|line| line.trim_start().starts_with('#')) {
             continue;
         }
-        match is_certificate {
-            true => store.trusted.push(parse_certificate(body)?),
-            false => keys.push(parse_key(label, body, password)),
+        if is_certificate {
+            store.trusted.push(parse_certificate(body)?)
+        } else {
+            keys.push(parse_key(label, body, password))
         }
     }
     if store.trusted.is_empty() && keys.is_empty() {

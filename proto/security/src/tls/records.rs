@@ -172,9 +172,10 @@ impl Records {
     }
 
     fn check_usable(&self) -> Result<(), Error> {
-        match self.has_failed {
-            true => Err(Error::General("the connection has failed".to_owned())),
-            false => Ok(()),
+        if self.has_failed {
+            Err(Error::General("the connection has failed".to_owned()))
+        } else {
+            Ok(())
         }
     }
 

@@ -137,7 +137,8 @@ impl<C: Send + Sync + 'static> Live<C> {
 
     fn replace_current(&self) -> Result<(), TlsError> {
         let current = load(&self.name, &self.settings, self.make)?;
-        let (name, former) = (&self.name, self.current.load());
+        let name = &self.name;
+        let former = self.current.load();
         for own in current.own.iter().filter(|own| !former.own.contains(own)) {
             let day = super::format_date(own.not_after);
             tracing::info!("{name}: new certificate {}, valid until {day}", own.subject);
@@ -173,7 +174,8 @@ impl<C: Send + Sync + 'static> Live<C> {
         }
         let due = self.clients().take_due(now());
         for (subject, not_after) in due {
-            let (subject, day) = (proto::escape::line(&subject), super::format_date(not_after));
+            let subject = proto::escape::line(&subject);
+            let day = super::format_date(not_after);
             tracing::warn!(
                 "{}: the certificate of the client {subject} ends on {day}: give that client a new one",
                 self.name
@@ -219,7 +221,8 @@ impl<C: Send + Sync + 'static> Live<C> {
 
 /// Describes the remaining lifetime of a certificate.
 pub fn describe_expiry(summary: &Summary, days: i64) -> String {
-    let (subject, day) = (&summary.subject, super::format_date(summary.not_after));
+    let subject = &summary.subject;
+    let day = super::format_date(summary.not_after);
     match days {
         ..0 => format!("the certificate {subject} is out of date since {day}: replace it"),
         0 => format!("the certificate {subject} ends today: replace it"),

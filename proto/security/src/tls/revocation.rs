@@ -69,9 +69,10 @@ impl Revocation {
             return Ok(self);
         };
         self.uses_distribution_points |= switch(ENABLE_POINTS).is_some();
-        match self == Self::default() {
-            false => Ok(self),
-            true => Err(NoLists { variable: variable.to_string() }),
+        if self == Self::default() {
+            Err(NoLists { variable: variable.to_string() })
+        } else {
+            Ok(self)
         }
     }
 
@@ -157,7 +158,8 @@ async fn fetch_list(url: &str) -> Result<Crl, FetchError> {
             tokio::task::spawn_blocking(move || Ok(read_lists(&path)?)).await
         }
         "http" => {
-            let (place, body) = (url.to_owned(), download(url).await?);
+            let place = url.to_owned();
+            let body = download(url).await?;
             let read = move || Crl::read_all(&place, &body).map_err(FetchError::Content);
             tokio::task::spawn_blocking(read).await
         }
@@ -176,7 +178,8 @@ async fn download(url: &str) -> Result<Bytes, FetchError> {
         };
         let response = get(&target, authority.as_str()).await;
         let response = response.map_err(|error| FetchError::Request(SharedError::new(error)))?;
-        let (status, location) = (response.status(), response.headers().get(LOCATION));
+        let status = response.status();
+        let location = response.headers().get(LOCATION);
         url = match location.and_then(|location| location.to_str().ok()) {
             _ if status.is_success() => return Ok(response.into_body()),
             Some(path) if status.is_redirection() && path.starts_with('/') => {

@@ -230,7 +230,8 @@ impl Settings {
             Some(settings) => {
                 let name = settings.source.name();
                 let store = settings.read().map_err(TlsError::KeyStore)?;
-                let (mut keys, mut unusable) = (Vec::new(), store.unreadable_keys);
+                let mut keys = Vec::new();
+                let mut unusable = store.unreadable_keys;
                 for entry in &store.keys {
                     match certified_key(entry, self.weak) {
                         Ok(key) => keys.push(key),

@@ -72,9 +72,8 @@ pub(super) fn read(
         [SEQUENCE, _, INTEGER, ..] => pkcs12::read(bytes, password, key_password),
         _ => pem::read(bytes, key_password),
     };
-    let explain = |why: StoreError| match why.is_wrong_password() && !has_password {
-        true => StoreError::NoPassword,
-        false => why,
+    let explain = |why: StoreError| {
+        if why.is_wrong_password() && !has_password { StoreError::NoPassword } else { why }
     };
     let mut store = store.map_err(explain)?;
     store.unreadable_keys = store.unreadable_keys.into_iter().map(explain).collect();

@@ -133,7 +133,9 @@ impl PeerCheck {
         };
         let mut fetched: HashMap<String, Fetched> = HashMap::new();
         loop {
-            let (check, chain, known) = (self.clone(), chain.to_vec(), fetched.clone());
+            let check = self.clone();
+            let chain = chain.to_vec();
+            let known = fetched.clone();
             // The first use of a long list takes a while.
             let verdict = tokio::task::spawn_blocking(move || {
                 let cached = |url: &str| check.fetcher.as_ref()?.cached(url);
@@ -169,11 +171,10 @@ impl PeerCheck {
             .filter(|algorithm| algorithm.check_strength(self.trust.weak()).is_ok())
             .filter(|algorithm| !is_tls13 || is_allowed_in_tls13(key, *algorithm))
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-        match key.verifies(algorithm, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => {
-                Err(Untrusted::Signature { subject: name::format_name(fields.subject) }.into())
-            }
+        if key.verifies(algorithm, message, signed.signature()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(Untrusted::Signature { subject: name::format_name(fields.subject) }.into())
         }
     }
 

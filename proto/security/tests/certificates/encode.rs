@@ -101,10 +101,7 @@ fn encode_extensions(tag: u8, extensions: &Extensions) -> Vec<u8> {
         let flag = is_critical.then(|| value(1, &[0xff]));
         sequence(&[oid(id), flag.unwrap_or_default(), value(4, content)])
     });
-    match extensions.is_empty() {
-        true => Vec::new(),
-        false => value(tag, &sequence(&Vec::from_iter(all))),
-    }
+    if extensions.is_empty() { Vec::new() } else { value(tag, &sequence(&Vec::from_iter(all))) }
 }
 
 pub(crate) fn sign(content: Vec<u8>, key: &Key, hash: Hash) -> Vec<u8> {

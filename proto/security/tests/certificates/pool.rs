@@ -106,9 +106,10 @@ impl Key {
             Hash::Sha384 => (12, "3.3"),
             Hash::Sha512 => (13, "3.4"),
         };
-        match self.is_rsa() {
-            true => sequence(&[oid(&format!("1.2.840.113549.1.1.{rsa}")), null]),
-            false => sequence(&[oid(&format!("1.2.840.10045.4.{ecdsa}"))]),
+        if self.is_rsa() {
+            sequence(&[oid(&format!("1.2.840.113549.1.1.{rsa}")), null])
+        } else {
+            sequence(&[oid(&format!("1.2.840.10045.4.{ecdsa}"))])
         }
     }
 

@@ -23,7 +23,8 @@ const QUOTES: [char; 10] = ['"', '\'', '“', '”', '„', '‘', '’', '‚',
 
 /// Returns a warning for each misleading part of a value, with the correction.
 pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
-    let (key, value) = (trim(&property.key), trim(&property.value));
+    let key = trim(&property.key);
+    let value = trim(&property.value);
     let seen = as_displayed(value, property.is_utf8);
     let mut all = Vec::new();
     let has_comment = value.contains(" #") || value.contains("\t#");
@@ -41,10 +42,7 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
     if let Some(stray) = stray.filter(|stray| is_invisible(stray.character) || !has_quotes) {
         all.push(format!("{key} has {stray}: type the line again"));
     } else if seen != value && !has_quotes {
-        let folder = match seen.contains('/') {
-            true => ", and rename the folder that is there",
-            false => "",
-        };
+        let folder = if seen.contains('/') { ", and rename the folder that is there" } else { "" };
         all.push(format!(
             "{key} is read as {value}, for Java takes this file for ISO-8859-1: write {} for {seen}{folder}",
             escape_value(&seen)
@@ -314,9 +312,10 @@ pub fn intended_number(text: &str, unit: Unit) -> Option<i64> {
     let first = groups.next().unwrap_or_default();
     let in_thousands =
         groups.all(|group| group.len() == 3 && group.bytes().all(|b| b.is_ascii_digit()));
-    let bare = match in_thousands && first.len() <= 3 {
-        true => bare.replace([',', '_', ' ', '\''], ""),
-        false => bare.to_owned(),
+    let bare = if in_thousands && first.len() <= 3 {
+        bare.replace([',', '_', ' ', '\''], "")
+    } else {
+        bare.to_owned()
     };
     if bare.len() > 40
         || !bare.trim_start_matches(['-', '+']).starts_with(|c: char| c.is_ascii_digit())

@@ -74,8 +74,8 @@ impl Properties {
         while let Some(line) = lines.next_into(&mut units) {
             let at = |()| PropertiesError { file: properties.source.clone(), line };
             let (key, value) = split_key_value(&units);
-            let (key, value) =
-                (unescape(key).map_err(at)?, unescape(value.unwrap_or(&[])).map_err(at)?);
+            let key = unescape(key).map_err(at)?;
+            let value = unescape(value.unwrap_or(&[])).map_err(at)?;
             properties.put(Property {
                 key,
                 value,
@@ -418,8 +418,7 @@ mod tests {
 
     fn pairs(text: &str) -> Vec<(String, String, u32)> {
         let properties = Properties::parse("f", text.as_bytes()).unwrap();
-        let all = properties.iter();
-        all.map(|p| (p.key.clone(), p.value.clone(), p.line)).collect()
+        properties.iter().map(|p| (p.key.clone(), p.value.clone(), p.line)).collect()
     }
 
     fn one(text: &str) -> (String, String) {

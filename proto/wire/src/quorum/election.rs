@@ -70,11 +70,10 @@ impl Notification {
     pub fn decode(message: &Bytes) -> Result<Self, ReadError> {
         let mut r = Reader::new(message);
         let state = PeerState::from_number(r.i32()?).ok_or(ReadError::Invalid("server state"))?;
-        let (leader, zxid, round) = (r.i64()?, r.i64()?, r.i64()?);
-        let peer_epoch = match r.is_empty() {
-            true => zxid >> 32,
-            false => r.i64()?,
-        };
+        let leader = r.i64()?;
+        let zxid = r.i64()?;
+        let round = r.i64()?;
+        let peer_epoch = if r.is_empty() { zxid >> 32 } else { r.i64()? };
         let version = r.i32().unwrap_or_default();
         let mut config = Bytes::new();
         if version > 1 {

@@ -16,7 +16,8 @@ pub struct Identities {
 
 impl Identities {
     pub fn from_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let (mut count, mut bytes) = (0, Vec::new());
+        let mut count = 0;
+        let mut bytes = Vec::new();
         for (scheme, id) in pairs {
             bytes.reserve(8 + scheme.len() + id.len());
             scheme.write(&mut bytes);

@@ -160,7 +160,8 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     let port = |text: &str| {
         text.parse::<u16>().map_err(|_| format!("has a port that is not a number: {text}"))
     };
-    let (data, election) = (port(data)?, port(election)?);
+    let data = port(data)?;
+    let election = port(election)?;
     if data == election {
         return Err(
             "needs two different ports: Client and election port must be different".to_owned()

@@ -87,7 +87,8 @@ impl BatchHeader {
         if bytes.len() < HEADER_PREFIX_V2 {
             return Ok(None);
         }
-        let (magic, total) = (bytes[MAGIC_OFFSET], size as usize + LOG_OVERHEAD);
+        let magic = bytes[MAGIC_OFFSET];
+        let total = size as usize + LOG_OVERHEAD;
         let least = Self::overhead(magic).ok_or_else(|| {
             RecordsError::corrupt(format!("Invalid magic found in record: {}", magic as i8))
         })?;

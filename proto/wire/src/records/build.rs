@@ -167,7 +167,8 @@ impl BatchBuilder {
             let mut out = Vec::with_capacity((self.bytes.len() / 2).min(o.max_size));
             out.resize(V2_OVERHEAD, 0);
             let records = &self.bytes[V2_OVERHEAD..];
-            let (codec, level) = (o.compression, o.compression_level);
+            let codec = o.compression;
+            let level = o.compression_level;
             compress_within(codec, level, 2, records, o.max_size, &mut out)?;
             out
         };

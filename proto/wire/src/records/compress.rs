@@ -183,7 +183,8 @@ mod tests {
     fn a_bomb_is_stopped_at_the_limit() {
         let zeros = vec![0; 10 << 20];
         for codec in ALL {
-            let (mut packed, mut out) = (Vec::new(), Vec::new());
+            let mut packed = Vec::new();
+            let mut out = Vec::new();
             compress(codec, None, 2, &zeros, &mut packed).unwrap();
             let got = decompress(codec, 2, &packed, 1 << 20, &mut out);
             assert_eq!(got, Err(RecordsError::TooLarge { limit: 1 << 20 }), "{}", codec.name());
@@ -215,7 +216,8 @@ mod tests {
         let data: Vec<u8> = words.flat_map(|n| format!("{n} ").into_bytes()).collect();
         for (codec, low, high) in [(Compression::Gzip, 1, 9), (Compression::Zstd, -50, 19)] {
             let size = |level| {
-                let (mut packed, mut out) = (Vec::new(), Vec::new());
+                let mut packed = Vec::new();
+                let mut out = Vec::new();
                 compress(codec, level, 2, &data, &mut packed).unwrap();
                 decompress(codec, 2, &packed, data.len(), &mut out).unwrap();
                 assert_eq!(out, data);

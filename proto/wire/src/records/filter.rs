@@ -293,7 +293,8 @@ mod tests {
                     let again = Batch::first(&out).unwrap().unwrap();
                     assert_eq!(filter(&again).0, Filtered::Same);
                     if magic == 2 {
-                        let (old, new) = (whole.header, again.header);
+                        let old = whole.header;
+                        let new = again.header;
                         let newest = want.iter().map(|row| row.1).max();
                         assert_eq!(Some(new.max_timestamp), newest);
                         assert_eq!(new.last_offset(), old.last_offset());

@@ -139,7 +139,8 @@ impl Validator<'_> {
 
     /// Checks the batch as a whole, before its records.
     fn check_batch(&self, batch: &Batch) -> Result<(), RecordsError> {
-        let (h, partition) = (&batch.header, self.partition);
+        let h = &batch.header;
+        let partition = self.partition;
         let client = self.origin == Origin::Client;
         if client && h.magic >= 2 && h.offset != 0 {
             return Err(RecordsError::invalid(format!(
@@ -159,7 +160,8 @@ impl Validator<'_> {
         }
         let invalid = |what: String| Err(RecordsError::with_fault(Fault::Offset, what));
         if h.last_offset_delta < 0 {
-            let (base, last) = (h.offset, h.last_offset());
+            let base = h.offset;
+            let last = h.last_offset();
             return invalid(format!(
                 "Batch has an invalid offset range: [{base}, {last}] in topic partition {partition}"
             ));

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn values_of_up_to_three_bytes_are_read_back() {
-        let (mut out, mut at) = (Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut at = 0;
         (-9000..9000).for_each(|value| write_i32(&mut out, value));
         assert!((-9000..9000).all(|value| read_i32(&out, &mut at).unwrap() == value));
         assert!(read_i32(&out, &mut at).is_err());

@@ -51,11 +51,9 @@ impl DigestServer {
         }
         let all = Directives::read(response)?;
         let required = |name| all.get(name)?.ok_or(DigestError::MissingDirective(name));
-        let (user, cnonce, response) = (
-            lossy_text(required("username")?).into_owned(),
-            required("cnonce")?.to_owned(),
-            required("response")?.to_owned(),
-        );
+        let user = lossy_text(required("username")?).into_owned();
+        let cnonce = required("cnonce")?.to_owned();
+        let response = required("response")?.to_owned();
         if all.get("charset")?.is_some_and(|charset| charset != b"utf-8") {
             return Err(DigestError::Charset.into());
         }

@@ -74,10 +74,7 @@ impl<'a> Jwt<'a> {
     }
 
     pub(super) fn refuse_critical_headers(&self) -> Result<(), TokenRefusal> {
-        match self.header.contains_key("crit") {
-            true => Err(TokenRefusal::CriticalHeaders),
-            false => Ok(()),
-        }
+        if self.header.contains_key("crit") { Err(TokenRefusal::CriticalHeaders) } else { Ok(()) }
     }
 
     fn time_ms(&self, claim: &'static str) -> Result<Option<i64>, TokenRefusal> {
@@ -141,9 +138,10 @@ impl ClaimRules {
 
     fn check_parties(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
         let audiences = token.claim_strings("aud");
-        let is_for_us = match self.audiences.is_empty() {
-            true => token.claims.get("aud").is_none_or(Value::is_null),
-            false => self.audiences.iter().any(|one| audiences.contains(&&**one)),
+        let is_for_us = if self.audiences.is_empty() {
+            token.claims.get("aud").is_none_or(Value::is_null)
+        } else {
+            self.audiences.iter().any(|one| audiences.contains(&&**one))
         };
         if !is_for_us {
             return Err(TokenRefusal::Audience {
@@ -168,7 +166,8 @@ impl ClaimRules {
     /// Returns the end of the login.
     fn check_times(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, TokenRefusal> {
         let required = |claim| token.time_ms(claim)?.ok_or(TokenRefusal::NoClaim(claim));
-        let (expires, issued) = (required("exp")?, required("iat")?);
+        let expires = required("exp")?;
+        let issued = required("iat")?;
         let begins = token.time_ms("nbf")?.unwrap_or(0);
         let tolerated = expires.saturating_add(self.clock_skew_ms);
         if expires < issued.max(begins) {

@@ -242,9 +242,10 @@ impl ClientFirst {
         server_nonce: &str,
     ) -> Result<(ScramServer, Vec<u8>), SaslError> {
         let Some(credential) = credential else {
-            return Err(SaslError::Scram(match self.is_token {
-                true => ScramError::UnknownToken,
-                false => ScramError::UnknownUser,
+            return Err(SaslError::Scram(if self.is_token {
+                ScramError::UnknownToken
+            } else {
+                ScramError::UnknownUser
             }));
         };
         check_authzid(&self.authzid, &self.user)?;
@@ -286,7 +287,8 @@ impl ScramServer {
         if !nonce.ends_with(&self.nonce) {
             return Err(ScramError::ClientNonce.into());
         }
-        let (mechanism, credential) = (self.mechanism, self.credential);
+        let mechanism = self.mechanism;
+        let credential = self.credential;
         let messages = format!("{},{before}", self.messages);
         let mut client_key = mechanism.hmac(&credential.stored_key, messages.as_bytes());
         xor(&mut client_key, &proof);

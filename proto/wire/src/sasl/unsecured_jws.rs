@@ -191,7 +191,8 @@ impl UnsecuredLogin {
 
     /// Writes a token that is issued at this time.
     pub fn issue_token(&self, now_ms: i64) -> String {
-        let (mut claims, now) = (self.claims.clone(), now_ms as f64 / 1000.0);
+        let mut claims = self.claims.clone();
+        let now = now_ms as f64 / 1000.0;
         let expires = now + f64::from(self.lifetime_seconds);
         claims.insert("exp".to_owned(), expires.into());
         claims.insert("iat".to_owned(), now.into());

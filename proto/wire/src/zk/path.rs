@@ -60,7 +60,8 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
     let fail = |reason, at| Err(PathError::Invalid { path: path.to_owned(), reason, at });
     // Java counts UTF-16 units.
     let mut at = 0;
-    let (mut last, mut before_last) = ('\0', '\0');
+    let mut last = '\0';
+    let mut before_last = '\0';
     let mut chars = path.chars().peekable();
     while let Some(c) = chars.next() {
         if at > 0 {

@@ -301,7 +301,9 @@ fn server_stats(net: &Net) -> String {
         stats.node_count
     );
     if let Some(sizes) = stats.proposal_sizes {
-        let (last, min, max) = (sizes.last, sizes.min, sizes.max);
+        let last = sizes.last;
+        let min = sizes.min;
+        let max = sizes.max;
         put!(out, "Proposal sizes last/min/max: {last}/{min}/{max}\n");
     }
     out

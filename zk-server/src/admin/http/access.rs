@@ -155,7 +155,8 @@ fn meets_client_port(
     net: &Net,
     reaches: impl Fn(&ClientPortBound) -> bool,
 ) -> bool {
-    let (config, access) = (&net.config, &net.config.access);
+    let config = &net.config;
+    let access = &net.config.access;
     let has_certificate = request.subject.is_some();
     let is_proved = |required: &String| required == "ip" || required == "x509" && scheme == "x509";
     let has_secure_port = reaches(&net.secure_bound)

@@ -306,8 +306,11 @@ fn server_stats(net: &Net) -> Body {
 }
 
 fn system_properties(_: &Request, net: &Net) -> Body {
-    let all = net.config.properties.iter();
-    all.map(|(name, value)| (name.clone(), json!(shown::property_value(name, value)))).collect()
+    net.config
+        .properties
+        .iter()
+        .map(|(name, value)| (name.clone(), json!(shown::property_value(name, value))))
+        .collect()
 }
 
 fn watch_summary(_: &Request, net: &Net) -> Body {

@@ -65,8 +65,7 @@ pub(super) fn voting_view(net: &Net) -> Body {
     let view: Body = voters
         .map(|server| {
             let addresses = |port: fn(&(String, u16, u16)) -> u16| -> Vec<String> {
-                let all = server.addresses.iter();
-                all.map(|a| format_host_port(&a.0, port(a))).collect()
+                server.addresses.iter().map(|a| format_host_port(&a.0, port(a))).collect()
             };
             let view = json!({
                 "server_addresses": addresses(|a| a.1),

@@ -41,7 +41,8 @@ impl Port {
 pub async fn bind(admin: &Admin) -> Result<Port, String> {
     let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose();
     let acceptor = acceptor.map_err(|error| error.to_string())?;
-    let (address, port) = (&admin.address, admin.port);
+    let address = &admin.address;
+    let port = admin.port;
     match proto_runtime::net::listen::bind_host(address, port).await {
         Ok(listener) => Ok(Port { listener, acceptor }),
         Err(error) => {
@@ -70,11 +71,13 @@ pub async fn serve(port: Port, net: Arc<Net>) {
         plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
     });
     let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
-    let (sampled, sampler) = (net.clone(), page.clone());
+    let sampled = net.clone();
+    let sampler = page.clone();
     let address = port.listener.local_addr().ok().map(|address| address.ip());
     let serving =
         proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
-            let (net, page) = (net.clone(), page.clone());
+            let net = net.clone();
+            let page = page.clone();
             let certificates = tls.as_ref().map(|tls| tls.certificates()).unwrap_or_default();
             async move {
                 // The list of commands keeps its path, also where `admin.commandURL` is `/`.

@@ -62,7 +62,8 @@ fn export_all(net: &Net, out: &mut Collector) {
     let Some(status) = net.core.peer_status() else {
         return export_server(net, &conf, &[], out);
     };
-    let (config, id) = (&net.config, status.id);
+    let config = &net.config;
+    let id = status.id;
     let root = format!("ReplicatedServer_id{id}");
     with_bean(out, &[], &[&root], |bean| {
         bean.add("Name", &*root)
@@ -166,7 +167,8 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
             .add("LastZxid", format!("{:#x}", stats.zxid));
     });
     for client in clients {
-        let (host, session) = (client.address.ip().to_string(), format!("{:#x}", client.session.0));
+        let host = client.address.ip().to_string();
+        let session = format!("{:#x}", client.session.0);
         with_bean(out, parent, &[name, "Connections", &quote_if_needed(&host), &session], |bean| {
             add_client(&client, bean.add("SessionId", &*session));
         });

@@ -185,8 +185,7 @@ impl Metrics {
         for name in GAUGES {
             out.push((name.to_owned(), self.gauge(name)));
         }
-        let member = self.member.iter();
-        out.extend(member.map(|(name, value)| ((*name).to_owned(), value.clone())));
+        out.extend(self.member.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
         for name in COUNTERS {
             out.push((name.to_owned(), int(self.counter(name))));
         }

@@ -96,17 +96,16 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
             .label
             .iter()
             .map(|l| {
-                let (name, value) = (l.name.as_deref(), l.value.as_deref());
+                let name = l.name.as_deref();
+                let value = l.value.as_deref();
                 format!("{}=\"{}\"", name.unwrap_or_default(), value.unwrap_or_default())
             })
             .collect();
         let mut put = |suffix: &str, rank: Option<f64>, value: f64| {
             let mut labels = labels.clone();
             labels.extend(rank.map(|rank| format!("quantile=\"{}\"", format_java_double(rank))));
-            let labels = match labels.is_empty() {
-                true => String::new(),
-                false => format!("{{{}}}", labels.join(",")),
-            };
+            let labels =
+                if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
             out.push((format!("{name}{suffix}{labels}"), Value::Real(value)));
         };
         let single = metric.counter.as_ref().and_then(|counter| counter.value);

@@ -57,7 +57,8 @@ impl NamespaceMetrics {
             let hard_or = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
             let quota = quotas.entry(name.to_owned()).or_default();
             let add = |sum: &mut i64, more| *sum = sum.wrapping_add(more);
-            let (count, bytes) = (limits.count_hard_limit(), limits.byte_hard_limit());
+            let count = limits.count_hard_limit();
+            let bytes = limits.byte_hard_limit();
             add(&mut quota.count_limit, hard_or(count, limits.count()));
             add(&mut quota.bytes_limit, hard_or(bytes, limits.bytes()));
             add(&mut quota.count_usage, usage.count());
@@ -75,8 +76,7 @@ impl NamespaceMetrics {
     }
 
     fn quota_exceeded_counts(&self) -> impl Iterator<Item = (&str, u64)> {
-        let all = self.traffic.iter();
-        all.filter_map(|t| Some((&*t.name, t.quota_exceeded?)))
+        self.traffic.iter().filter_map(|t| Some((&*t.name, t.quota_exceeded?)))
     }
 
     pub(super) fn append_values(&self, out: &mut Vec<(String, Value)>) {
@@ -102,8 +102,10 @@ impl NamespaceMetrics {
         let family = |name, kind, metrics| MetricFamily::with_metrics(name, name, kind, metrics);
         let mut families = Vec::new();
         for (metric, value) in GAUGES {
-            let all = self.quotas.iter();
-            let all = all.map(|(name, q)| Metric::gauge(value(q) as f64).with_label("key", name));
+            let all = self
+                .quotas
+                .iter()
+                .map(|(name, q)| Metric::gauge(value(q) as f64).with_label("key", name));
             families.push(family(metric, MetricType::Gauge, all.collect()));
         }
         let all = self.quota_exceeded_counts();

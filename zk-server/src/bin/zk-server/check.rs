@@ -22,7 +22,8 @@ pub(crate) fn run(arguments: &[String], flags: JvmFlags) -> ExitCode {
         print_error(&USAGE);
         return ExitCode::from(INVALID);
     };
-    let (file, mut check) = (Path::new(file), Check::default());
+    let file = Path::new(file);
+    let mut check = Check::default();
     let code = check.check_file(file, flags).err().unwrap_or(0);
     let Check { mut report, lines } = check;
     if json.is_empty() {
@@ -95,7 +96,8 @@ impl Check {
             self.warn_all(Security, runtime.block_on(PeerTls::certificate_warnings(config)));
             self.add_certificates(&servers.certificates());
         }
-        let (admin, metrics) = (&config.admin, &config.metrics);
+        let admin = &config.admin;
+        let metrics = &config.metrics;
         let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
         let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
         let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());

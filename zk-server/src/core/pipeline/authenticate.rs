@@ -101,7 +101,8 @@ impl Server {
         if !logins.is_enabled() {
             return self.send_token(slot, xid, None);
         }
-        let (id, token) = (conn.id, token.unwrap_or_default());
+        let id = conn.id;
+        let token = token.unwrap_or_default();
         let step = std::mem::replace(&mut conn.login, LoginStep::Ended);
         let result = match (step, self.exchanges.remove(&id)) {
             (LoginStep::New, _) if logins.kerberos.is_some() => {
@@ -197,7 +198,8 @@ impl Server {
         if conn.add_identities(ids) {
             return self.send_token(slot, xid, token);
         }
-        let (client, what) = (conn.peer, "identities");
+        let client = conn.peer;
+        let what = "identities";
         self.push_event(Event::LimitReached { client, what });
         self.close(slot, out);
     }
@@ -218,9 +220,10 @@ impl Server {
         if self.settings.sasl.keeps_failed && !is_required {
             return self.send_token(slot, xid, None);
         }
-        let err = match is_required {
-            true => ErrorCode::SessionClosedRequireSaslAuth,
-            false => ErrorCode::AuthFailed,
+        let err = if is_required {
+            ErrorCode::SessionClosedRequireSaslAuth
+        } else {
+            ErrorCode::AuthFailed
         };
         if let Some(conn) = self.conns.get_for_write(slot) {
             let err = err.code();

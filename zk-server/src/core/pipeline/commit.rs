@@ -52,7 +52,8 @@ impl Server {
         }
         if self.is_learner() {
             if let Some(forwarded) = self.forwards.pop_answered(&header) {
-                (op, requester) = (forwarded.op, forwarded.requester);
+                op = forwarded.op;
+                requester = forwarded.requester;
             }
         }
         if !ephemerals.is_empty() {
@@ -95,7 +96,8 @@ impl Server {
 
     /// A member of an ensemble: its own log has everything up to `zxid`.
     pub fn on_logged(&mut self, zxid: Zxid) {
-        let (after, now) = (self.last_logged, self.now.wall_ms);
+        let after = self.last_logged;
+        let now = self.now.wall_ms;
         for proposal in self.proposals.between(after, zxid) {
             if let Some(ms) = txn_age_ms(&proposal.record, now) {
                 self.stats.logged_ms.record(ms);
@@ -186,7 +188,8 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
-        let (from, now) = (requester.at_us, self.now.mono_us);
+        let from = requester.at_us;
+        let now = self.now.mono_us;
         conn.stats.record_reply(requester.xid, zxid, short_name(op), from, now);
         let is_next =
             matches!(conn.queue.front(), Some(Waiting::Write(token)) if *token == requester.token);

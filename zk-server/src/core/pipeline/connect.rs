@@ -176,7 +176,8 @@ impl Server {
         let len = (conn.out.len() - start - 4) as u32;
         conn.out[start..start + 4].copy_from_slice(&len.to_be_bytes());
         self.stats.packets_sent += 1;
-        let (session, client) = (conn.session, conn.peer);
+        let session = conn.session;
+        let client = conn.peer;
         if valid {
             conn.phase = Phase::Open;
             tracing::debug!(

@@ -84,7 +84,9 @@ impl Server {
             return;
         };
         let client = conn.peer;
-        let (session, timeout, ending) = (conn.session, conn.timeout_ms, conn.ending);
+        let session = conn.session;
+        let timeout = conn.timeout_ms;
+        let ending = conn.ending;
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);

@@ -37,7 +37,8 @@ impl Server {
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Vouched { at_us } => self.on_vouched(at_us, out),
             FromQuorum::Covered { until_us, max_report_ms } => {
-                (self.leases.covered_us, self.leases.max_report_ms) = (until_us, max_report_ms);
+                self.leases.covered_us = until_us;
+                self.leases.max_report_ms = max_report_ms;
             }
             FromQuorum::Touch { session, timeout_ms } => {
                 if !mutants::is_active(Mutant::ForgetTouches) {

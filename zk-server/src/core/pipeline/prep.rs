@@ -332,10 +332,7 @@ impl Prep<'_> {
         let owner = node.stat.ephemeral_owner;
         let is_ephemeral = self.tree.types().classify(owner) == EphemeralType::Normal;
         let bytes = path.len() + node.data_len + node.acl.bytes().len();
-        match is_ephemeral && bytes <= SMALL_EPHEMERAL {
-            true => 0,
-            false => (bytes + STAT_BYTES) as i64,
-        }
+        if is_ephemeral && bytes <= SMALL_EPHEMERAL { 0 } else { (bytes + STAT_BYTES) as i64 }
     }
 
     fn set_data(&mut self, op: &SetDataRequest<'_>, out: &mut Vec<u8>) -> Checked {

@@ -100,7 +100,8 @@ impl Server {
             reserved: 0,
         };
         let record = self.records.build_record(|out| prep.record(xid, write, out));
-        let (next_view, refused) = (prep.next_view, prep.reconfig_refused);
+        let next_view = prep.next_view;
+        let refused = prep.reconfig_refused;
         if let Some(view) = next_view {
             self.propose_view(zxid, view, out);
         }

@@ -388,7 +388,8 @@ impl Read<'_> {
     }
 
     fn who_am_i(&mut self) {
-        let (ids, providers) = (self.ids, &self.settings.providers);
+        let ids = self.ids;
+        let providers = &self.settings.providers;
         self.reply_ok(|out| {
             (ids.len() as i32).write(out);
             for id in ids {

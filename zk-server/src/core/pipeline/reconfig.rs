@@ -211,7 +211,8 @@ mod tests {
     #[test]
     fn two_servers_get_no_address_in_common() {
         let line = |id: i64, port: u16| {
-            let (election, client) = (port + 1, port + 2);
+            let election = port + 1;
+            let client = port + 2;
             format!("server.{id}=127.0.0.1:{port}:{election}:participant;127.0.0.1:{client}")
         };
         let views = |lines: &[String]| {

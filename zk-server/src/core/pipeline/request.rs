@@ -137,9 +137,13 @@ fn read_multi<'a>(r: &mut Reader<'a>) -> Result<Vec<Write<'a>>, ReadError> {
                     match CreateMode::from_flag(create.flags) {
                         Some(mode) if mode.is_ttl() => {}
                         Some(CreateMode::Container) => {
-                            (create.op, create.ttl) = (OpCode::CreateContainer, -1);
+                            create.op = OpCode::CreateContainer;
+                            create.ttl = -1;
                         }
-                        _ => (create.op, create.ttl) = (OpCode::Create, -1),
+                        _ => {
+                            create.op = OpCode::Create;
+                            create.ttl = -1;
+                        }
                     }
                 }
                 write

@@ -247,10 +247,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
     }
     let mut listeners = Vec::new();
     for address in own {
-        let host = match net.settings.listen_on_all {
-            true => "",
-            false => &address.host,
-        };
+        let host = if net.settings.listen_on_all { "" } else { &address.host };
         let bound = proto_runtime::net::listen::bind_host(host, address.port).await;
         let listener = bound.map_err(|error| {
             bind::explain_bind_error(

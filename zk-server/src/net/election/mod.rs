@@ -158,7 +158,8 @@ impl ElectionNet {
     ) -> Result<(), String> {
         let _ = self.sink.set(Box::new(sink));
         self.runtime.spawn(run_timer(self.clone()));
-        let (net, (done, bound)) = (self.clone(), oneshot::channel());
+        let net = self.clone();
+        let (done, bound) = oneshot::channel();
         self.accept(async move {
             let (result, listeners) = match accept::bind(&net).await {
                 Ok(listeners) => (Ok(()), listeners),
@@ -344,9 +345,12 @@ impl ElectionNet {
                 end.why
             );
             self.lock().wires.remove(&wire);
-            self.update_and_forward(|links, now, out| match end.is_unanswered {
-                true => links.on_unanswered(wire, now, out),
-                false => links.on_closed(wire, now, out),
+            self.update_and_forward(|links, now, out| {
+                if end.is_unanswered {
+                    links.on_unanswered(wire, now, out)
+                } else {
+                    links.on_closed(wire, now, out)
+                }
             });
         }
         self.lock().wires.remove(&wire);

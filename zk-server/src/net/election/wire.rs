@@ -134,12 +134,13 @@ async fn receive(
                 Ok(Some(message)) => on_message(net, (server, wire), remote, &message),
                 Ok(None) => break,
                 Err(length) => {
-                    let why = match is_sasl(&read) {
-                        true => format!("server {server}: {SASL}"),
-                        false => format!(
+                    let why = if is_sasl(&read) {
+                        format!("server {server}: {SASL}")
+                    } else {
+                        format!(
                             "a message of {length} bytes from server {server}: 1 to {} are read",
                             Notification::MAX_MESSAGE_BYTES
-                        ),
+                        )
                     };
                     let line = format!("Closing the connection of {remote} on the election port");
                     net.warn_of(remote, &line, &why);

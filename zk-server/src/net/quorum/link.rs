@@ -285,7 +285,8 @@ impl Outbox {
         if let (true, Some(since)) = (self.items.is_empty(), self.since) {
             let ms = since.elapsed().as_millis();
             self.metrics.ms.record(u64::try_from(ms).unwrap_or(u64::MAX));
-            (self.packets, self.since) = (0, None);
+            self.packets = 0;
+            self.since = None;
         }
     }
 

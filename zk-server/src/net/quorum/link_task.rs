@@ -60,7 +60,8 @@ pub(super) async fn run_outgoing(
     };
     let end = match connected {
         Ok(mut stream) => {
-            let (auth, limit) = (settings.auth.as_deref(), settings.connect_timeout);
+            let auth = settings.auth.as_deref();
+            let limit = settings.connect_timeout;
             if let Err(why) = peer_auth::log_in(auth, &host, &mut stream, limit).await {
                 return finish(&net, &core, &link, Err(why.to_string()));
             }

@@ -76,7 +76,8 @@ const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// Binds every address of this server; tries again as long as one cannot be bound.
 async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
     let began = Instant::now();
-    let (mut given_up, mut is_passing) = (false, None);
+    let mut given_up = false;
+    let mut is_passing = None;
     let mut pause = Duration::from_millis(2);
     loop {
         let unbound = match timeout(BIND_TIMEOUT, try_bind(net, port)).await {

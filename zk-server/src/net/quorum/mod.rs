@@ -203,12 +203,14 @@ impl QuorumNet {
 
     /// Where that port of a server is.
     fn addresses(&self, server: &QuorumServer, port: Port) -> Vec<(String, u16)> {
-        let all = server.addresses.iter();
-        all.filter_map(|(host, quorum, _)| match port {
-            Port::Quorum => Some((host.clone(), *quorum)),
-            Port::Observers => Some((host.clone(), self.settings.observer_port?)),
-        })
-        .collect()
+        server
+            .addresses
+            .iter()
+            .filter_map(|(host, quorum, _)| match port {
+                Port::Quorum => Some((host.clone(), *quorum)),
+                Port::Observers => Some((host.clone(), self.settings.observer_port?)),
+            })
+            .collect()
     }
 
     /// Accepts connections on that port from here on, or on none.

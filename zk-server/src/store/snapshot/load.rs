@@ -126,7 +126,8 @@ fn read_acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
 }
 
 fn read_nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, usize)> {
-    let (mut count, mut longest) = (0, 0);
+    let mut count = 0;
+    let mut longest = 0;
     loop {
         let path_len = peek_length(input, 0)?.unwrap_or(0);
         if path_len == 1 && input.peek(5)?[4] == b'/' {

@@ -303,7 +303,8 @@ mod tests {
         bytes.extend_from_slice(b"packets");
         for piece in [1, 7, 50, 4096] {
             let mut receiver = Receiver::new(&settings(), 1 << 20);
-            let (mut buf, mut whole) = (BytesMut::new(), false);
+            let mut buf = BytesMut::new();
+            let mut whole = false;
             for part in bytes.chunks(piece) {
                 buf.extend_from_slice(part);
                 whole = whole || receiver.consume(&mut buf).unwrap();

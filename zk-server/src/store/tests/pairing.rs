@@ -266,9 +266,10 @@ impl Disk for FailingFolder {
         RealDisk.remove(path)
     }
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        match dir.starts_with(&self.0) && self.1.load(Ordering::Relaxed) {
-            true => Err(io::Error::other("the disk has failed")),
-            false => RealDisk.sync_dir(dir),
+        if dir.starts_with(&self.0) && self.1.load(Ordering::Relaxed) {
+            Err(io::Error::other("the disk has failed"))
+        } else {
+            RealDisk.sync_dir(dir)
         }
     }
     fn free_space(&self, dir: &Path) -> io::Result<u64> {

@@ -206,9 +206,10 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
     let matches = command.try_get_matches_from(respelled).map_err(|error| {
         // clap would quote a stray word, which may be a password.
         let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);
-        match argument.is_some_and(|argument| !argument.starts_with('-')) {
-            true => UsageError::NoAction,
-            false => error.into(),
+        if argument.is_some_and(|argument| !argument.starts_with('-')) {
+            UsageError::NoAction
+        } else {
+            error.into()
         }
     })?;
     if matches.get_flag("version") {
@@ -257,9 +258,10 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
     }
     if let Some(action) = whole_backup.pop() {
         let is_alone = whole_backup.is_empty() && to.is_none() && restore.is_none();
-        return match is_alone && view.is_none() && options.at.is_none() && options.from.is_some() {
-            true => Ok((action, options)),
-            false => Err(UsageError::WholeBackupOptions),
+        return if is_alone && view.is_none() && options.at.is_none() && options.from.is_some() {
+            Ok((action, options))
+        } else {
+            Err(UsageError::WholeBackupOptions)
         };
     }
     let action = match (to, restore, view, value("PATH")) {

@@ -23,9 +23,8 @@ const OP_OVERHEAD_BYTES: usize = 64;
 
 pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(), Error> {
     // Znodes that still need their ACL, with its present version.
-    let set_acl = plan.set_acl.iter();
     let mut pending: BTreeMap<&str, i32> =
-        set_acl.map(|(path, version)| (&**path, *version)).collect();
+        plan.set_acl.iter().map(|(path, version)| (&**path, *version)).collect();
     let created = plan.create.len() as u64;
     let step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
     let counted = plan.raise_counter.iter().map(|raise| &*raise.path);

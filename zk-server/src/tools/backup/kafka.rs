@@ -282,9 +282,10 @@ impl<'a> Clusters<'a> {
                     }
                 }
                 // Stopped brokers read all settings at their start. One that is only disconnected reads the notification.
-                match is_running || self.folder_acl(&notification.folder).await?.is_some() {
-                    true => Verdict::RestoreAndNotify(notification),
-                    false => Verdict::Restore,
+                if is_running || self.folder_acl(&notification.folder).await?.is_some() {
+                    Verdict::RestoreAndNotify(notification)
+                } else {
+                    Verdict::Restore
                 }
             }
         })
@@ -309,7 +310,8 @@ impl<'a> Clusters<'a> {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => return Ok(false),
             found => found?,
         };
-        let (live, data) = (live.unwrap_or_default(), former.data.unwrap_or_default());
+        let live = live.unwrap_or_default();
+        let data = former.data.unwrap_or_default();
         Ok(match (topic_id(&live), topic_id(data)) {
             (Some(live), Some(former)) => live != former,
             _ if State::Assignment.generation(&live).is_none() => false,
@@ -343,9 +345,10 @@ impl<'a> Clusters<'a> {
             let (acl, _) = self.zk.get_acl(folder).await?;
             // A hidden hash cannot be copied. Kafka's own notifications are readable by all.
             let is_hidden = |entry: &OwnedAcl| entry.scheme == "digest" && entry.id.ends_with(":x");
-            found = Some(match acl.iter().any(is_hidden) {
-                true => vec![OwnedAcl::new(perms::READ, "world", "anyone")],
-                false => acl,
+            found = Some(if acl.iter().any(is_hidden) {
+                vec![OwnedAcl::new(perms::READ, "world", "anyone")]
+            } else {
+                acl
             });
         }
         self.acls.insert(folder.to_owned(), found.clone());

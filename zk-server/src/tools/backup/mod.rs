@@ -157,10 +157,7 @@ fn load_existing(
 fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), ToolError> {
     // The files have the data of all znodes, whatever their ACLs are.
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
-    let to = match to.ends_with(VERSION_DIR) {
-        true => crate::store::cut::folder_of(to),
-        false => to,
-    };
+    let to = if to.ends_with(VERSION_DIR) { crate::store::cut::folder_of(to) } else { to };
     let copied = back_up(source, to, keep)?;
     print_notes(&copied.notes);
     out!(

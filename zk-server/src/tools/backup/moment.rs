@@ -118,10 +118,7 @@ fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
         return Some(Typed::Local(day.to_datetime(clock)));
     }
     let offset = parse_offset(zone.trim())?;
-    let day = match begins_with_clock {
-        true => offset.to_datetime(now.timestamp()).date(),
-        false => day,
-    };
+    let day = if begins_with_clock { offset.to_datetime(now.timestamp()).date() } else { day };
     Some(Typed::Exact(offset.to_timestamp(day.to_datetime(clock)).ok()?))
 }
 

@@ -140,9 +140,10 @@ impl Plan {
                 plan.ephemerals += 1;
                 continue;
             }
-            let live = match missing.contains(parent(&path)) {
-                true => None,
-                false => zk.exists(&path, false).await?,
+            let live = if missing.contains(parent(&path)) {
+                None
+            } else {
+                zk.exists(&path, false).await?
             };
             if live.as_ref().is_some_and(|stat| stat.ephemeral_owner != 0) {
                 plan.newer.push(path);
@@ -285,7 +286,8 @@ impl Plan {
     }
 
     fn print_counter_cost(&self) {
-        let (mut writes, mut bytes) = (0, 0);
+        let mut writes = 0;
+        let mut bytes = 0;
         for Raise { path, count, .. } in &self.raise_counter {
             let path_bytes = child_path(path, COUNTER_CHILD).len() as u64;
             writes += 2 * count;

@@ -41,7 +41,8 @@ pub(super) fn run(
         .build()
         .map_err(ToolError::Runtime)?;
     runtime.block_on(async {
-        let (server, timeout) = (config.connect.clone(), config.session_timeout);
+        let server = config.connect.clone();
+        let timeout = config.session_timeout;
         let (zk, _events) = ZkClient::connect(config)?;
         if let Err(error) = zk.wait_connected(timeout).await {
             let attempts = zk.reach().describe_failures();

@@ -112,7 +112,8 @@ fn print_diff(old: &Past, new: &Past, root: &str, out: &mut dyn Write) -> io::Re
             continue;
         };
         if was.data != is.data {
-            let (was, is) = (preview(was.data), preview(is.data));
+            let was = preview(was.data);
+            let is = preview(is.data);
             writeln!(out, "~ {path} data {was} -> {is}")?;
         }
         if was.acl != is.acl {
@@ -144,7 +145,9 @@ fn print_history(
             err!("From {:#x} ({}) on:", header.zxid, format_time(header.time));
         }
         for change in operations(&entry)?.iter().flat_map(|op| describe_changes(op, root)) {
-            let (time, zxid, session) = (format_time(header.time), header.zxid, header.client_id);
+            let time = format_time(header.time);
+            let zxid = header.zxid;
+            let session = header.client_id;
             if let Err(error) = writeln!(out, "{time} {zxid:#x} session {session:#x} {change}") {
                 return Ok(Err(error));
             }
@@ -152,7 +155,8 @@ fn print_history(
     }
     let flushed = out.flush();
     for (last, next) in transactions.gaps() {
-        let (last, next) = (last.0, next.0);
+        let last = last.0;
+        let next = next.0;
         err!("The files do not have the transactions between {last:#x} and {next:#x}.");
     }
     Ok(flushed)

@@ -83,10 +83,7 @@ impl Arguments {
 
 fn unknown_option_message(option: &str) -> String {
     let of_java = option.starts_with("-D") || option.starts_with("-X");
-    let more = match of_java {
-        true => "; options for a JVM belong into CLIENT_JVMFLAGS",
-        false => "",
-    };
+    let more = if of_java { "; options for a JVM belong into CLIENT_JVMFLAGS" } else { "" };
     format!(
         "{option} is not an option of zkCli.sh: there are -server host:port, -timeout ms, -r, -waitforconnection, -noprompt \
          and -client-configuration file{more}"

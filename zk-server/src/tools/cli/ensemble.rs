@@ -89,7 +89,8 @@ pub(super) async fn reconfig(zk: &ZkClient, command: &Command, parsed: &Parsed) 
         Some(file) => Some(read_members(file)?),
         None => lower(members),
     };
-    let (add, remove) = (lower(add), lower(remove));
+    let add = lower(add);
+    let remove = lower(remove);
     let call = zk.reconfig(add.as_deref(), remove.as_deref(), members.as_deref(), version);
     let (data, stat) = call.await?;
     out!("Committed new configuration:\n{}", text::lossy_text(data.as_deref()));

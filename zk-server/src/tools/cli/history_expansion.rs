@@ -26,7 +26,9 @@ impl CommandHistory {
             let new = new.split('^').next().unwrap_or_default();
             return Some(self.lines.last()?.replace(old, new));
         }
-        let (mut out, mut rest, mut quoted) = (String::new(), line, false);
+        let mut out = String::new();
+        let mut rest = line;
+        let mut quoted = false;
         while let Some(c) = rest.chars().next() {
             rest = &rest[c.len_utf8()..];
             if c == '!' && !quoted {

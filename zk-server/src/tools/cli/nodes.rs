@@ -167,7 +167,8 @@ pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Don
         has_legacy_watch("ls", "ls [-w]", args)
     };
     let args = command.arguments(parsed, 1)?;
-    let (path, watch) = (&args[0], old || parsed.has("w"));
+    let path = &args[0];
+    let watch = old || parsed.has("w");
     if parsed.has("R") {
         return Ok(tree::visit(zk, path, watch, async |path| out!("{path}")).await?);
     }
@@ -189,7 +190,8 @@ pub(super) async fn stat(zk: &ZkClient, command: &Command, parsed: &Parsed) -> D
             Ok(())
         }
         None => {
-            let (code, path) = (ErrorCode::NoNode, Some(args[0].clone()));
+            let code = ErrorCode::NoNode;
+            let path = Some(args[0].clone());
             Err(Error::Keeper { code, path }.into())
         }
     }

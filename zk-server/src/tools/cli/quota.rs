@@ -38,7 +38,8 @@ impl Track {
         let mut track = Self::default();
         for pair in text.split([',', ';']).filter(|pair| !pair.is_empty()) {
             let mut parts = pair.split('=');
-            let (key, value) = (parts.next().unwrap_or_default(), parts.next().unwrap_or("-1"));
+            let key = parts.next().unwrap_or_default();
+            let value = parts.next().unwrap_or("-1");
             let number = value.parse();
             let number = number.map_err(|_| Failure::new(format!("quota \"{text}\" is broken")))?;
             track.0.insert(key.to_owned(), number);
@@ -144,7 +145,8 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     check_below(zk, path).await?;
     check_above(zk, path).await?;
     let parent = make_parents(zk, path).await?;
-    let (limits, stats) = (format!("{parent}/{LIMITS_NODE}"), format!("{parent}/{STATS}"));
+    let limits = format!("{parent}/{LIMITS_NODE}");
+    let stats = format!("{parent}/{STATS}");
     if zk.exists(&limits, false).await?.is_none() {
         let mut quota = Track::default();
         for (_, key) in KEYS {

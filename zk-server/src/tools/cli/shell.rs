@@ -179,10 +179,7 @@ impl Shell {
             let Some(line) = self.read_line(&mut input) else {
                 break;
             };
-            let line = match is_plain {
-                true => line,
-                false => words::unescape(&past.expand_and_add(line)),
-            };
+            let line = if is_plain { line } else { words::unescape(&past.expand_and_add(line)) };
             if !line.is_empty() && self.execute(line) == Flow::Exit {
                 return self.exit_code;
             }
@@ -201,7 +198,8 @@ impl Shell {
 
     /// The next line; events are printed as they come.
     fn read_line(&self, input: &mut Input) -> Option<String> {
-        let (watcher, events) = (self.watcher.clone(), self.events.clone());
+        let watcher = self.watcher.clone();
+        let events = self.events.clone();
         let printing = self.runtime.spawn(async move { watcher.print_all(&events).await });
         let line = input.read_line(&self.prompt());
         printing.abort();
@@ -257,7 +255,8 @@ impl Shell {
         }
         let limit = self.config.session_timeout;
         self.block_on_with_events(self.zk.wait_connected(limit)).map_err(|error| {
-            let (host, ms) = (&self.host, limit.as_millis());
+            let host = &self.host;
+            let ms = limit.as_millis();
             Failure::new(format!("{error}: no session with {host} within {ms} ms"))
         })
     }
@@ -360,7 +359,9 @@ impl Shell {
         }
         self.config.connect.clone_from(&host);
         let (zk, events) = connect(&self.runtime, self.config.clone())?;
-        (self.zk, self.events, self.host) = (zk, events, host);
+        self.zk = zk;
+        self.events = events;
+        self.host = host;
         self.wait_for_connection()?;
         self.wait_for_first_event();
         Ok(())
@@ -473,11 +474,12 @@ fn stray_in_path(words: &[String]) -> Option<String> {
 fn too_large_hint(failure: &Failure, words: &[String]) -> String {
     const MAX_DATA_BYTES: usize = 0xf_ffff;
     let size: usize = words.iter().map(String::len).sum();
-    match size > MAX_DATA_BYTES && failure.is_connection_loss {
-        true => format!(
+    if size > MAX_DATA_BYTES && failure.is_connection_loss {
+        format!(
             ": it is too large with its {size} bytes, unless the server's jute.maxbuffer is more than {MAX_DATA_BYTES}"
-        ),
-        false => String::new(),
+        )
+    } else {
+        String::new()
     }
 }
 

@@ -143,9 +143,10 @@ fn read_members(variables: &Variables, settings: &mut Settings) -> Result<()> {
         return refuse("SERVER_COUNT must be the number of servers.");
     };
     for id in (1..=count).filter(|_| count > 1) {
-        let host = match variables.get("SERVER_ID").unwrap_or("1") == id.to_string() {
-            true => "0.0.0.0".to_owned(),
-            false => format!("zookeeper-{id}"),
+        let host = if variables.get("SERVER_ID").unwrap_or("1") == id.to_string() {
+            "0.0.0.0".to_owned()
+        } else {
+            format!("zookeeper-{id}")
         };
         settings.set_default(format!("server.{id}"), format!("{host}:2888:3888"));
     }

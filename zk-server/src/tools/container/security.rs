@@ -75,9 +75,10 @@ pub(super) fn add_logins(
     if !for_clients && !for_members {
         return Ok(String::new());
     }
-    let jaas = match host.exists(MOUNTED_JAAS_FILE) {
-        true => host.read_for("The login", MOUNTED_JAAS_FILE)?,
-        false => jaas_sections(variables, for_clients, for_members)?.into(),
+    let jaas = if host.exists(MOUNTED_JAAS_FILE) {
+        host.read_for("The login", MOUNTED_JAAS_FILE)?
+    } else {
+        jaas_sections(variables, for_clients, for_members)?.into()
     };
     let text = String::from_utf8_lossy(&jaas).into_owned();
     let has_client = text.split([' ', '{', '\n', '\t']).any(|word| word == "Client");

@@ -116,7 +116,8 @@ impl Side {
         }
         for at in (0..parents.len()).rev() {
             let Some(parent) = parents[at] else { continue };
-            let (bytes, nodes) = (side.items[at].bytes, side.items[at].nodes + 1);
+            let bytes = side.items[at].bytes;
+            let nodes = side.items[at].nodes + 1;
             let item = &mut side.items[parent];
             item.bytes += bytes;
             item.nodes += nodes;
@@ -255,14 +256,16 @@ impl Run<'_> {
     }
 
     fn compare(&self, left: &[usize], right: &[usize], out: &mut dyn Write) -> io::Result<()> {
-        let (mut l, mut r) = (left.iter().peekable(), right.iter().peekable());
+        let mut l = left.iter().peekable();
+        let mut r = right.iter().peekable();
         loop {
             let order = match (l.peek(), r.peek()) {
                 (None, None) => return Ok(()),
                 (Some(_), None) => std::cmp::Ordering::Less,
                 (None, Some(_)) => std::cmp::Ordering::Greater,
                 (Some(a), Some(b)) => {
-                    let (a, b) = (&self.left.items[**a].label, &self.right.items[**b].label);
+                    let a = &self.left.items[**a].label;
+                    let b = &self.right.items[**b].label;
                     let order = a.encode_utf16().cmp(b.encode_utf16());
                     if self.asked.debug {
                         writeln!(out, "Comparing {a} to {b}")?;
@@ -288,7 +291,9 @@ impl Run<'_> {
     }
 
     fn print_one(&self, item: &Item, side: &str, out: &mut dyn Write) -> io::Result<()> {
-        let (label, bytes, nodes) = (&item.label, item.bytes, item.nodes);
+        let label = &item.label;
+        let bytes = item.bytes;
+        let nodes = item.nodes;
         if bytes > self.asked.bytes || nodes > self.asked.nodes {
             writeln!(
                 out,
@@ -303,7 +308,8 @@ impl Run<'_> {
     }
 
     fn print_both(&self, left: &Item, right: &Item, out: &mut dyn Write) -> io::Result<()> {
-        let (bytes, nodes) = (right.bytes - left.bytes, right.nodes - left.nodes);
+        let bytes = right.bytes - left.bytes;
+        let nodes = right.nodes - left.nodes;
         let label = &left.label;
         if bytes.abs() > self.asked.bytes || nodes.abs() > self.asked.nodes {
             writeln!(

@@ -122,7 +122,8 @@ fn run_format(args: &[String]) -> Result<(), Failure> {
     respelled.extend(std::iter::once("--").chain(rest));
     let parsed = format_command("zk-snapshot").try_get_matches_from(respelled);
     let parsed = parsed.map_err(|_| Failure(2, USAGE.to_owned()))?;
-    let (data, as_json) = (parsed.get_flag("data"), parsed.get_flag("json"));
+    let data = parsed.get_flag("data");
+    let as_json = parsed.get_flag("json");
     let file = first_value(&parsed, "FILE").unwrap_or_default();
     check_file(file)?;
     if data && as_json {

@@ -127,7 +127,8 @@ pub fn dump(
         repair.to.write_all(&header)?;
     }
     let mut records = Records { from, bytes: Vec::new() };
-    let (mut count, mut fixed) = (0, 0);
+    let mut count = 0;
+    let mut fixed = 0;
     while let Some(mut crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
         if crc != actual && confirm_fix(&records.bytes, repair.as_mut(), out)? {
@@ -207,7 +208,9 @@ pub fn chop(
     };
     to.write_all(&header)?;
     let mut records = Records { from, bytes: Vec::new() };
-    let (mut count, mut found, mut previous) = (0, false, -1);
+    let mut count = 0;
+    let mut found = false;
+    let mut previous = -1;
     while let Some(crc) = records.next_record()? {
         let actual = u64::from(adler32(&records.bytes.as_slice()));
         if crc != actual {

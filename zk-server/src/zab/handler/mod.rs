@@ -198,8 +198,8 @@ impl Handlers {
 
     /// Learners whose deadline has passed.
     pub(super) fn timed_out_links(&self, now: Now) -> Vec<LinkId> {
-        let all = self.all.iter();
-        let late = all.filter(|(_, l)| l.deadline_us.is_some_and(|at| at <= now.mono_us));
+        let late =
+            self.all.iter().filter(|(_, l)| l.deadline_us.is_some_and(|at| at <= now.mono_us));
         late.map(|(&link, _)| link).collect()
     }
 
@@ -249,27 +249,30 @@ impl Handlers {
 
     /// The learners' status for operators, at tick `ticks`.
     pub(super) fn status(&self, ticks: u64) -> Vec<LearnerStatus> {
-        let all = self.all.iter();
-        all.map(|(&link, learner)| LearnerStatus {
-            link,
-            since_ms: learner.since_ms,
-            server: learner.server,
-            peer: learner.peer,
-            role: learner.role,
-            synced: learner.stage == Stage::Active && learner.counts_until_tick >= ticks,
-            received: learner.received,
-            sent: learner.sent,
-            requests: learner.requests,
-            last_zxid: learner.last_zxid,
-        })
-        .collect()
+        self.all
+            .iter()
+            .map(|(&link, learner)| LearnerStatus {
+                link,
+                since_ms: learner.since_ms,
+                server: learner.server,
+                peer: learner.peer,
+                role: learner.role,
+                synced: learner.stage == Stage::Active && learner.counts_until_tick >= ticks,
+                received: learner.received,
+                sent: learner.sent,
+                requests: learner.requests,
+                last_zxid: learner.last_zxid,
+            })
+            .collect()
     }
 
     /// Resets the counters of observers (Java: `resetObserverConnectionStats`).
     pub(super) fn reset_observers(&mut self) {
         for learner in self.all.values_mut() {
             if learner.role == Role::Observer {
-                (learner.received, learner.sent, learner.requests) = (0, 0, 0);
+                learner.received = 0;
+                learner.sent = 0;
+                learner.requests = 0;
                 learner.last_zxid = Zxid::NONE;
             }
         }

@@ -111,7 +111,8 @@ impl Handlers {
         learner.stage = Stage::Syncing;
         learner.sync = Some(sync);
         learner.deadline_us = (sync != Sync::Snap).then_some(deadline);
-        let (server, role) = (learner.server.unwrap_or_default(), learner.role);
+        let server = learner.server.unwrap_or_default();
+        let role = learner.role;
         let leader_zxid = db.last_zxid();
         out.push(Effect::Log(Event::Synchronizing {
             server,
@@ -191,7 +192,8 @@ impl Handlers {
                 "Next packet was supposed to be an ACK, but received packet: {kind:?}"
             ));
         }
-        let (zxid, ours) = (Zxid(packet.zxid), epoch.zxid(0));
+        let zxid = Zxid(packet.zxid);
+        let ours = epoch.zxid(0);
         if zxid != ours {
             return Err(format!(
                 "NEWLEADER ACK is from a different epoch - current 0x{ours:x} received 0x{zxid:x}"

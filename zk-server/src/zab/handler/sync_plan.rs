@@ -48,8 +48,7 @@ pub(super) fn plan_sync(learner: Zxid, db: &Database, settings: &Settings) -> Pl
         // It has what no quorum committed: it may be an old leader.
         Plan::Trunc { to: max }
     } else if (min..=max).contains(&learner) {
-        let history = committed.iter();
-        let history = history.map(|(zxid, record)| (zxid, record.clone()));
+        let history = committed.iter().map(|(zxid, record)| (zxid, record.clone()));
         plan_from_history(learner, max, history, settings)
     } else if learner < min && settings.snapshot_size_factor >= 0.0 {
         let size = db.tree().snapshot_size() as f64;

@@ -280,8 +280,10 @@ impl Leader {
     }
 
     fn note_heard_quorum(&mut self, now: Now) {
-        let learners = self.learners.values();
-        let heard = learners.filter(|learner| !learner.silence.is_silent(&self.settings, now));
+        let heard = self
+            .learners
+            .values()
+            .filter(|learner| !learner.silence.is_silent(&self.settings, now));
         let mut ids: BTreeSet<ServerId> = heard.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
         if self.views.have_quorum(&ids) {
@@ -292,10 +294,7 @@ impl Leader {
     /// Returns the time for which no quorum has been heard, to half a tick.
     pub fn quorum_silence_us(&self, now: Now) -> u64 {
         let silent_us = self.quorum_heard_us.map_or(0, |at| now.mono_us.saturating_sub(at));
-        match silent_us > self.settings.ticks_us(1) / 2 {
-            true => silent_us,
-            false => 0,
-        }
+        if silent_us > self.settings.ticks_us(1) / 2 { silent_us } else { 0 }
     }
 
     /// Gives up the role when the learners that have been heard within `syncLimit` are no quorum.

@@ -30,7 +30,8 @@ impl Leader {
     ) -> Result<(), String> {
         let version = self.views.active.version();
         let who = handler::parse_learner_info(packet, self.start.me, version)?;
-        let (server, accepted_epoch) = (who.server, who.accepted_epoch);
+        let server = who.server;
+        let accepted_epoch = who.accepted_epoch;
         let voter = self.views.active.is_voter(server);
         if voter && self.phase != Phase::Discovering && accepted_epoch > self.epoch {
             return self.later_epoch(server, accepted_epoch, out);
@@ -165,7 +166,8 @@ impl Leader {
             return Ok(());
         }
         if let Some(epoch) = epoch {
-            let (ours, last) = (self.start.current_epoch, self.start.last_zxid);
+            let ours = self.start.current_epoch;
+            let last = self.start.last_zxid;
             if (epoch, zxid) > (ours, last) {
                 // It has accepted the epoch, which counts once. If the others are not enough, it has to lead.
                 if self.views.active.is_voter(server) {

@@ -133,7 +133,8 @@ impl Leader {
     /// The quorum port is open: learners can come.
     pub fn on_listening(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.phase == Phase::Discovering {
-            let (me, accepted) = (self.start.me, self.start.accepted_epoch);
+            let me = self.start.me;
+            let accepted = self.start.accepted_epoch;
             self.record_accepted_epoch(me, accepted, now, out);
         }
     }

@@ -61,7 +61,8 @@ impl Leader {
     /// The quorum that has established this leader acknowledged after the role began.
     pub(super) fn begin_rounds(&mut self, out: &mut Vec<Effect>) {
         let at_us = self.began_us;
-        (self.rounds.sent_us, self.rounds.confirmed_us) = (at_us, at_us);
+        self.rounds.sent_us = at_us;
+        self.rounds.confirmed_us = at_us;
         out.push(Effect::Confirmed { at_us });
     }
 
@@ -113,9 +114,10 @@ impl Leader {
         if self.phase != Phase::Serving || round_us <= self.rounds.confirmed_us {
             return;
         }
-        let learners = self.learners.values();
-        let answered =
-            learners.filter(|l| l.role == Role::Participant && l.answered_us >= round_us);
+        let answered = self
+            .learners
+            .values()
+            .filter(|l| l.role == Role::Participant && l.answered_us >= round_us);
         let ids = answered.filter_map(|l| l.server).chain([self.start.me]);
         if !self.is_quorum_with_self(&ids.collect()) {
             return;
@@ -238,10 +240,8 @@ impl Leader {
             }
             let (link, answer) = next.answer;
             // The learner counts from its own send time, which is before the arrival. A later proposal confirms that too.
-            let age_us = match next.zxid < logged {
-                true => 0,
-                false => next.arrived_us.saturating_sub(confirmed_us),
-            };
+            let age_us =
+                if next.zxid < logged { 0 } else { next.arrived_us.saturating_sub(confirmed_us) };
             self.rounds.revalidations.pop_front();
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);

@@ -81,10 +81,8 @@ impl Leader {
     }
 
     pub fn status(&self) -> LeaderStatus {
-        let forwarding = |role| {
-            let all = self.learners.values();
-            all.filter(move |l| l.role == role && l.is_forwarding())
-        };
+        let forwarding =
+            |role| self.learners.values().filter(move |l| l.role == role && l.is_forwarding());
         let votes = |l: &&Handler| l.server.is_some_and(|id| self.views.active.is_voter(id));
         let followers = forwarding(Role::Participant).count();
         LeaderStatus {

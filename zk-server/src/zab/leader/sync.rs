@@ -69,9 +69,10 @@ impl Leader {
             }
         }
         // Observers are not sent proposals: they get what is in force.
-        let config = match role == Role::Observer && self.phase == Phase::Serving {
-            true => &self.views.active,
-            false => &self.views.last_seen,
+        let config = if role == Role::Observer && self.phase == Phase::Serving {
+            &self.views.active
+        } else {
+            &self.views.last_seen
         };
         let config = config.text().clone();
         self.learners.send_new_leader(link, self.epoch, config, out);

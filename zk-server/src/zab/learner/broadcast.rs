@@ -19,7 +19,8 @@ use super::{Learner, Phase, Waiting};
 
 impl Learner {
     pub(super) fn on_broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, observer) = (Zxid(packet.zxid), self.role == Role::Observer);
+        let zxid = Zxid(packet.zxid);
+        let observer = self.role == Role::Observer;
         match packet.kind {
             PacketType::Ping => out.push(Effect::Pinged { zxid }),
             PacketType::Sync => match &mut self.observers {

@@ -24,7 +24,8 @@ impl Learner {
         if link != self.link {
             return;
         }
-        (self.dialled, self.give_up_us) = (dials, give_up_us);
+        self.dialled = dials;
+        self.give_up_us = give_up_us;
         self.silence.reset(now);
         self.phase = Phase::Registering;
         let kind = match self.role {
@@ -162,7 +163,8 @@ impl Learner {
         if packet.kind != PacketType::LeaderInfo {
             return self.abandon_on_unexpected(packet.kind, out);
         }
-        let (epoch, accepted) = (Zxid(packet.zxid).epoch(), self.start.accepted_epoch);
+        let epoch = Zxid(packet.zxid).epoch();
+        let accepted = self.start.accepted_epoch;
         if epoch < accepted {
             let reason = format!("Leaders epoch, {epoch} is less than accepted epoch, {accepted}");
             return self.abandon(reason, out);

@@ -313,7 +313,8 @@ impl Learner {
             _ => {}
         }
         if self.leader_deadline_us().is_some_and(|at| at <= now.mono_us) {
-            let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+            let master = self.master_name();
+            let ms = self.silence.elapsed_ms(now);
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
         if self.may_leave_early() {
@@ -357,13 +358,15 @@ impl Learner {
         match self.silence.tick(&self.settings, now) {
             Some(Due::Probe) => out.push(Effect::Probe { server: self.master }),
             Some(Due::Overdue) => {
-                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let master = self.master_name();
+                let ms = self.silence.elapsed_ms(now);
                 let reason =
                     format!("{master} has been silent for {ms} ms, and clients have no lease");
                 self.abandon(reason, out);
             }
             Some(Due::Failed) => {
-                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let master = self.master_name();
+                let ms = self.silence.elapsed_ms(now);
                 let reason = format!(
                     "{master} has been silent for {ms} ms, and its machine does not answer"
                 );
@@ -380,9 +383,10 @@ impl Learner {
 
     /// Returns the time for which the leader has been silent, or 0 if no ping is missing.
     pub fn leader_silence_us(&self, now: Now) -> u64 {
-        match self.silence.is_silent(&self.settings, now) {
-            true => self.silence.elapsed_ms(now) * 1000,
-            false => 0,
+        if self.silence.is_silent(&self.settings, now) {
+            self.silence.elapsed_ms(now) * 1000
+        } else {
+            0
         }
     }
 
@@ -435,9 +439,10 @@ impl Learner {
     }
 
     fn source(&self) -> Source {
-        match self.masters.is_empty() || self.master == self.leader {
-            true => Source::Leader(self.leader),
-            false => Source::ObserverMaster(self.master),
+        if self.masters.is_empty() || self.master == self.leader {
+            Source::Leader(self.leader)
+        } else {
+            Source::ObserverMaster(self.master)
         }
     }
 
@@ -498,7 +503,8 @@ impl Learner {
     }
 
     fn abandon_on_unexpected(&mut self, kind: PacketType, out: &mut Vec<Effect>) {
-        let (leader, phase) = (self.master_name(), self.phase);
+        let leader = self.master_name();
+        let phase = self.phase;
         self.abandon(format!("{leader} sent {kind:?} to a learner that is {phase:?}"), out);
     }
 

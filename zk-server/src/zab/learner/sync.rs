@@ -23,7 +23,9 @@ use super::{Learner, Phase, Waiting, role_in};
 
 impl Learner {
     pub(super) fn begin_sync(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, leader, ours) = (Zxid(packet.zxid), self.source(), self.applied);
+        let zxid = Zxid(packet.zxid);
+        let leader = self.source();
+        let ours = self.applied;
         let receiving = |sync| Effect::Log(Event::Receiving { leader, sync, zxid, ours });
         match packet.kind {
             PacketType::Diff if ours >= Zxid::ZERO => {
@@ -164,7 +166,8 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) -> Option<Option<View>> {
         if !zxid.is_successor_of(self.last) && zxid.epoch() <= self.last.epoch() {
-            let (last, next) = (self.last, self.last.next());
+            let last = self.last;
+            let next = self.last.next();
             let reason = format!(
                 "DIFF sync got proposal 0x{zxid:x}, last queued 0x{last:x}, expected 0x{next:x}"
             );
@@ -241,7 +244,8 @@ impl Learner {
 
     /// Everything committed is applied, and on its way to the disk: the epoch is next.
     fn on_new_leader(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (epoch, theirs) = (self.epoch, Zxid(packet.zxid).epoch());
+        let epoch = self.epoch;
+        let theirs = Zxid(packet.zxid).epoch();
         if theirs != epoch {
             let reason = format!("NEWLEADER of epoch {theirs} from the leader of epoch {epoch}");
             return self.abandon(reason, out);
@@ -284,7 +288,8 @@ impl Learner {
         self.phase = Phase::Serving;
         self.acknowledge(self.epoch.zxid(0), out);
         if self.settings.observer_masters && self.role == Role::Participant {
-            let (me, epoch) = (self.start.me, self.epoch);
+            let me = self.start.me;
+            let epoch = self.epoch;
             let master =
                 ObserverMaster::new(self.settings, me, epoch, self.link, self.applied, now);
             self.observers = Some(Box::new(master));

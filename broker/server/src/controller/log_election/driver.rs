@@ -177,7 +177,8 @@ impl LogElections {
         let doubts = self.doubts.iter().filter(|(partition, _)| !missing.contains(partition));
         let marks = doubts.map(|(partition, doubt)| (partition.clone(), doubt.mark)).collect();
         logs.on_disk(move |inventory| inventory.settle(missing, marks)).await;
-        (self.surveyed, self.may_be_ahead) = (Some((run, now_ms)), false);
+        self.surveyed = Some((run, now_ms));
+        self.may_be_ahead = false;
         self.advance_run_from(0, client, logs).await;
         if owner != id {
             let path = paths::run_record(owner.get());
@@ -220,7 +221,9 @@ impl LogElections {
         cases: &[Case],
         is_alone: bool,
     ) -> (BTreeSet<TopicPartition>, Vec<TopicPartition>) {
-        let (mut missing, mut begun, mut older) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut missing = BTreeSet::new();
+        let mut begun = Vec::new();
+        let mut older = Vec::new();
         for Case { partition, state, log, replicas, .. } in cases {
             let missed_in = match state.reports.of(self.settings.id) {
                 Some(Report::Missing { run }) => run,
@@ -294,7 +297,8 @@ impl LogElections {
         (topics, mut cases): (&Topics, Vec<Case>),
     ) -> Result<(), Error> {
         let id = self.settings.id;
-        let (mut left, mut due) = (BTreeSet::new(), BTreeSet::new());
+        let mut left = BTreeSet::new();
+        let mut due = BTreeSet::new();
         for looks in 0..MAX_LOOKS {
             let has_controller = retry(|| client.exists(paths::CONTROLLER, false)).await?.is_some();
             let mut brokers = read_brokers(client).await?;
@@ -375,7 +379,8 @@ impl LogElections {
 
     /// Takes part in the elections while this broker is registered.
     pub async fn keep(&mut self, client: &ZkClient, logs: &impl LocalLogs) -> Infallible {
-        let (mut recorded_roles, mut run_due_ms) = (None, 0);
+        let mut recorded_roles = None;
+        let mut run_due_ms = 0;
         loop {
             let mut wait = self.look(client, logs).await.unwrap_or_else(|error| {
                 // The session's owner logs its end.
@@ -390,7 +395,8 @@ impl LogElections {
                 match run_due_ms - logs.now_ms().min(run_due_ms) {
                     0 => {
                         self.advance_run(client, logs).await;
-                        (recorded_roles, run_due_ms) = (roles, logs.now_ms() + RUN_INTERVAL_MS);
+                        recorded_roles = roles;
+                        run_due_ms = logs.now_ms() + RUN_INTERVAL_MS;
                     }
                     ms => wait = Some(wait.unwrap_or(Duration::MAX).min(Duration::from_millis(ms))),
                 }
@@ -429,7 +435,8 @@ impl LogElections {
         if !brokers.registered.contains(&id) {
             return Ok(None);
         }
-        let ((run, surveyed_ms), now_ms) = (self.surveyed.unwrap_or_default(), logs.now_ms());
+        let (run, surveyed_ms) = self.surveyed.unwrap_or_default();
+        let now_ms = logs.now_ms();
         // By then the sessions of machines that are off have ended, so a leader in the state lives.
         let is_witness = now_ms < surveyed_ms + 2 * session_timeout_ms;
         let whole = self.update_doubts(&cases, is_witness, logs.inventory());
@@ -437,7 +444,8 @@ impl LogElections {
             logs.on_disk(move |inventory| inventory.unmark(&whole)).await;
         }
         let mut since_ms = BTreeMap::new();
-        let (mut steps, mut is_timed) = (Vec::new(), false);
+        let mut steps = Vec::new();
+        let mut is_timed = false;
         for case in cases {
             let log = self.own_log(&case, logs.inventory().is_missing(&case.partition), run);
             let mut view = self.view(&case, &brokers, log);
@@ -462,9 +470,10 @@ impl LogElections {
         self.write(client, steps, &brokers, now_ms).await?;
         // Thousands of partitions that wait must not keep ZooKeeper busy.
         let least = Duration::from_millis(1) * count;
-        Ok(match is_timed {
-            true => Some(SHORT_POLL_INTERVAL.max(least)),
-            false => is_open.then(|| LONG_POLL_INTERVAL.max(least)),
+        Ok(if is_timed {
+            Some(SHORT_POLL_INTERVAL.max(least))
+        } else {
+            is_open.then(|| LONG_POLL_INTERVAL.max(least))
         })
     }
 
@@ -476,7 +485,8 @@ impl LogElections {
         is_witness: bool,
         inventory: &Inventory,
     ) -> Vec<TopicPartition> {
-        let (mut doubts, mut whole) = (std::mem::take(&mut self.doubts), Vec::new());
+        let mut doubts = std::mem::take(&mut self.doubts);
+        let mut whole = Vec::new();
         for case in cases {
             let Some(mut doubt) = doubts.remove(&case.partition) else { continue };
             if case.state.isr.contains(&self.settings.id) && !inventory.is_missing(&case.partition)
@@ -597,7 +607,9 @@ impl LogElections {
             Write::SetState(case.partition.clone(), step.state.clone(), case.version)
         });
         let failures = write_each_state(client, writes.collect(), &brokers.registered).await?;
-        let (mut news, mut jumped, mut to_announce) = (ByNews::new(), Vec::new(), Vec::new());
+        let mut news = ByNews::new();
+        let mut jumped = Vec::new();
+        let mut to_announce = Vec::new();
         for (case, step) in
             steps.into_iter().filter(|(case, _)| !failures.contains_key(&case.partition))
         {

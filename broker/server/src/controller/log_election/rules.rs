@@ -158,7 +158,9 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
     } else {
         if has_jumped {
             // Any replica may have led since that state was current.
-            (next.leader, next.isr, next.before) = (NO_LEADER, Vec::new(), None);
+            next.leader = NO_LEADER;
+            next.isr = Vec::new();
+            next.before = None;
             next.reports = LogReports::default();
             next.reports.extend_last_isr(view.replicas);
         }
@@ -254,7 +256,8 @@ impl View<'_> {
         }
         // The other replicas may have been reassigned away while the partition waited for them.
         if next.isr.is_empty() && self.summary().is_some() {
-            (next.isr, next.reports) = (vec![self.id], LogReports::default());
+            next.isr = vec![self.id];
+            next.reports = LogReports::default();
             next.leader = if self.is_registered() { self.id } else { NO_LEADER };
         }
     }
@@ -357,7 +360,9 @@ impl View<'_> {
         }
         let (awaited, is_limited) = self.awaited(next);
         if let Some(heir) = self.silent_heir(next, &awaited) {
-            (next.leader, next.isr, next.before) = (heir, vec![heir], None);
+            next.leader = heir;
+            next.isr = vec![heir];
+            next.before = None;
             next.reports = LogReports::default();
             return News::Nothing;
         }
@@ -393,7 +398,8 @@ impl View<'_> {
         next.before = (!others.is_empty()).then_some(IsrBefore { leader_epoch, isr: others });
         // Apache's controller holds an election only when a broker registers.
         if self.is_registered() {
-            (next.leader, next.reports) = (self.id, LogReports::default());
+            next.leader = self.id;
+            next.reports = LogReports::default();
         }
         News::Elected { without }
     }

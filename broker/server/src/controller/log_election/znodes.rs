@@ -30,7 +30,8 @@ pub(super) async fn write_record(
     id: BrokerId,
     record: &RunRecord,
 ) -> Result<(), Error> {
-    let (path, data) = (paths::run_record(id.get()), record.encode());
+    let path = paths::run_record(id.get());
+    let data = record.encode();
     match retry(|| client.set_data(&path, Some(&data), -1)).await {
         Err(error) if error.code() == Some(ErrorCode::NoNode) => {
             create_all(client, &path, Some(&data)).await.map(drop)

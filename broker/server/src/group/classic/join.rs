@@ -100,11 +100,10 @@ impl ClassicGroup {
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
             | GroupState::Stable => {
-                let what = match same {
-                    true => "joined again as the leader, which it does to assign partitions again",
-                    false => {
-                        "joined again with another subscription or other partitions of its own"
-                    }
+                let what = if same {
+                    "joined again as the leader, which it does to assign partitions again"
+                } else {
+                    "joined again with another subscription or other partitions of its own"
                 };
                 let why = self.rebalance_reason(&id, what, request.reason.as_deref());
                 self.update(&id, Some(token), request, ctx);

@@ -204,9 +204,10 @@ impl ClassicGroup {
             return ctx.timers.set(member.deadline_ms, timer);
         }
         let timeout = text::format_duration(member.session_timeout_ms.unsigned_abs().into());
-        let what = match member.is_new {
-            true => "waited too long for its first rebalance".to_owned(),
-            false => format!("sent no heartbeat for its session timeout of {timeout}"),
+        let what = if member.is_new {
+            "waited too long for its first rebalance".to_owned()
+        } else {
+            format!("sent no heartbeat for its session timeout of {timeout}")
         };
         let why = self.rebalance_reason(id, &what, None);
         self.remove_and_rebalance(id, &why, ctx);

@@ -35,7 +35,8 @@ impl Topic {
 pub(super) fn range(topics: &[Topic], members: usize) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); members];
     for topic in topics {
-        let (count, subscribers) = (topic.partitions as usize, topic.subscribers.len());
+        let count = topic.partitions as usize;
+        let subscribers = topic.subscribers.len();
         let mut indexes = 0..topic.partitions;
         for (rank, member) in topic.subscribers.iter().enumerate() {
             let share = count / subscribers + usize::from(rank < count % subscribers);
@@ -132,7 +133,8 @@ fn partition_for(
 pub(super) fn share(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitions> {
     let mut targets = vec![Partitions::new(); current.len()];
     for topic in topics {
-        let (partitions, members) = (topic.partitions as usize, topic.subscribers.len());
+        let partitions = topic.partitions as usize;
+        let members = topic.subscribers.len();
         let pairs = topic.subscribers.iter().enumerate().flat_map(|(rank, member)| {
             topic.among(current[*member]).map(move |one| (one.index as usize, rank))
         });
@@ -155,8 +157,10 @@ fn spread<I: Iterator<Item = (usize, usize)>>(
     bins: usize,
     current: I,
 ) -> impl Iterator<Item = (usize, usize)> + use<I> {
-    let (quota, mut larger_bins) = (items / bins, items % bins);
-    let (mut places, mut loads) = (vec![None; items], vec![0; bins]);
+    let quota = items / bins;
+    let mut larger_bins = items % bins;
+    let mut places = vec![None; items];
+    let mut loads = vec![0; bins];
     let mut place = |item: usize, bin: usize, places: &mut [Option<usize>]| {
         let is_larger = loads[bin] == quota && larger_bins > 0;
         let fits = places[item].is_none() && (loads[bin] < quota || is_larger);
@@ -297,8 +301,8 @@ mod tests {
                     let of_partitions = (0..topic.partitions)
                         .map(|index| holders(&targets, topic.partition(index)).len());
                     for counts in [of_members.collect::<Vec<_>>(), of_partitions.collect()] {
-                        let (least, most) =
-                            (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+                        let least = counts.iter().min().unwrap();
+                        let most = counts.iter().max().unwrap();
                         assert!(*least >= 1 && most - least <= 1, "{seed}: {counts:?}");
                     }
                 }

@@ -66,7 +66,8 @@ impl Written {
                 stays
             });
         }
-        (self.epoch, self.target_epoch) = (group.epoch, group.target_epoch);
+        self.epoch = group.epoch;
+        self.target_epoch = group.target_epoch;
         to_versioned(&changes, CHANGES_VERSION).ok()
     }
 }
@@ -78,8 +79,9 @@ impl ModernGroup {
         if changes.previous_epoch != self.epoch {
             return None;
         }
-        (self.epoch, self.target_epoch, self.stable_epoch) =
-            (changes.epoch, changes.epoch, changes.epoch);
+        self.epoch = changes.epoch;
+        self.target_epoch = changes.epoch;
+        self.stable_epoch = changes.epoch;
         self.changed_at_ms = Some(changes.changed_at_ms).filter(|at_ms| *at_ms >= 0);
         self.assignor = Assignor::from_name(&changes.assignor).unwrap_or(self.assignor);
         names.add(&changes.topics);
@@ -183,7 +185,8 @@ impl Member {
 
     fn apply_progress(&mut self, changes: &MemberChanges) {
         self.id = to_shared_str(&changes.id);
-        (self.epoch, self.previous_epoch) = (changes.epoch, changes.previous_epoch);
+        self.epoch = changes.epoch;
+        self.previous_epoch = changes.previous_epoch;
         for (held, changes) in
             [(&mut self.assigned, &changes.assigned), (&mut self.revoking, &changes.revoking)]
         {

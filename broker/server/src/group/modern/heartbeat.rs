@@ -61,7 +61,8 @@ impl ModernGroup {
         request: &HeartbeatRequest,
         ctx: &mut GroupContext,
     ) -> Result<HeartbeatReply, Refusal> {
-        let (id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
+        let id = request.member_id.as_str();
+        let instance_id = request.instance_id.as_deref();
         // A fenced member joins again with its former id, so a join has no epoch to compare.
         if request.epoch == JOIN_EPOCH {
             self.check_instance_is_free(id, instance_id)?;
@@ -189,7 +190,8 @@ impl ModernGroup {
         let mut member = predecessor.unwrap_or_default();
         member.id = id.into();
         member.instance_id = instance_id.map(Arc::from);
-        (member.epoch, member.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
+        member.epoch = JOIN_EPOCH;
+        member.previous_epoch = JOIN_EPOCH;
         self.insert(member);
         self.note_change_of(id);
         is_new
@@ -248,8 +250,10 @@ impl Member {
             &mut self.assignor,
             (is_join || request.assignor.is_some()).then_some(request.assignor),
         );
-        let (no_topics, no_pattern) = (TopicNames::new(), Pattern::default());
-        let (named, matched) = (self.named_topics.clone(), self.matched_topics.clone());
+        let no_topics = TopicNames::new();
+        let no_pattern = Pattern::default();
+        let named = self.named_topics.clone();
+        let matched = self.matched_topics.clone();
         if let Some(topics) = request.topics.as_ref().or(is_join.then_some(&no_topics)) {
             self.named_topics = sets.share(topics);
         }

@@ -58,7 +58,8 @@ impl ModernGroup {
             Some((measured, bytes)) if measured == change => bytes,
             _ => self.id.len() + record_bytes(&self.to_stored(metadata).0),
         };
-        (self.writes.measured, self.writes.record_bytes) = (Some((change, bytes)), bytes);
+        self.writes.measured = Some((change, bytes));
+        self.writes.record_bytes = bytes;
     }
 
     /// Refuses a member or a subscription with which the record would be too large. `extra_bytes` are not in `request`.

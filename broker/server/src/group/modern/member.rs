@@ -118,8 +118,7 @@ impl Member {
     }
 
     fn missing(&self) -> impl Iterator<Item = &Partition> {
-        let target = self.target.iter();
-        target.filter(|partition| !self.assigned.contains_key(partition))
+        self.target.iter().filter(|partition| !self.assigned.contains_key(partition))
     }
 
     pub(super) fn can_get_partitions(&self, owners: &Owners) -> bool {

@@ -359,10 +359,7 @@ impl ModernGroup {
             member.await_step(ctx);
         }
         member.renew_session(&self.id, ctx);
-        match must_join {
-            true => ErrorCode::REBALANCE_IN_PROGRESS,
-            false => ErrorCode::NONE,
-        }
+        if must_join { ErrorCode::REBALANCE_IN_PROGRESS } else { ErrorCode::NONE }
     }
 
     /// LeaveGroup. Administrators remove members of both protocols with it.
@@ -397,9 +394,10 @@ impl Member {
         let protocol = group.protocol.as_deref().unwrap_or_default();
         let (subscription, version) =
             read_subscription(&member.metadata(protocol)).ok_or(MALFORMED)?;
-        let assignment: ConsumerProtocolAssignment = match member.assignment.is_empty() {
-            true => ConsumerProtocolAssignment::default(),
-            false => from_versioned_or_later(&member.assignment).map_err(|_| MALFORMED)?,
+        let assignment: ConsumerProtocolAssignment = if member.assignment.is_empty() {
+            ConsumerProtocolAssignment::default()
+        } else {
+            from_versioned_or_later(&member.assignment).map_err(|_| MALFORMED)?
         };
         if assignment.user_data.is_some_and(|data| !data.is_empty())
             && !STICKY_ASSIGNORS.contains(&protocol)

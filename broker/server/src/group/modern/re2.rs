@@ -22,7 +22,8 @@ impl Item {
 }
 
 pub(super) fn translate(pattern: &str) -> String {
-    let (mut out, mut rest) = (String::new(), Rest(pattern));
+    let mut out = String::new();
+    let mut rest = Rest(pattern);
     while let Some(character) = rest.take() {
         match character {
             '\\' if rest.skip("Q") => {

@@ -209,9 +209,10 @@ impl ModernGroup {
         self.epoch = self.epoch.saturating_add(1);
         self.changed_at_ms = Some(ctx.now.wall_ms);
         self.writes.note_change();
-        let what = match self.members.is_empty() {
-            true => format!("is empty in epoch {}: {why}", self.epoch),
-            false => format!("began a rebalance: {why}"),
+        let what = if self.members.is_empty() {
+            format!("is empty in epoch {}: {why}", self.epoch)
+        } else {
+            format!("began a rebalance: {why}")
         };
         // An empty group gets no heartbeat that would compute its targets.
         if self.members.is_empty() {
@@ -293,8 +294,10 @@ impl ModernGroup {
     /// The assignor that most members name.
     fn elect_assignor(&self, default: Assignor) -> Assignor {
         let votes = |assignor: &Assignor| {
-            let voters = self.members.values();
-            (voters.filter(|one| one.assignor == Some(*assignor)).count(), *assignor == default)
+            (
+                self.members.values().filter(|one| one.assignor == Some(*assignor)).count(),
+                *assignor == default,
+            )
         };
         let all = [Assignor::Uniform, Assignor::Range].into_iter();
         all.max_by_key(votes).unwrap_or(default)
@@ -334,7 +337,8 @@ impl ModernGroup {
         if self.kind == GroupKind::Share {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         }
-        let (sender, epoch) = (&request.member, request.generation);
+        let sender = &request.member;
+        let epoch = request.generation;
         // older versions of TxnOffsetCommit name no member
         let is_anonymous = sender.member_id.is_empty() && sender.group_instance_id.is_none();
         if epoch < 0 && (self.members.is_empty() || is_anonymous && request.producer.is_some()) {

@@ -54,9 +54,11 @@ impl ModernGroup {
         let has_copies = copies
             .try_fold(MAX_COPIED_NAME_BYTES, |room, name| room.checked_sub(name.len() + 2))
             .is_some();
-        let (mut names, mut known_ranges) = (NameTable::default(), HashMap::new());
+        let mut names = NameTable::default();
+        let mut known_ranges = HashMap::new();
         let mut subscription = |one: &Member| {
-            let (mut state, mut topics) = (one.to_state(), Vec::new());
+            let mut state = one.to_state();
+            let mut topics = Vec::new();
             if has_copies {
                 topics.extend(one.topics().map(to_wire_str));
                 names.add(&topics);

@@ -215,9 +215,10 @@ impl ModernGroup {
                 writes.committed_change = change;
                 writes.has_failed = false;
                 for waiting in std::mem::take(&mut writes.waiting) {
-                    match waiting.change <= change {
-                        true => ctx.reply(waiting.token, waiting.reply),
-                        false => writes.waiting.push(waiting),
+                    if waiting.change <= change {
+                        ctx.reply(waiting.token, waiting.reply)
+                    } else {
+                        writes.waiting.push(waiting)
                     }
                 }
             }

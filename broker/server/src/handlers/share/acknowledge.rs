@@ -40,8 +40,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
     for topic in request.topics {
         for one in topic.partitions {
             let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition_index };
-            let batches = one.acknowledgement_batches.into_iter();
-            let batches = batches.map(|batch| AckBatch {
+            let batches = one.acknowledgement_batches.into_iter().map(|batch| AckBatch {
                 first_offset: batch.first_offset,
                 last_offset: batch.last_offset,
                 types: batch.acknowledge_types,
@@ -67,7 +66,8 @@ fn response(
     outcomes: Vec<(PartitionKey, Result<(), Refusal>)>,
     acquisition_lock_timeout_ms: i32,
 ) -> ShareAcknowledgeResponse {
-    let (mut responses, mut hints) = (Vec::<TopicResponse>::new(), LeaderHints::default());
+    let mut responses = Vec::<TopicResponse>::new();
+    let mut hints = LeaderHints::default();
     for (key, outcome) in outcomes {
         let (error_code, error_message) = to_wire_error(outcome);
         let (leader_id, leader_epoch) = hints.add(call, key, error_code).unwrap_or_default();

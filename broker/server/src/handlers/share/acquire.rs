@@ -143,8 +143,8 @@ impl Acquisition {
                 // Only now is a missing group an error: a heartbeat could have created it during the wait.
                 let why = "The group is not a share group with members or offsets.";
                 let refusal = Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, why);
-                let keys = round.without_group.into_iter();
-                (self.outcome.errors).extend(keys.map(|key| (key, refusal.clone())));
+                (self.outcome.errors)
+                    .extend(round.without_group.into_iter().map(|key| (key, refusal.clone())));
                 break;
             }
         }
@@ -175,10 +175,12 @@ impl Acquisition {
             return None;
         }
         call.broker.shares().with(|state, now_ms| {
-            let (mut readable, mut without_start) = (Vec::new(), Vec::new());
+            let mut readable = Vec::new();
+            let mut without_start = Vec::new();
             let mut without_group = Vec::new();
             for led in partitions {
-                let (key, epoch) = (led.key, led.leader_epoch);
+                let key = led.key;
+                let epoch = led.leader_epoch;
                 match state.leader.position(now_ms, &self.session, key, epoch)? {
                     Position::At(offset) => readable.push((led, offset)),
                     Position::WithoutStart => without_start.push(led),
@@ -314,7 +316,8 @@ impl Acquisition {
         if !is_enough && Instant::now() < deadline {
             return Ok(all);
         }
-        let (mut max_records, mut max_bytes) = (self.limits.max_records, self.limits.max_bytes);
+        let mut max_records = self.limits.max_records;
+        let mut max_bytes = self.limits.max_bytes;
         for one in found {
             if max_records <= 0 || max_bytes == 0 {
                 break;
@@ -359,9 +362,11 @@ impl Acquisition {
         let mut limit =
             AcquireLimit { max_records: self.limits.max_records, is_exact: self.limits.is_exact };
         let taken = call.broker.shares().with(|state, now_ms| {
-            let (session, mut taken) = (&self.session, Vec::new());
+            let session = &self.session;
+            let mut taken = Vec::new();
             for (one, scanned) in scanned {
-                let (key, slice) = (one.led.key, &scanned.slice);
+                let key = one.led.key;
+                let slice = &scanned.slice;
                 let acquired = state.leader.acquire(now_ms, session, key, slice, limit);
                 if let Some((acquired, ticket)) = acquired {
                     let lengths = acquired.iter().map(|a| a.offsets.end - a.offsets.start);
@@ -383,7 +388,8 @@ impl Acquisition {
         let mut copyable = MAX_COPIED_BYTES;
         for (one, acquired, bytes, _, confirmation) in taken {
             let Some(file) = one.plan.file else { continue };
-            let (position, len) = (bytes.start, (bytes.end - bytes.start) as usize);
+            let position = bytes.start;
+            let len = (bytes.end - bytes.start) as usize;
             let copy = (len <= copyable).then(|| read_cached(&file, position, len));
             let records = match copy.flatten() {
                 Some(copy) => {

@@ -72,7 +72,9 @@ fn begin(
         return invalid("The acquire mode is unknown.");
     }
     let key = |topic_id, partition| PartitionKey { topic_id, partition };
-    let (mut named, mut forgotten, mut acks) = (Vec::new(), Vec::new(), Acks::new());
+    let mut named = Vec::new();
+    let mut forgotten = Vec::new();
+    let mut acks = Acks::new();
     for topic in request.topics {
         for one in topic.partitions {
             let key = key(topic.topic_id, one.partition_index);
@@ -135,9 +137,13 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
     for delivery in outcome.deliveries {
         // after a failure the records are available again, and the next fetch waits for the coordinator
         if await_confirmation(delivery.confirmation).await.is_ok() {
-            let (topics, bytes) = (&call.broker.metrics.topics, delivery.records.len());
-            let ranges = delivery.acquired.iter();
-            let records = ranges.map(|one| one.offsets.end.abs_diff(one.offsets.start)).sum();
+            let topics = &call.broker.metrics.topics;
+            let bytes = delivery.records.len();
+            let records = delivery
+                .acquired
+                .iter()
+                .map(|one| one.offsets.end.abs_diff(one.offsets.start))
+                .sum();
             topics.record_fetch(&delivery.at.topic, (records, bytes as u64), false, false);
             let data = partitions.entry(delivery.key);
             data.records = delivery.records;
@@ -173,7 +179,8 @@ impl Partitions {
     }
 
     fn into_response(self, call: &Call) -> ShareFetchResponse {
-        let (mut responses, mut hints) = (Vec::<TopicResponse>::new(), LeaderHints::default());
+        let mut responses = Vec::<TopicResponse>::new();
+        let mut hints = LeaderHints::default();
         for (key, mut data) in self.0 {
             let hint = hints.add(call, key, data.error_code);
             let hint = hint.or_else(|| hints.add(call, key, data.acknowledge_error_code));

@@ -75,7 +75,8 @@ pub(in crate::handlers) fn describe(
     }
     Handled::pending(async move {
         let wanted = started_partitions(&mut response).map(|(at, _)| at);
-        let (wanted, connections) = (wanted.collect(), &call.broker.shares().connections);
+        let wanted = wanted.collect();
+        let connections = &call.broker.shares().connections;
         let ends = fetch_end_offsets(&call.broker, connections, wanted).await;
         for (at, one) in started_partitions(&mut response) {
             let lag = |end: &i64| (end.saturating_sub(one.start_offset) - one.lag).max(0);
@@ -91,8 +92,7 @@ fn started_partitions(
     let topics = response.groups.iter_mut().flat_map(|one| &mut one.topics);
     topics.flat_map(|topic| {
         let name = &topic.topic_name;
-        let started = topic.partitions.iter_mut();
-        let started = started.filter(|one| one.start_offset >= 0);
+        let started = topic.partitions.iter_mut().filter(|one| one.start_offset >= 0);
         started.map(move |one| (TopicPartition::new(name, one.partition_index), one))
     })
 }
@@ -110,8 +110,8 @@ fn describe_group(
     let states = groups.with_machine(|coordinator, _| {
         coordinator.describe_share_states(&asked.group_id, |name| image.topic_id(name))
     })?;
-    let states = states.into_iter();
-    let states: BTreeMap<_, _> = states.map(|(at, by, state)| (at, (by, state))).collect();
+    let states: BTreeMap<_, _> =
+        states.into_iter().map(|(at, by, state)| (at, (by, state))).collect();
     let mut wanted: BTreeMap<Str, BTreeSet<i32>> = BTreeMap::new();
     for topic in asked.topics.iter().flatten() {
         let partitions = wanted.entry(topic.topic_name.clone()).or_default();
@@ -142,9 +142,10 @@ fn describe_group(
                     0.. => state.ended_count(),
                     _ => -1,
                 },
-                error_code: match is_denied {
-                    true => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                    false => ErrorCode::NONE,
+                error_code: if is_denied {
+                    ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                } else {
+                    ErrorCode::NONE
                 },
                 ..Default::default()
             }
@@ -160,10 +161,7 @@ fn describe_group(
 }
 
 fn visible_id(image: &ClusterImage, topic: &str, is_denied: bool) -> Uuid {
-    match is_denied {
-        true => Uuid::ZERO,
-        false => image.topic_id(topic),
-    }
+    if is_denied { Uuid::ZERO } else { image.topic_id(topic) }
 }
 
 pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) -> Handled {
@@ -187,7 +185,8 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.topic_name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let (mut offsets, mut response) = (BTreeMap::new(), refusal(ErrorCode::NONE, None));
+    let mut offsets = BTreeMap::new();
+    let mut response = refusal(ErrorCode::NONE, None);
     for topic in &request.topics {
         let name = &topic.topic_name;
         let partition = |one: &alter::RequestPartition| {
@@ -214,8 +213,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
             ..Default::default()
         });
     }
-    let offsets = offsets.into_iter();
-    let offsets: Vec<_> = offsets.map(|(at, (id, start))| (at, id, start)).collect();
+    let offsets: Vec<_> = offsets.into_iter().map(|(at, (id, start))| (at, id, start)).collect();
     let count = (MAX_RESET_BYTES / (RESET_RECORD_BYTES + group.len())).max(1);
     // a request without a valid partition still learns the errors of its group
     let parts = offsets.chunks(count);
@@ -259,7 +257,8 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
     let reply = groups.submit_request(|coordinator, now, token| {
         had_offsets = coordinator.delete_share_states(now, token, &group, &allowed);
     });
-    let (image, mut had_offsets) = (call.broker.metadata.load_full(), had_offsets.into_iter());
+    let image = call.broker.metadata.load_full();
+    let mut had_offsets = had_offsets.into_iter();
     let topic = |name: &Str| {
         let is_denied = denied.contains(name);
         let (error_code, message) = if is_denied {

@@ -72,7 +72,8 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
     for topic in &request.topics {
         for one in &topic.partitions {
             let runs = one.state_batches.iter().map(|run| {
-                let (state, count) = (run.delivery_state, run.delivery_count);
+                let state = run.delivery_state;
+                let count = run.delivery_count;
                 (run.first_offset, run.last_offset, state, count)
             });
             let Some(state) = from_wire_runs(one.start_offset, runs) else {

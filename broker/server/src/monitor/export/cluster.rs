@@ -72,8 +72,7 @@ pub(super) fn export_partitions(
 
 fn leaderless_partitions(image: &ClusterImage) -> impl Iterator<Item = PartitionMetrics<'_>> {
     let each = image.topics.values().flat_map(|topic| {
-        let partitions = topic.partitions.values();
-        partitions.map(move |partition| (&*topic.name, &**partition))
+        topic.partitions.values().map(move |partition| (&*topic.name, &**partition))
     });
     let to_metrics = |(topic, known): (_, &PartitionImage)| PartitionMetrics {
         topic,

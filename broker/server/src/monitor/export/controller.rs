@@ -50,9 +50,10 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
         ),
         meters.unclean_elections.get(),
     );
-    let asked = match broker.is_controller() {
-        true => query_controller(broker).await,
-        false => Some(ControllerMetrics::default()),
+    let asked = if broker.is_controller() {
+        query_controller(broker).await
+    } else {
+        Some(ControllerMetrics::default())
     };
     let Some(values) = asked else {
         return;

@@ -15,21 +15,27 @@ fn offset_as_f64(offset: i64) -> f64 {
 
 /// Exports the groups, of which the most active ones are first.
 pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
-    let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
-    let (mut room, mut summed) = (MAX_DETAILED_PARTITIONS, 0);
+    let mut members = Vec::new();
+    let mut offsets = Vec::new();
+    let mut offset_sums = Vec::new();
+    let mut lags = Vec::new();
+    let mut lag_sums = Vec::new();
+    let mut room = MAX_DETAILED_PARTITIONS;
+    let mut summed = 0;
     for group in all {
         let count: usize = group.topics.values().map(Vec::len).sum();
         let is_detailed = count <= room;
-        match is_detailed {
-            true => room -= count,
-            false => summed += 1,
+        if is_detailed {
+            room -= count;
+        } else {
+            summed += 1;
         }
         let of_group = |value| Metric::gauge(value).with_label("consumergroup", &group.group_id);
         members.push(of_group(count_of(group.members)));
         for (topic, partitions) in &group.topics {
             let of_topic = |value| of_group(value).with_label("topic", topic);
-            let (mut offset_sum, mut lag_sum) = (0, 0);
+            let mut offset_sum = 0;
+            let mut lag_sum = 0;
             for one in partitions {
                 let of_partition = |value| {
                     of_topic(offset_as_f64(value))

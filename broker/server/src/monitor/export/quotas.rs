@@ -62,7 +62,8 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     );
     let max_bytes = if out.is_for_own_port() { usize::MAX } else { MAX_BEAN_ID_BYTES };
     for usage in all.iter().filter(|usage| usage.client.len() <= max_bytes) {
-        let (kind, user) = (format!("{:?}", usage.kind), encode(&usage.user));
+        let kind = format!("{:?}", usage.kind);
+        let user = encode(&usage.user);
         let labels = [("resource", &*kind), ("user", &usage.user), ("clientId", &usage.client)];
         for (_, name, help, value_of) in GAUGES.iter().filter(|gauge| gauge.0.contains(&usage.kind))
         {

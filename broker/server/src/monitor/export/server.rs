@@ -213,7 +213,8 @@ pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         offsets,
     );
     for (state, count) in states {
-        let (name, help) = (format!("NumGroups{state}"), format!("Groups in the state {state}"));
+        let name = format!("NumGroups{state}");
+        let help = format!("Groups in the state {state}");
         out.add_value(GROUP_METADATA_MANAGER.named(&name, &help), count);
     }
 }

@@ -86,7 +86,6 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
         disks.sort_by_key(|(_, curve)| current(curve));
         disks.truncate(MAX_LINES);
     }
-    let disks = disks.into_iter();
     let charts: [(_, _, Vec<_>); 4] = [
         ("Records per second", Unit::Count, traffic([Measure::RecordsIn, Measure::RecordsOut])),
         ("Bytes per second", Unit::Bytes, traffic([Measure::BytesIn, Measure::BytesOut])),
@@ -94,7 +93,10 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
         (
             "Free disk",
             Unit::Bytes,
-            disks.map(|(id, curve)| (format!("broker {id}"), curve.values.clone())).collect(),
+            disks
+                .into_iter()
+                .map(|(id, curve)| (format!("broker {id}"), curve.values.clone()))
+                .collect(),
         ),
     ];
     for (title, unit, lines) in charts {

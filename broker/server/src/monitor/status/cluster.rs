@@ -101,7 +101,8 @@ impl Memberships {
         let now_ms = (!known.is_empty()).then(now_ms);
         for (id, one) in known.iter_mut() {
             if one.state == BrokerState::Up && !image.nodes.contains_key(id) {
-                (one.state, one.since_ms) = (BrokerState::Unregistered, now_ms);
+                one.state = BrokerState::Unregistered;
+                one.since_ms = now_ms;
             }
         }
         if known.len() > image.nodes.len() + MAX_FORMER_BROKERS {
@@ -111,7 +112,8 @@ impl Memberships {
         for (id, node) in &image.nodes {
             let one = known.entry(*id).or_default();
             if one.state != BrokerState::Up {
-                (one.state, one.since_ms) = (BrokerState::Up, now_ms);
+                one.state = BrokerState::Up;
+                one.since_ms = now_ms;
             }
             let point = node.end_point(&config.inter_broker_listener).or(node.end_points.first());
             one.address = point.map(|point| (point.host.to_string(), point.port));
@@ -140,7 +142,8 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
         broker.log_dirs = dirs;
         if let Err(refusal) = answer {
             broker.refusal = refusal;
-            (broker.state, broker.since_ms) = (BrokerState::Silent, None);
+            broker.state = BrokerState::Silent;
+            broker.since_ms = None;
         }
     }
     for (id, port) in ports.join_all().await {
@@ -151,8 +154,8 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
 
 /// Returns the last addresses of the brokers that are not registered, except those that a registered broker has now.
 fn former_addresses(cluster: &Cluster) -> Vec<(i32, (String, i32))> {
-    let brokers = cluster.brokers.iter();
-    let addresses = brokers.filter_map(|(id, one)| Some((*id, one.address.clone()?)));
+    let addresses =
+        cluster.brokers.iter().filter_map(|(id, one)| Some((*id, one.address.clone()?)));
     let (used, mut former): (Vec<_>, Vec<_>) = addresses.partition(|(id, _)| is_up(cluster, *id));
     former.retain(|(_, address)| used.iter().all(|(_, other)| other != address));
     former

@@ -38,8 +38,8 @@ struct Group {
 impl Group {
     /// The sum of the known lags, of one topic or of all.
     fn lag(&self, ends: &Offsets, topic: Option<&str>) -> Option<i64> {
-        let partitions = self.committed.keys();
-        let partitions = partitions.filter(|at| topic.is_none_or(|topic| *at.topic == *topic));
+        let partitions =
+            self.committed.keys().filter(|at| topic.is_none_or(|topic| *at.topic == *topic));
         partitions.filter_map(|at| self.lag_of(at, ends)).reduce(i64::saturating_add)
     }
 
@@ -91,7 +91,8 @@ impl Groups {
     ) -> Self {
         let mut answers = JoinSet::new();
         for id in ids.into_iter().filter(|id| is_up(cluster, *id)) {
-            let (asker, name) = (asker.clone(), name.clone());
+            let asker = asker.clone();
+            let name = name.clone();
             answers.spawn(async move {
                 let mut groups = Vec::new();
                 let is_whole =
@@ -225,9 +226,10 @@ pub(super) async fn group_page(
     let found =
         Groups::ask_coordinators(asker, cluster, id.into_iter().collect(), Some(name.into())).await;
     let (Some(group), ends) = (found.all.first(), &found.ends) else {
-        let note = match found.is_partial || id.is_some_and(|id| !is_up(cluster, id)) {
-            true => "The coordinator of this group is not available.",
-            false => "This group does not exist.",
+        let note = if found.is_partial || id.is_some_and(|id| !is_up(cluster, id)) {
+            "The coordinator of this group is not available."
+        } else {
+            "This group does not exist."
         };
         return Page::missing(title, note);
     };

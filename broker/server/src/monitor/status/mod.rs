@@ -289,10 +289,7 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
         limits.extend(u64::try_from(config.retention_bytes).ok().map(format_size));
     }
     limits.extend(config.cleanup_compact.then(|| "compacted".to_owned()));
-    match limits.is_empty() {
-        true => Cell::text("unlimited"),
-        false => Cell::Text(limits.join(", ")),
-    }
+    if limits.is_empty() { Cell::text("unlimited") } else { Cell::Text(limits.join(", ")) }
 }
 
 /// Probes the servers of `zookeeper.connect`, with the TLS of the broker's session.

@@ -51,7 +51,8 @@ impl Shared {
         let State::Waiting(request, stream, broker) = &mut *state else {
             return false;
         };
-        let (waker, mut clock) = (Waker::from(self.clone()), LazyClock::default());
+        let waker = Waker::from(self.clone());
+        let mut clock = LazyClock::default();
         let len = request.poll(&mut Context::from_waker(&waker), &mut clock);
         let written = match &request.work {
             Work::Answering(_) => return true,

@@ -44,9 +44,10 @@ impl ProduceWindow {
     }
 
     pub(super) fn on_answer(&mut self, request: Span, now: Instant) {
-        self.bytes = match now.duration_since(request.read_at) <= MAX_QUICK_ANSWER {
-            true => (self.bytes + request.bytes).min(MAX_WINDOW_BYTES),
-            false => (self.bytes / 2).max(MIN_WINDOW_BYTES),
+        self.bytes = if now.duration_since(request.read_at) <= MAX_QUICK_ANSWER {
+            (self.bytes + request.bytes).min(MAX_WINDOW_BYTES)
+        } else {
+            (self.bytes / 2).max(MIN_WINDOW_BYTES)
         };
     }
 }

@@ -202,9 +202,10 @@ impl Clients {
         if list.entries.get(&key).is_some_and(|entry| entry.is_expired(now_ms)) {
             list.entries.remove(&key);
         }
-        let entry = match list.entries.contains_key(&key) || list.make_room(key.is_old, now_ms) {
-            true => list.entries.entry(key).or_default().clone(),
-            false => list.overflow.clone(),
+        let entry = if list.entries.contains_key(&key) || list.make_room(key.is_old, now_ms) {
+            list.entries.entry(key).or_default().clone()
+        } else {
+            list.overflow.clone()
         };
         entry.connections.fetch_add(1, Relaxed);
         entry.last_request_ms.fetch_max(now_ms, Relaxed);

@@ -58,7 +58,8 @@ pub(crate) fn from_wire_runs(
     start_offset: i64,
     runs: impl Iterator<Item = WireRun>,
 ) -> Option<ShareState> {
-    let (mut state, mut next) = (ShareState::starting_at(start_offset), start_offset);
+    let mut state = ShareState::starting_at(start_offset);
+    let mut next = start_offset;
     for (first, last, delivery_state, count) in runs {
         let delivery_count = match delivery_state {
             AVAILABLE => Some(u8::try_from(count).ok()?),
@@ -81,7 +82,8 @@ fn call_local<P, T: Send + 'static>(
     call: impl FnOnce(&mut GroupCoordinator, Now, Token, Vec<(LedBy, P)>) -> Vec<Result<T, ErrorCode>>,
 ) -> Results<T> {
     let image = broker.metadata.load();
-    let (mut known, mut exists) = (Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut exists = Vec::new();
     for (key, leader_epoch, payload) in partitions {
         let name = image.topic_name(&key.topic_id);
         let name = name.filter(|name| image.partition(name, key.partition).is_some());
@@ -117,9 +119,12 @@ fn call_local<P, T: Send + 'static>(
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         };
         let mut results = results.into_iter().filter(|_| code.is_none());
-        let result = |exists| match exists {
-            true => results.next().unwrap_or(Err(code)),
-            false => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        let result = |exists| {
+            if exists {
+                results.next().unwrap_or(Err(code))
+            } else {
+                Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+            }
         };
         exists.into_iter().map(result).collect()
     })
@@ -202,7 +207,8 @@ pub(super) fn read(
 
 fn opened_state(found: &read::PartitionResult) -> Result<OpenedState, ErrorCode> {
     let runs = found.state_batches.iter().map(|run| {
-        let (state, count) = (run.delivery_state, run.delivery_count);
+        let state = run.delivery_state;
+        let count = run.delivery_count;
         (run.first_offset, run.last_offset, state, count)
     });
     let state = from_wire_runs(found.start_offset, runs).ok_or(ErrorCode::CORRUPT_MESSAGE)?;
@@ -218,8 +224,7 @@ pub(super) fn write(
 ) -> (Handle, Results<()>) {
     let coordinator = coordinator_of(broker, group);
     if coordinator == broker.id {
-        let states = writes.into_iter();
-        let states = states.map(|(call, new)| (call.key, call.leader_epoch, new));
+        let states = writes.into_iter().map(|(call, new)| (call.key, call.leader_epoch, new));
         let results = write_local(broker, group, states.collect());
         return (local_runtime(broker), results);
     }
@@ -279,7 +284,8 @@ where
     R: Request + Send + Sync + 'static,
     T: Send + 'static,
 {
-    let (runtime, broker) = (broker.shares().runtime.clone(), broker.clone());
+    let runtime = broker.shares().runtime.clone();
+    let broker = broker.clone();
     let results = async move {
         let call = async {
             let connections = &broker.shares().connections;

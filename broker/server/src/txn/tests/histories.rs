@@ -130,10 +130,7 @@ impl History {
         if !fails || self.chance.one_in(2) {
             self.log.extend(records);
         }
-        let result = match fails {
-            true => Err(ErrorCode::REQUEST_TIMED_OUT),
-            false => Ok(0),
-        };
+        let result = if fails { Err(ErrorCode::REQUEST_TIMED_OUT) } else { Ok(0) };
         self.coordinator.appended(self.now, id, result);
         self.settle();
     }
@@ -146,9 +143,10 @@ impl History {
         let markers = self.orders.remove(at);
         let mut results = Vec::new();
         for partition in &markers.partitions {
-            let (is_lost, is_answered) = match self.is_healthy {
-                true => (false, true),
-                false => (self.chance.one_in(4), !self.chance.one_in(4)),
+            let (is_lost, is_answered) = if self.is_healthy {
+                (false, true)
+            } else {
+                (self.chance.one_in(4), !self.chance.one_in(4))
             };
             let mut marked = MarkerResult::Unanswered;
             if !is_lost {

@@ -138,9 +138,11 @@ impl DirtyRange {
 
 /// Neighbours that fit into one segment together, so that a log does not come to consist of small ones.
 pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
-    let (most, most_index) = (survey.config.segment_bytes, survey.config.segment_index_bytes);
+    let most = survey.config.segment_bytes;
+    let most_index = survey.config.segment_index_bytes;
     let mut groups: Vec<Range<usize>> = Vec::new();
-    let (mut size, mut index_size) = (0, 0);
+    let mut size = 0;
+    let mut index_size = 0;
     for at in segments {
         let next = &survey.segments[at];
         let fits = groups.last().is_some_and(|group| {
@@ -158,7 +160,8 @@ pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec
             }
             None => {
                 groups.push(at..at + 1);
-                (size, index_size) = (next.size, next.index_size);
+                size = next.size;
+                index_size = next.index_size;
             }
         }
     }

@@ -192,8 +192,7 @@ impl Job {
     /// place for a time of their own.
     fn legacy_horizon(&self) -> io::Result<i64> {
         let survey = &self.survey;
-        let clean = survey.segments.iter();
-        let last = clean.take_while(|s| s.base_offset < self.dirt.first).last();
+        let last = survey.segments.iter().take_while(|s| s.base_offset < self.dirt.first).last();
         last.map_or(Ok(0), |last| {
             let modified = FromFiles(survey).modified(last)?.min(self.clock.earliest_ms());
             Ok(modified.saturating_sub(survey.config.delete_retention_ms))
@@ -227,7 +226,8 @@ impl NewestRecords {
     /// Whether the offsets in the header of a data batch show that none of its records stays.
     fn has_none_in(&mut self, batch: &BatchHeader) -> bool {
         // The header of an old format does not have the first offset.
-        let (first, last) = (batch.offset, batch.last_offset());
+        let first = batch.offset;
+        let last = batch.last_offset();
         if batch.magic < 2 || !self.part.contains(&first) || !self.part.contains(&last) {
             return false;
         }
@@ -277,7 +277,8 @@ impl<A: CleanerHost> Round<'_, A> {
     /// Aborted transactions that have records here. The marker of one may lie in any later segment.
     fn aborted_txns(&self) -> io::Result<Vec<AbortedTxn>> {
         let survey = &self.job.survey;
-        let (from, to) = (0, self.job.dirt.end);
+        let from = 0;
+        let to = self.job.dirt.end;
         let mut found = Vec::new();
         let bases = survey.segments.iter().map(|s| s.base_offset);
         for base in bases.chain([survey.active]) {
@@ -291,8 +292,10 @@ impl<A: CleanerHost> Round<'_, A> {
 
     /// The keys of the dirty part, as far as there is room for them, and where that ends.
     fn map_keys(&mut self, aborted: &[AbortedTxn]) -> Result<(OffsetMap, i64), CleanError> {
-        let (survey, dirt) = (&self.job.survey, self.job.dirt);
-        let (first, means) = (dirt.first, self.means);
+        let survey = &self.job.survey;
+        let dirt = self.job.dirt;
+        let first = dirt.first;
+        let means = self.means;
         let offsets = u64::try_from(dirt.end - first).unwrap_or(0);
         let mut map = OffsetMap::new(means.map, means.load_factor, offsets);
         let later = aborted.iter().filter(|txn| txn.last_offset >= first);
@@ -438,7 +441,8 @@ impl<A: CleanerHost> Round<'_, A> {
         place: Place,
         aborted: &mut Vec<AbortedTxn>,
     ) -> Result<Filtered, RecordsError> {
-        let (header, clock) = (&batch.header, &self.job.clock);
+        let header = &batch.header;
+        let clock = &self.job.clock;
         let kept_ms = self.job.survey.config.delete_retention_ms;
         let horizon = header.has_delete_horizon().then_some(header.base_timestamp);
         // Premise: readers have had delete.retention.ms to see a tombstone or a marker, by the earliest time that may be right.

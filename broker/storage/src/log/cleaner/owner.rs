@@ -31,9 +31,10 @@ impl Log {
     /// marker among them may still be truncated. The transaction's records would then be unreadable, and the older values
     /// that they replaced would be gone.
     fn stable_end(&self) -> i64 {
-        match self.high_watermark < self.producers.ends_known_from() {
-            true => self.first_dirty(),
-            false => self.last_stable(),
+        if self.high_watermark < self.producers.ends_known_from() {
+            self.first_dirty()
+        } else {
+            self.last_stable()
         }
     }
 

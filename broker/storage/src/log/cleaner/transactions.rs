@@ -72,9 +72,10 @@ impl Transactions {
             };
         };
         if marker.commit {
-            return match self.committing.remove(&batch.producer_id) {
-                true => Marker::Needed(None),
-                false => Marker::MayGo,
+            return if self.committing.remove(&batch.producer_id) {
+                Marker::Needed(None)
+            } else {
+                Marker::MayGo
             };
         }
         match self.aborting.remove(&batch.producer_id) {

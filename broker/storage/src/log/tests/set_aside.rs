@@ -74,9 +74,10 @@ fn crash_at_any_rename_of_a_truncation_loses_no_record() {
         for step in 0.. {
             let (dir, mut log) = filled(18, size);
             file::crash::at_rename(Some(step));
-            let done = match is_full_cut {
-                true => log.truncate_fully(0, NOW),
-                false => log.truncate_to(6, NOW).map(drop),
+            let done = if is_full_cut {
+                log.truncate_fully(0, NOW)
+            } else {
+                log.truncate_to(6, NOW).map(drop)
             };
             file::crash::at_rename(None);
             drop(log);

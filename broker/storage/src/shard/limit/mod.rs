@@ -88,7 +88,8 @@ impl Limiter {
 impl Shards {
     /// Puts the keys of the limit in force.
     pub fn set_disk_limit(&self, rules: DiskLimit) {
-        let (context, is_on) = (self.context(), rules.is_on());
+        let context = self.context();
+        let is_on = rules.is_on();
         let limiter = &context.limiter;
         limiter.rules.store(Arc::new(rules));
         let mut running = limiter.running();
@@ -107,7 +108,8 @@ impl Shards {
 }
 
 fn run(shards: &Shards) {
-    let (context, mut watched) = (shards.context(), HashMap::new());
+    let context = shards.context();
+    let mut watched = HashMap::new();
     let limiter = &context.limiter;
     while limiter.running().is_some() {
         limiter.appended.store(0, Ordering::Relaxed);
@@ -130,7 +132,8 @@ impl WatchedDir {
         if self.announced == *rules {
             return;
         }
-        (self.announced, self.warned_at) = (rules.clone(), None);
+        self.announced = rules.clone();
+        self.warned_at = None;
         match &rules.unknown_key {
             Some(key) => tracing::warn!(
                 "log.dir.limit deletes nothing while the unknown key {key} is set. Correct or remove that key"
@@ -159,7 +162,8 @@ fn run_pass(
     });
     let limit_dir = |dir: &Path| {
         let volume = Volume::read(dir).ok()?;
-        let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
+        let watched = watched.entry(dir.to_owned()).or_default();
+        let now = Instant::now();
         let Some(limit) = rules.size.bytes_of(volume.total_bytes) else {
             if watched.warned_at.replace(now).is_none() {
                 tracing::warn!(
@@ -181,7 +185,8 @@ fn run_pass(
         let capacity = watched.capacity.observe(Reading { used, free: volume.free_bytes }, now);
         let budget =
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
-        let (allowed, (actions, left)) = (budget.allowed(&logs), plan::plan(budget, &logs));
+        let allowed = budget.allowed(&logs);
+        let (actions, left) = plan::plan(budget, &logs);
         let bound =
             if allowed == budget.room { "the disk has room for" } else { "log.dir.limit allows" };
         let cause = format!(
@@ -232,8 +237,11 @@ fn apply(
     actions: impl Iterator<Item = (TopicPartition, Action)>,
     cause: &str,
 ) -> u64 {
-    let (mut partitions, mut outrun) = (Partitions::default(), BTreeSet::new());
-    let (mut segments, mut bytes, mut log_start) = (0, 0, 0);
+    let mut partitions = Partitions::default();
+    let mut outrun = BTreeSet::new();
+    let mut segments = 0;
+    let mut bytes = 0;
+    let mut log_start = 0;
     for (name, action) in actions.filter(|(_, action)| *action != Action::default()) {
         // the log has left its shard, or has reported its failure
         let Ok(deleted) =

@@ -61,7 +61,8 @@ fn time_until_full(logs: &[Growth], spare: f64) -> Option<u64> {
             logs.iter().map(|log| (log.bytes_per_ms * ms as f64).min(log.max_bytes - log.bytes));
         growths.sum::<f64>() > spare
     };
-    let (mut low, mut high) = (0, MAX_FORECAST_MS);
+    let mut low = 0;
+    let mut high = MAX_FORECAST_MS;
     while low < high {
         let middle = (low + high) / 2;
         (low, high) = if is_full(middle) { (low, middle) } else { (middle + 1, high) };
@@ -99,7 +100,8 @@ impl Shards {
                 shorter_leaders: here.clone().filter(|log| log.has_longer_replica).count(),
                 ..Outlook::default()
             };
-            let (mut growths, mut read_bytes) = (Vec::new(), 0.0);
+            let mut growths = Vec::new();
+            let mut read_bytes = 0.0;
             for log in here.clone().take(MAX_READ_LOGS).filter(|log| log.bytes > 0) {
                 let Some(first_ms) = read_first_timestamp(&log.first_file) else { continue };
                 let span_ms = now_ms().saturating_sub(first_ms).max(0);

@@ -48,7 +48,8 @@ impl Partition {
         action: Action,
         wall_ms: i64,
     ) -> Result<Deleted, LogError> {
-        let (size, mut segments) = (self.log.size(), 0);
+        let size = self.log.size();
+        let mut segments = 0;
         // Premise: the limit still applies to this log, and each segment is older than the guaranteed age by the earliest time
         // that may be right. Settings and records may have changed since the plan.
         if self.is_limited() {

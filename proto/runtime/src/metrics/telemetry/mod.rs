@@ -41,7 +41,9 @@ pub fn retain_named(families: &mut Vec<MetricFamily>, names: &[&str]) {
             let mut suffixes = names.iter().filter_map(|asked| asked.strip_prefix(name));
             suffixes.any(|asked| asked == suffix)
         };
-        let (own, count, sum) = (asked(""), asked("_count"), asked("_sum"));
+        let own = asked("");
+        let count = asked("_count");
+        let sum = asked("_sum");
         let mut summaries = false;
         for summary in family.metric.iter_mut().filter_map(|m| m.summary.as_mut()) {
             summaries = true;
@@ -71,11 +73,14 @@ pub fn encode_for_accept(
 
 /// Whether the protobuf format of an `Accept` header weighs more than each text format.
 fn prefers_protobuf(accept: &str) -> bool {
-    let (mut protobuf, mut text) = (0.0_f32, 0.0_f32);
+    let mut protobuf = 0.0_f32;
+    let mut text = 0.0_f32;
     for choice in accept.split(',') {
         let mut parts = choice.split(';').map(str::trim);
         let kind = parts.next().unwrap_or_default();
-        let (mut weight, mut delimited, mut family) = (1.0_f32, false, false);
+        let mut weight = 1.0_f32;
+        let mut delimited = false;
+        let mut family = false;
         for parameter in parts {
             match parameter.split_once('=') {
                 Some(("q", q)) => weight = q.parse().unwrap_or(0.0),

@@ -56,7 +56,8 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
             let value = quantile.value.unwrap_or_default();
             write_sample(name, "", &metric.label, extra, value, out);
         }
-        let (count, sum) = (summary.sample_count, summary.sample_sum);
+        let count = summary.sample_count;
+        let sum = summary.sample_sum;
         write_totals(name, metric, count, sum, out);
     }
     if let Some(histogram) = &metric.histogram {
@@ -66,7 +67,8 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
             let count = count_as_f64(bucket.cumulative_count);
             write_sample(name, "_bucket", &metric.label, extra, count, out);
         }
-        let (count, sum) = (histogram.sample_count, histogram.sample_sum);
+        let count = histogram.sample_count;
+        let sum = histogram.sample_sum;
         write_totals(name, metric, count, sum, out);
     }
 }

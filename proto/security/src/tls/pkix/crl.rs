@@ -143,9 +143,10 @@ impl Crl {
         if now + MAX_SKEW_SECONDS < self.this_update {
             return Err(ListFault::NotYetValid);
         }
-        match self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
-            true => Ok(()),
-            false => Err(ListFault::OtherScope),
+        if self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
+            Ok(())
+        } else {
+            Err(ListFault::OtherScope)
         }
     }
 
@@ -166,9 +167,10 @@ impl Scope {
             own.push(Point::Directory(link.issuer.clone()));
             points.iter().any(|point| own.contains(point))
         });
-        let is_for_others = match link.is_authority() {
-            true => self.is_for_leaves_only,
-            false => self.is_for_authorities_only,
+        let is_for_others = if link.is_authority() {
+            self.is_for_leaves_only
+        } else {
+            self.is_for_authorities_only
         };
         is_named && !is_for_others
     }
@@ -246,11 +248,12 @@ impl Lists<'_> {
                 // Java asks this of each authority but the anchor.
                 let may_sign = path.anchor.is_some_and(|anchor| anchor.der == signer.der)
                     || extension!(signer, KeyUsage).is_none_or(|usage| usage.crl_sign());
-                match may_sign {
-                    true => self.check_link(link, signer),
-                    false => Err(Cause::RevocationUnknown(vec![Obstacle::NoCrlSign {
+                if may_sign {
+                    self.check_link(link, signer)
+                } else {
+                    Err(Cause::RevocationUnknown(vec![Obstacle::NoCrlSign {
                         signer: signer.subject_text(),
-                    }])),
+                    }]))
                 }
             });
             let is_known = |verdict: &_| !matches!(verdict, Err(Cause::RevocationUnknown(_)));
@@ -269,7 +272,8 @@ impl Lists<'_> {
             let checked = list.check(link, issuer, self.weak, self.now);
             checked.map_err(|fault| Obstacle::List { place: list.place.clone(), fault })
         };
-        let (mut obstacles, mut is_covered) = (Vec::new(), false);
+        let mut obstacles = Vec::new();
+        let mut is_covered = false;
         for list in self.stored.iter().filter(|list| list.issuer == link.issuer) {
             match check(list) {
                 Ok(()) => {

@@ -101,9 +101,10 @@ impl<'a> Link<'a> {
     }
 
     pub(super) fn algorithm(&self) -> Result<Algorithm, Cause> {
-        match self.x509.signature_algorithm == self.x509.tbs_certificate.signature {
-            true => Algorithm::read(&self.x509.signature_algorithm),
-            false => Err(Cause::Malformed),
+        if self.x509.signature_algorithm == self.x509.tbs_certificate.signature {
+            Algorithm::read(&self.x509.signature_algorithm)
+        } else {
+            Err(Cause::Malformed)
         }
     }
 
@@ -132,7 +133,8 @@ impl<'a> Link<'a> {
     /// First and last second, since 1970.
     pub(super) fn lifetime(&self) -> (i64, i64) {
         let validity = self.x509.validity();
-        let (first, last) = (validity.not_before, validity.not_after);
+        let first = validity.not_before;
+        let last = validity.not_after;
         (first.timestamp(), last.timestamp())
     }
 

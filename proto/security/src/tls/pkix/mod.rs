@@ -208,7 +208,8 @@ fn read_chain<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Link<'a>>, Reje
     let leaf =
         leaf.ok_or(Rejection { subject: String::new(), authority: None, cause: Cause::Malformed })?;
     if chain.len() > MAX_LINKS {
-        let (count, limit) = (chain.len(), MAX_LINKS);
+        let count = chain.len();
+        let limit = MAX_LINKS;
         return Err(reject(&leaf, Cause::TooManyLinks { count, limit }));
     }
     let mut links = vec![leaf];
@@ -293,22 +294,20 @@ impl<'a> Search<'a> {
 
     fn try_anchors(&mut self, links: &[&'a Link<'a>], is_ordered: bool) -> Option<Path<'a>> {
         let last = *links.last()?;
-        let anchors = self.anchors.iter();
-        let mut anchors: Vec<_> = anchors.filter(|one| one.subject == last.issuer).collect();
+        let mut anchors: Vec<_> =
+            self.anchors.iter().filter(|one| one.subject == last.issuer).collect();
         anchors.sort_by_cached_key(|anchor| !last.identifies(anchor));
         for anchor in anchors {
             let path =
                 Path { links: links.to_vec(), anchor: Some(anchor), place: &self.trust.place };
             let checked = path.check_signatures(&mut self.budget).and_then(|()| {
                 if is_ordered && !last.identifies(anchor) {
-                    let (issuer, place) = (last.issuer_text(), self.trust.place.clone());
+                    let issuer = last.issuer_text();
+                    let place = self.trust.place.clone();
                     return Err(path.reject(last, Cause::OtherIssuerCertificate { issuer, place }));
                 }
                 path.check_rules(self.trust.weak, self.now, &mut self.budget)?;
-                match is_ordered {
-                    true => Ok(()),
-                    false => self.check_searched_anchor(&path, anchor),
-                }
+                if is_ordered { Ok(()) } else { self.check_searched_anchor(&path, anchor) }
             });
             match checked {
                 Ok(()) => return Some(path),
@@ -335,9 +334,10 @@ impl<'a> Search<'a> {
         }
         let (first, last) = anchor.lifetime();
         let (from, to) = path.links[path.links.len() - 1].lifetime();
-        match anchor.is_version_3() || first <= from && to <= last {
-            true => Ok(()),
-            false => Err(reject(Cause::OutlivedOldRoot)),
+        if anchor.is_version_3() || first <= from && to <= last {
+            Ok(())
+        } else {
+            Err(reject(Cause::OutlivedOldRoot))
         }
     }
 
@@ -347,7 +347,8 @@ impl<'a> Search<'a> {
         let mut downwards = links.iter().rev();
         let top = downwards.find(|link| !link.is_self_issued());
         let top = top.unwrap_or(&links[0]);
-        let (issuer, place) = (top.issuer_text(), self.trust.place.clone());
+        let issuer = top.issuer_text();
+        let place = self.trust.place.clone();
         path.reject(top, Cause::UnknownIssuer { issuer, place })
     }
 

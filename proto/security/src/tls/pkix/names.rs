@@ -41,8 +41,9 @@ impl Name {
 impl Attribute {
     /// Case and repeated spaces do not count in the two usual types of strings.
     fn new(attribute: &name::Attribute<'_>) -> Self {
-        let (oid, tag, bytes) =
-            (attribute.oid.to_vec(), attribute.value.tag, attribute.value.content);
+        let oid = attribute.oid.to_vec();
+        let tag = attribute.value.tag;
+        let bytes = attribute.value.content;
         let is_text =
             matches!(tag, UTF8_STRING | PRINTABLE_STRING) && attribute.keyword().is_some();
         let Some(text) = std::str::from_utf8(bytes).ok().filter(|_| is_text) else {
@@ -115,9 +116,10 @@ pub(super) fn check_readable(authority: &Link<'_>) -> Result<(), Cause> {
     let subtrees = raw.flat_map(|list| Der(list.content));
     let fields = subtrees.flat_map(|subtree| Der(subtree.content));
     let written = fields.filter(|field| field.whole != [0x80, 1, 0]);
-    match raw.count() == lists.into_iter().flatten().count() && written.count() == read.count() {
-        true => Ok(()),
-        false => Err(Cause::MalformedExtension("nameConstraints")),
+    if raw.count() == lists.into_iter().flatten().count() && written.count() == read.count() {
+        Ok(())
+    } else {
+        Err(Cause::MalformedExtension("nameConstraints"))
     }
 }
 
@@ -153,7 +155,8 @@ fn is_allowed(
         let bases = bases.iter().filter(|base| is_same_kind(base.name, tested.name));
         bases.map(|base| covers(base, tested)).collect()
     };
-    let (permitted, excluded) = (covering(permitted), covering(excluded));
+    let permitted = covering(permitted);
+    let excluded = covering(excluded);
     !matches!(tested.name, GeneralName::Invalid(..))
         && excluded.iter().all(|covers| *covers == Some(false))
         && (permitted.is_empty() || permitted.contains(&Some(true)))
@@ -199,9 +202,10 @@ fn prefix_before<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
 fn is_host_name(text: &str) -> bool {
     let has_only =
         |signs: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
-    match text.contains(['.', '*']) {
-        true => has_only("-_.*"),
-        false => has_only("-") && text.starts_with(|c: char| c.is_ascii_alphanumeric()),
+    if text.contains(['.', '*']) {
+        has_only("-_.*")
+    } else {
+        has_only("-") && text.starts_with(|c: char| c.is_ascii_alphanumeric())
     }
 }
 

@@ -32,10 +32,7 @@ impl<'a> Policies<'a> {
     /// Takes the next certificate, from the anchor downwards.
     pub(super) fn step(&mut self, link: &'a Link<'_>, is_leaf: bool) -> Result<(), Cause> {
         let valid = self.valid_policies(link, is_leaf)?;
-        self.expected = match is_leaf || valid.is_empty() {
-            true => valid,
-            false => self.map(link, valid)?,
-        };
+        self.expected = if is_leaf || valid.is_empty() { valid } else { self.map(link, valid)? };
         let was_required = self.until_required == 0;
         self.count_down(link);
         let constraints = extension!(link, PolicyConstraints);
@@ -52,10 +49,7 @@ impl<'a> Policies<'a> {
             *counter = limit.unwrap_or(u32::MAX).min(*counter);
         }
         let is_required = was_required || is_leaf && self.until_required == 0;
-        match is_required && self.expected.is_empty() {
-            true => Err(Cause::NoPolicy),
-            false => Ok(()),
-        }
+        if is_required && self.expected.is_empty() { Err(Cause::NoPolicy) } else { Ok(()) }
     }
 
     fn count_down(&mut self, link: &Link<'_>) {

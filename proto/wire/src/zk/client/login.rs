@@ -103,7 +103,8 @@ impl Exchange for DigestExchange {
         if token.is_empty() {
             return Err(DigestRefusal::NoChallenge.into());
         }
-        let (service, Login { user, password }) = (Service::CLIENTS, &self.login);
+        let service = Service::CLIENTS;
+        let Login { user, password } = &self.login;
         let answer = DigestClient { service }.answer_challenge(token, user, password, &self.nonce);
         let (proof, response) = answer?;
         self.proof = Some(proof);

@@ -118,7 +118,8 @@ impl Op {
             }
             Self::Delete { version, .. } => DeleteRequest { path, version: *version }.write(out),
             Self::SetData { data, version, .. } => {
-                let (data, version) = (data.as_deref(), *version);
+                let data = data.as_deref();
+                let version = *version;
                 SetDataRequest { path, data, version }.write(out);
             }
             Self::Check { version, .. } => {

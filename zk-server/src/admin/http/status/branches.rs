@@ -18,10 +18,8 @@ const MAX_MATCHES: usize = 1000;
 const MAX_MATCHED_BYTES: usize = 1 << 20;
 
 fn closed_branch(tree: &PublicTree, id: NodeId) -> Branch {
-    let (name, path) = match id == ROOT {
-        true => ("/", "/".to_owned()),
-        false => (tree.name_of(id), tree.path_of(id)),
-    };
+    let (name, path) =
+        if id == ROOT { ("/", "/".to_owned()) } else { (tree.name_of(id), tree.path_of(id)) };
     Branch {
         name: name.to_owned(),
         href: Subject::Znode(path).href(),
@@ -49,7 +47,8 @@ fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> 
 
 /// The tree from the root down to the children of `subject`. The viewer has named each znode on that way.
 pub(super) fn tree_around(tree: &PublicTree, subject: NodeId) -> Branch {
-    let (mut id, mut branch) = (subject, open_branch(tree, subject, None));
+    let mut id = subject;
+    let mut branch = open_branch(tree, subject, None);
     branch.is_current = true;
     for _ in 0..MAX_LEVELS {
         let Some(parent) = tree.parent(id) else { break };
@@ -68,7 +67,8 @@ pub(super) fn add_matches(
     let lower = text.to_lowercase();
     // Of a path the last name is looked for.
     let name = lower.rsplit('/').next().unwrap_or_default();
-    let (mut found, mut unvisited) = (Vec::new(), vec![top]);
+    let mut found = Vec::new();
+    let mut unvisited = vec![top];
     let mut bytes = 0;
     'walk: while let Some(parent) = unvisited.pop() {
         for (own, id) in tree.children(parent) {

@@ -30,7 +30,8 @@ fn uptime_ms(net: &Net) -> u64 {
 fn counters(net: &Net) -> Option<[u64; 6]> {
     net.core.with_server(|server| {
         let stats = server.stats();
-        let (reads, writes) = (stats.read_latency.summary(), stats.update_latency.summary());
+        let reads = stats.read_latency.summary();
+        let writes = stats.update_latency.summary();
         [
             reads.count(),
             writes.count(),
@@ -44,7 +45,8 @@ fn counters(net: &Net) -> Option<[u64; 6]> {
 
 /// Never returns.
 pub(super) async fn record(curves: &Curves, net: &Net) {
-    let (mut growth, mut last_ms) = (Growth::default(), uptime_ms(net));
+    let mut growth = Growth::default();
+    let mut last_ms = uptime_ms(net);
     loop {
         tokio::time::sleep(Duration::from_millis(STEP_MS - last_ms % STEP_MS)).await;
         let now_ms = uptime_ms(net);

@@ -33,15 +33,12 @@ impl Servers {
         };
         let listed = &view.config().servers;
         let server = |line: &QuorumServer| {
-            let (id, host) = (Some(line.id), host_of(line).to_owned());
-            match id == net.config.server_id {
-                true => Server { id, host, ..own.clone() },
-                false => Server {
-                    id,
-                    host,
-                    client: client_address(net, line, listed),
-                    ..Server::default()
-                },
+            let id = Some(line.id);
+            let host = host_of(line).to_owned();
+            if id == net.config.server_id {
+                Server { id, host, ..own.clone() }
+            } else {
+                Server { id, host, client: client_address(net, line, listed), ..Server::default() }
             }
         };
         let mut all: Vec<Server> = listed.iter().map(server).collect();
@@ -104,9 +101,10 @@ impl Servers {
         for server in
             self.all.iter().filter(|server| has_leader || is_down(server) || is_refused(server))
         {
-            let effect = match is_at_limit && is_voter(server) {
-                true => ": one more loss stops all writes",
-                false => "",
+            let effect = if is_at_limit && is_voter(server) {
+                ": one more loss stops all writes"
+            } else {
+                ""
             };
             findings.extend(server.finding(&self.all, effect, runner));
         }

@@ -33,9 +33,10 @@ pub(super) fn link_cell(text: &str, path: &str) -> Cell {
 
 /// The reason why the page shows no znode at all.
 fn unavailable_page(net: &Net, title: &str) -> Page {
-    let note = match needs_login(net) {
-        true => "Clients of this server must authenticate, so the page shows no znodes.",
-        false => "This server serves no znodes until it has a leader.",
+    let note = if needs_login(net) {
+        "Clients of this server must authenticate, so the page shows no znodes."
+    } else {
+        "This server serves no znodes until it has a leader."
     };
     let mut page = Page::titled(title.to_owned());
     page.notes.push(note.to_owned());
@@ -72,7 +73,8 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         None => unavailable_page(net, path),
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
         Some((tree, Some(found))) => {
-            let (query, path) = (query.clone(), path.to_owned());
+            let query = query.clone();
+            let path = path.to_owned();
             let work = move || {
                 let mut page = describe(&query, &tree, &path, &found);
                 page.tree = Some(branches::tree_around(&tree, found.id));

@@ -224,7 +224,8 @@ fn find_resume_zxid(
     if !may_be_uncommitted(backup, common, tail)? {
         return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }
-    let (dir, logs) = (&backup.log_dir, backup.logs()?);
+    let dir = &backup.log_dir;
+    let logs = backup.logs()?;
     let changed = names::logs_after(&logs, common).iter();
     manifest.unlist(dir, changed.map(|file| file_name(&file.path)))?;
     cut::truncate(&RealDisk, dir, dir, common)?;

@@ -36,7 +36,8 @@ impl Checksum {
         let read = || -> io::Result<Self> {
             let mut file = File::open(path)?;
             file.seek(SeekFrom::Start(offset))?;
-            let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);
+            let mut hasher = crc32fast::Hasher::new();
+            let mut bytes = 0;
             let mut buffer = vec![0; 1 << 16];
             loop {
                 let count = file.read(&mut buffer)?;

@@ -222,7 +222,8 @@ fn locate_moment(
         let is_between = last.is_none_or(|last| snapshot.zxid > last.zxid)
             && next.is_none_or(|next| snapshot.zxid < next.zxid);
         if is_between && moment.includes(snapshot.zxid.0, snapshot.time_ms) {
-            (last, skipped) = (Some(snapshot), None);
+            last = Some(snapshot);
+            skipped = None;
         } else if is_between {
             skipped = skipped.or(Some(snapshot));
         }
@@ -265,10 +266,7 @@ impl ImageSink for ScopedSink<'_> {
         if !is_within(node.path, "/zookeeper") {
             self.newest = self.newest.max(node.stat.mzxid).max(node.stat.pzxid);
         }
-        match self.scope.contains(node.path) {
-            true => self.database.node(node),
-            false => Ok(()),
-        }
+        if self.scope.contains(node.path) { self.database.node(node) } else { Ok(()) }
     }
 
     fn digest(&mut self, digest: ZxidDigest) {

@@ -29,9 +29,10 @@ impl Transactions {
             ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
             ScanStep::End => Ok(None),
             ScanStep::Damaged(DamagedFile { file, damage, last_good, newest }) => {
-                match newest && is_unfinished(&file.path, damage, last_good)? {
-                    true => Ok(None),
-                    false => Err(damaged_log_error(&file, damage, last_good)),
+                if newest && is_unfinished(&file.path, damage, last_good)? {
+                    Ok(None)
+                } else {
+                    Err(damaged_log_error(&file, damage, last_good))
                 }
             }
         }
@@ -122,9 +123,10 @@ fn first_header(file: &Named) -> Result<Option<TxnHeader>, BackupError> {
         Err(damage) => damage,
     };
     let last_good = Zxid(file.zxid.0 - 1);
-    match is_unfinished(&file.path, damage, last_good)? {
-        true => Ok(None),
-        false => Err(damaged_log_error(file, damage, last_good)),
+    if is_unfinished(&file.path, damage, last_good)? {
+        Ok(None)
+    } else {
+        Err(damaged_log_error(file, damage, last_good))
     }
 }
 

@@ -155,7 +155,9 @@ pub(super) fn check(
     }
     let is_listed = |file: &Named| manifest.is_some_and(|it| it.is_listed(&file.path));
     let is_parsed = |file: &&Named| depth == Depth::Content || !is_listed(file);
-    let (files, snapshots, logs) = (data_files(dir)?, backup.snapshots()?, backup.logs()?);
+    let files = data_files(dir)?;
+    let snapshots = backup.snapshots()?;
+    let logs = backup.logs()?;
     if snapshots.is_empty() && !logs.is_empty() {
         return Err(damaged_error(dir, BackupDamage::NoSnapshot));
     }
@@ -229,7 +231,9 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
         }
         let found = Checksum::compute(&path, 0)?;
         let is_same = found == *listed;
-        let (name, found, listed) = (name.clone(), found.bytes, listed.bytes);
+        let name = name.clone();
+        let found = found.bytes;
+        let listed = listed.bytes;
         let why = match found.cmp(&listed) {
             std::cmp::Ordering::Less => BackupDamage::Truncated { name, found, listed },
             std::cmp::Ordering::Greater => BackupDamage::Extended { name, found, listed },
@@ -264,13 +268,15 @@ fn read_log(
         damaged_error(dir, BackupDamage::Log { name, damage })
     };
     let mut reader = LogReader::open(&RealDisk, &file.path)?.map_err(damaged)?;
-    let (mut count, mut last) = (0, Zxid(file.zxid.0 - 1));
+    let mut count = 0;
+    let mut last = Zxid(file.zxid.0 - 1);
     loop {
         match reader.advance()? {
             Step::Entry => {
                 let entry = reader.entry();
                 operations(&entry)?;
-                (count, last) = (count + 1, entry.zxid());
+                count += 1;
+                last = entry.zxid();
                 visit(&entry)?;
                 progress::advance(entry.end() - entry.offset);
             }

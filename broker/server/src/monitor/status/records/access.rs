@@ -38,16 +38,17 @@ pub(in crate::monitor::status) fn check(
             ),
         }),
         Audience::All => {
-            let advertised = config.advertised_listeners.iter();
-            let mut own: Vec<String> = advertised.map(|listener| listener.host.clone()).collect();
+            let mut own: Vec<String> =
+                config.advertised_listeners.iter().map(|listener| listener.host.clone()).collect();
             own.push(proto_runtime::net::names::host_name());
-            match viewer.host.as_ref().is_some_and(|host| is_own_name(host, &own)) {
-                true => Ok(()),
-                false => Err(
+            if viewer.host.as_ref().is_some_and(|host| is_own_name(host, &own)) {
+                Ok(())
+            } else {
+                Err(
                     "The page shows records only under an address of this machine, its name, or a host of \
                      advertised.listeners."
                         .to_owned(),
-                ),
+                )
             }
         }
     }

@@ -14,6 +14,7 @@ fn main() {
     if std::env::var("PROFILE").as_deref() == Ok("release") {
         watch_head();
     }
+
     let archived = Some(ARCHIVED_COMMIT.to_owned()).filter(|commit| !commit.starts_with('$'));
     let commit = archived.or_else(|| git(&["rev-parse", "HEAD"]));
     let format = "--date=format-local:%Y-%m-%d %H:%M";
@@ -23,6 +24,7 @@ fn main() {
         Some(short) => format!("{version} (commit {short})"),
         None => format!("{version} (unknown commit)"),
     };
+
     let commit = commit.as_deref().unwrap_or(version);
     let date = date.as_deref().unwrap_or("an unknown date");
     println!("cargo:rustc-env=BUILD_VERSION={line}");

@@ -64,6 +64,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
     if let Some(about) = tool.alone.filter(|_| args.is_empty()) {
         return Err(help(about));
     }
+
     let given = match ParsedArgs::parse(&flags, args) {
         Ok(given) => given,
         Err(mistake) => return Err(on_standard_error(mistake.text())),
@@ -71,6 +72,7 @@ pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, 
     if given.has("help") {
         return Err(help(tool.about));
     }
+
     answer_version_and_warn(&given)?;
     match T::read(&given) {
         Ok(options) => Ok((options, given.words)),
@@ -93,6 +95,7 @@ pub fn parse_own<T: Table>(mut command: Command, mut args: Vec<String>) -> Resul
     if args.is_empty() || asks_for_help(&args) {
         args = vec!["--help".to_owned()];
     }
+
     let report = |error: clap::Error| {
         // The reader may be gone.
         let _ = error.print();
@@ -102,6 +105,7 @@ pub fn parse_own<T: Table>(mut command: Command, mut args: Vec<String>) -> Resul
         let text = format!("--{name} takes no value: give it alone, or leave it out");
         return Err(report(command.error(ErrorKind::TooManyValues, text)));
     }
+
     let given = ParsedArgs::parse_with(&mut command, &own_flags::<T>(), args).map_err(report)?;
     answer_version_and_warn(&given)?;
     T::read(&given)

@@ -53,6 +53,7 @@ pub fn assign_replicas(
     if factor > brokers.len() {
         return Err(AssignError::Brokers { factor, brokers: brokers.len() });
     }
+
     let with_rack = brokers.iter().filter(|broker| broker.rack.is_some()).count();
     if with_rack == 0 {
         return Ok(assign_rack_unaware(brokers, partitions, factor, first, start));
@@ -122,6 +123,7 @@ fn assign_rack_aware(
         if partition > 0 && partition % ids.len() == 0 {
             shift += 1;
         }
+
         let leader = (partition + start.index) % ids.len();
         let mut replicas = vec![ids[leader]];
         let mut used_racks = BTreeSet::from([rack_of[&ids[leader]]]);

@@ -125,6 +125,7 @@ impl Flag {
                 (arg.num_args(0..=1).default_missing_value(default), value)
             }
         };
+
         arg.value_name(value).value_hint(match value {
             "FILE" | "FILES" => ValueHint::FilePath,
             "DIR" => ValueHint::DirPath,
@@ -278,6 +279,7 @@ impl ParsedArgs {
                 }
             }
         }
+
         values.sort_by_key(|(index, _)| *index);
         Ok(Self {
             values: values.into_iter().map(|(_, value)| value).collect(),

@@ -82,6 +82,7 @@ impl Note {
         if value("version")? != 1 || !text.ends_with('\n') {
             return None;
         }
+
         let causes = [Cause::LeadersStart, Cause::Repair];
         let cause = causes.into_iter().find(|cause| text.contains(cause.line()));
         Some(Self {
@@ -159,11 +160,13 @@ fn entries(dir: &Path) -> io::Result<Vec<(String, PathBuf)>> {
         }
         listed => listed.map_err(in_dir)?,
     };
+
     let mut found = Vec::new();
     for entry in listed {
         let entry = entry.map_err(in_dir)?;
         found.extend(entry.file_name().into_string().ok().map(|name| (name, entry.path())));
     }
+
     found.sort();
     Ok(found)
 }
@@ -189,6 +192,7 @@ pub fn read_cut(path: &Path) -> io::Result<Cut> {
         let data = entries(path)?.into_iter().filter(|(name, _)| name.ends_with(".log"));
         (number.or(Some(0)), data.map(|(_, file)| file).collect())
     };
+
     let text = |name| fs::read_to_string(path.join(name)).unwrap_or_default();
     let note = Note::parse(&text(NOTE_FILE));
     Ok(Cut {
@@ -267,11 +271,13 @@ impl CutReader {
                 self.buffer.clear();
                 continue;
             }
+
             let Some(header) = self.read_sound_header(size - self.position)? else {
                 self.position += 1;
                 self.skipped_bytes += 1;
                 continue;
             };
+
             let start = (self.position - self.buffer_at) as usize;
             self.position += header.size as u64;
             if header.last_offset() >= self.first_offset {
@@ -285,6 +291,7 @@ impl CutReader {
         let Ok(Some(header)) = BatchHeader::parse(self.fill(V2_OVERHEAD, left)?) else {
             return Ok(None);
         };
+
         // This is asked at each byte of damage, so the header rules out most before a checksum is computed.
         let is_plausible = (0..1 << 48).contains(&header.offset)
             && header.size <= MAX_BATCH_BYTES
@@ -293,6 +300,7 @@ impl CutReader {
         if !is_plausible {
             return Ok(None);
         }
+
         let bytes = &self.fill(header.size, left)?[..header.size];
         Ok((Batch { header, bytes }.computed_crc() == header.crc).then_some(header))
     }

@@ -101,10 +101,12 @@ pub(crate) async fn check_end_points(
         let Some((data, _)) = node.map_err(to_start_error)? else {
             continue;
         };
+
         // the controller warns about a registration that cannot be read
         let Ok(theirs) = BrokerInfo::decode(&data) else {
             continue;
         };
+
         let common = common_end_points(info, &theirs);
         if !common.is_empty() {
             let (key, place) = advertised_key(config);
@@ -189,13 +191,16 @@ pub(crate) async fn check_advertised(
                 continue;
             }
         };
+
         let mut ways = Vec::new();
         for address in addresses {
             ways.push(probe_address(address, net).await);
         }
+
         if ways.contains(&Way::Here) {
             continue;
         }
+
         if is_for_brokers && ways.iter().all(|way| *way == Way::Nowhere) {
             let listeners: Vec<_> = config.listeners.iter().map(ToString::to_string).collect();
             return Err(StartError(format!(
@@ -226,9 +231,11 @@ pub(crate) async fn dial_advertised(
             // this broker has no certificates or no user for it
             _ => continue,
         };
+
         let Err(why) = check_broker_answers(&point, &cluster_id, security).await else {
             continue;
         };
+
         let (key, place) = advertised_key(&config);
         warn!(
             target: proto_runtime::logging::STARTUP,
@@ -245,6 +252,7 @@ async fn check_broker_answers(
     security: Security,
 ) -> Result<(), String> {
     const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
     let options = Options {
         client_id: "advertised.listeners".into(),
         connect_timeout: LOOKUP_TIMEOUT,
@@ -252,6 +260,7 @@ async fn check_broker_answers(
         security,
         ..Options::default()
     };
+
     let connected = Connection::connect(&point.host, point.port, options).await;
     let connection = connected.map_err(|e| e.to_string())?;
     let answer = connection.call(&MetadataRequest::default()).await;
@@ -289,6 +298,7 @@ pub(crate) async fn is_no_zookeeper(config: &KafkaConfig, net: &Net) -> StartErr
             }
         }
     }
+
     // ZooKeeper has answered by then, where it runs
     tokio::time::sleep(Duration::from_secs(2)).await;
     match wrong_port::kafka_port_hint(connect).await {

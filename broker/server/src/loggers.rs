@@ -79,6 +79,7 @@ fn apply_level(now: &mut LogConfig, written: &LogConfig, logger: &str, level: Op
     if logger == ROOT {
         return now.set_level(level.unwrap_or(written.level()));
     }
+
     for (module, _) in CLASSES.iter().filter(|(_, class)| *class == logger) {
         // those below that are other loggers stay as they are
         let below = CLASSES.iter().filter(|(name, class)| {

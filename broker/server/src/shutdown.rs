@@ -27,6 +27,7 @@ pub(crate) async fn shut_down(
         broker.metrics.state.set(BrokerState::PendingControlledShutdown);
         controlled_shutdown(broker).await;
     }
+
     broker.metrics.state.set(BrokerState::ShuttingDown);
     let _ = net_stop.send(true);
     let _ = stop.send(true);
@@ -34,6 +35,7 @@ pub(crate) async fn shut_down(
     if let Some(fetchers) = broker.replicas.fetchers() {
         fetchers.close();
     }
+
     if let Some(logs) = broker.replicas.take_logs().await {
         let epoch = broker.epoch();
         let inventory = broker.replicas.inventory().cloned();
@@ -56,16 +58,19 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
     if alone {
         return;
     }
+
     for tried in 0..config.controlled_shutdown_max_retries {
         if tried > 0 {
             tokio::time::sleep(backoff).await;
         }
+
         // no controller could write anything without ZooKeeper
         let zookeeper = broker.zk.client();
         if !zookeeper.is_ok_and(|client| client.state().is_connected()) {
             warn!("ZooKeeper does not answer: leaderships stay where they are");
             break;
         }
+
         match ask_controller(broker).await {
             Ok(left) if left.is_empty() => {
                 return info!("Controlled shutdown request returned successfully");
@@ -105,6 +110,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
             .await
             .map_err(|_| format!("no answer within {} ms", timeouts.answer.as_millis()))?;
     }
+
     let image = broker.metadata.load_full();
     let controller = image.controller_id.and_then(|id| image.nodes.get(&id));
     let point = controller.and_then(|node| node.end_point(&config.inter_broker_listener));
@@ -117,6 +123,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
         security: config.peer_security.clone(),
         ..Default::default()
     };
+
     let connection = proto_client::kafka_client::Connection::connect(&point.host, port, options);
     let connection = connection.await.map_err(|e| e.to_string())?;
     let request = ControlledShutdownRequest {
@@ -128,6 +135,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     if answer.error_code != proto::kafka::ErrorCode::NONE {
         return Err(format!("{:?}", answer.error_code));
     }
+
     Ok(answer
         .remaining_partitions
         .iter()
@@ -144,6 +152,7 @@ async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>,
     };
     let sent = broker.membership.send(command).await;
     sent.map_err(|e| e.to_string())?;
+
     match answered.await {
         Ok(Ok(left)) => Ok(left.into_iter().collect()),
         Ok(Err(code)) => Err(format!("{code:?}")),

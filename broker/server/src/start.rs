@@ -78,6 +78,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
     let of_file = of_file.chain(config.group_warnings()).chain(config.cleaner_warning());
     others.extend(of_file.map(Problem::from));
     others.extend(localhost_warning(config).map(|line| ProblemKind::Advertised.on_machine(line)));
+
     let of_machine = |line: String| ProblemKind::Setting.on_machine(line);
     let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
     others.extend(ignored.into_iter().map(of_machine));
@@ -93,6 +94,7 @@ fn power_cut_line(config: &KafkaConfig) -> String {
             "{what} nothing that acks=all has acknowledged here is lost (log.flush.before.ack=true)"
         );
     }
+
     let messages = config.topic_defaults.flush_messages;
     let ms = config.topic_defaults.flush_ms;
     let every_ms = config.log_flush_scheduler_interval_ms;
@@ -135,6 +137,7 @@ fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<Problem> {
     } else {
         return None;
     };
+
     let place = config.place_of_log_dirs();
     let message = match config.key_of_log_dirs() {
         Some(key) => {
@@ -179,6 +182,7 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
             return Ok(());
         }
     };
+
     let PreparedBroker { broker, net, membership, events, stop, is_started, failures, doubtful } =
         prepared;
     let described = Arc::downgrade(&broker);
@@ -186,6 +190,7 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         Some(broker) => monitor::overview::write(&broker, out),
         None => Ok(()),
     });
+
     let (net_stop, net_stopped) = watch::channel(false);
     // other brokers and the controller may call as soon as the registration is seen
     net.serve(&broker, &net_stopped);
@@ -202,9 +207,11 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         }
         signal = signals.wait() => Ok(signal),
     };
+
     if let Ok(signal) = &end {
         info!("Terminating process due to signal {signal}");
     }
+
     shut_down(&broker, &stop, &net_stop, membership).await;
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
     end.map(drop)
@@ -228,6 +235,7 @@ async fn watch_dir_failures(
                 dirs.join(", ")
             ));
         }
+
         let report = async {
             if reported >= failed {
                 std::future::pending::<()>().await;
@@ -240,6 +248,7 @@ async fn watch_dir_failures(
                 }
             }
         };
+
         // the next one may be the last, and ZooKeeper away
         tokio::select! {
             changed = failures.changed() => if changed.is_err() {
@@ -267,6 +276,7 @@ struct PreparedBroker {
 /// starting a broker right after its stop, because a JVM takes longer to start than to stop.
 async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
     let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
     let begun = Instant::now();
     let mut warned = false;
@@ -279,6 +289,7 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
         if !is_held || begun.elapsed() >= SHUTDOWN_TIMEOUT {
             return Err(error_at(config.place_of_log_dirs())(error));
         }
+
         if !warned {
             warn!("{error} Waiting {} s for it to end", SHUTDOWN_TIMEOUT.as_secs());
             warned = true;
@@ -306,9 +317,11 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     for warning in certificate_warnings(&client_config) {
         tracing::warn!(target: proto_runtime::logging::STARTUP, "{warning}");
     }
+
     if let Some(tls) = &client_config.tls {
         tls.live().spawn_reloader();
     }
+
     let (client, events) = tokio::select! {
         joined = join_cluster(&config, &client_config, &first_dir) => joined?,
         why = is_no_zookeeper(&config, &net) => return Err(why),
@@ -319,6 +332,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
     let (config, unknown_settings) = stored::load(&of_file, &client, id).await?;
+
     if config.listeners != of_file.listeners
         || config.advertised_listeners != of_file.advertised_listeners
     {
@@ -327,34 +341,41 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         doubtful = check_advertised(&config, &net).await?;
         info = broker_info(&config, &net)?;
     }
+
     let net = net.protect(&config).map_err(to_start_error)?;
     check_end_points(&config, &client, (id, &info)).await?;
     info!("{}", power_cut_line(&config));
     let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
     unserved::check(&client, id, &overrides).await?;
+
     let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
     let former_run = inventory.run();
     inventory.join_cluster(&cluster_id);
+
     // The registration ends the difference between the disks and ZooKeeper, so this comes first.
     if inventory.run() < former_run || may_logs_be_ahead(&client, &inventory).await? {
         skip_used_ids(&client, id).await.map_err(to_start_error)?;
     }
+
     let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
     let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.watch_failed_dirs();
     boot.set_failed_dirs(failures.clone());
+
     let (sender, commands) = mpsc::channel(16);
     let broker =
         Arc::new(Broker::new(id, cluster_id, config, (logs.shards().clone(), Some(logs)), sender));
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
+
     let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
     if let Some(tls) = &client_config.tls {
         let _ = broker.zookeeper_tls.set(tls.clone());
     }
+
     broker.replicas.set_inventory(inventory.clone());
     broker.set_all_topic_overrides(overrides);
     configs::follow(&broker, unknown_settings);
@@ -367,19 +388,23 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     if let Some(line) = users::unknown_own_user_warning(&broker) {
         warn!(target: proto_runtime::logging::STARTUP, "{line}");
     }
+
     for (entity, config) in &quotas {
         configs::set_quotas(&broker, entity, config).await;
     }
+
     acls::load(&broker, &client).await?;
     let settings = crate::membership::groups::load_settings(&client, &broker).await;
     settings.map_err(to_start_error)?;
     tokens::load(&broker, &client).await.map_err(to_start_error)?;
+
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
     let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
     let groups = attach_groups(&broker);
     let transactions = attach_transactions(&broker);
     broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
+
     let fetchers =
         Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
@@ -387,6 +412,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     crate::service::full_disk::start(&broker);
     crate::service::repairs::start(&broker);
     crate::service::first_metadata::start(&broker);
+
     let recovering = broker.clone();
     tokio::spawn(async move { recovering.serve_deferred().await });
     let (stop, stopped) = watch::channel(false);
@@ -423,6 +449,7 @@ async fn wait_until_started(
         }
         Err(_) => return Err(StartError("the session with ZooKeeper was lost".into())),
     }
+
     broker.metrics.state.set(BrokerState::Running);
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={id}] started");
     monitor::serve::start(broker).await;
@@ -430,6 +457,7 @@ async fn wait_until_started(
     if let Some(ids) = broker.producer_ids.get() {
         ids.prefetch_block().await;
     }
+
     warn_of_internal_topics(broker).await;
     Ok(())
 }
@@ -455,15 +483,18 @@ async fn join_cluster(
         };
         StartError(format!("{place}: {why}: {remedy}"))
     };
+
     let begun = Instant::now();
     let left = || limit.saturating_sub(begun.elapsed());
     info!("Connecting to zookeeper on {}", config.zookeeper_connect);
+
     if let Some((servers, chroot)) = config.zookeeper_connect.split_once('/') {
         let rooted = ClientConfig { connect: servers.to_owned(), ..client_config.clone() };
         let (client, _events) = connect::connect(&rooted, left()).await.map_err(unreachable)?;
         access::create_all(&client, &format!("/{chroot}"), None).await.map_err(to_start_error)?;
         client.close().await;
     }
+
     connect::close_old(client_config, first_dir, left()).await.map_err(unreachable)?;
     connect::connect(client_config, left()).await.map_err(unreachable)
 }
@@ -491,6 +522,7 @@ async fn resolve_identity(
         }
         Ok(own) => own,
     };
+
     let new = crate::replication::topic_ids::new_topic_id().to_string();
     let known = log_dirs.cluster_id().map_err(to_start_error)?;
     let had = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
@@ -510,6 +542,7 @@ async fn resolve_identity(
             log_dirs.partition_count(),
         )));
     }
+
     access::create_all(client, paths::CLUSTER_ID, Some(&json::encode_cluster_id(&new)))
         .await
         .map_err(to_start_error)?;
@@ -521,6 +554,7 @@ async fn resolve_identity(
     log_dirs
         .check_cluster_id(&cluster_id, stat.ctime)
         .map_err(error_at(config.settings.location_of("zookeeper.connect")))?;
+
     let former = config.broker_id_former;
     let heir = own.filter(|id| *id != former && log_dirs.has_partitions_of(former));
     if let Some(id) = heir {
@@ -537,6 +571,7 @@ async fn resolve_identity(
             config.settings.location_of("broker.id.former")
         );
     }
+
     let id = match own {
         Some(id) => id,
         None if config.broker_id_generation_enable => generate_broker_id(config, client).await?,
@@ -591,11 +626,13 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     let Ok(client) = broker.zk.client() else {
         return;
     };
+
     let made = client.exists(&paths::topic(OFFSETS_TOPIC), false).await;
     let live = client.get_children(paths::BROKER_IDS, false).await;
     let (Ok(None), Ok((live, _))) = (made, live) else {
         return;
     };
+
     let config = broker.config();
     let factor = config.offsets_topic_replication_factor;
     let place = config.settings.location_of("offsets.topic.replication.factor");
@@ -603,11 +640,13 @@ async fn warn_of_internal_topics(broker: &Arc<Broker>) {
     if needed <= live.len() || config.internal_topics_start_small {
         return;
     }
+
     let text = format!(
         "{place}: offsets.topic.replication.factor={factor}, but brokers that live: {}; until there \
          are {needed}, consumer groups wait (COORDINATOR_NOT_AVAILABLE): start more, or set it to 1",
         live.len()
     );
+
     // One broker of a new cluster is always the first. A group that has to wait causes a warning of its own.
     if config.zookeeper_connect.contains(',') {
         info!(target: proto_runtime::logging::STARTUP, "{text}")

@@ -98,6 +98,7 @@ impl Threads {
             let thread = start(self.purpose, pool.threads.len())?;
             pool.threads.push(thread);
         }
+
         while pool.threads.len() > count.max(1) {
             let Some(thread) = pool.threads.pop() else {
                 break;
@@ -163,6 +164,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
     if purpose.sockets {
         builder.enable_io();
     }
+
     let (held, mut all_gone) = mpsc::channel(1);
     // The thread comes first: if it cannot start, async code would have to drop the runtime, which panics.
     let (hand_over, handed_over) = oneshot::channel::<Runtime>();
@@ -174,6 +176,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
     let handle = std::thread::Builder::new().name(name).spawn(serve)?;
     let runtime = builder.build()?;
     let seat = ThreadSlot { runtime: runtime.handle().clone(), _held: held };
+
     // the thread waits for it
     let _ = hand_over.send(runtime);
     Ok(Thread { seat, handle })

@@ -52,12 +52,14 @@ pub fn main() -> ExitCode {
     if !geteuid().is_root() || getuid().is_root() || use_up_turn().is_err() {
         return ExitCode::FAILURE;
     }
+
     let claim = Claim {
         uid: getuid(),
         gid: getgid(),
         groups: getgroups().unwrap_or_default(),
         mounts: Mounts::read(),
     };
+
     let mut code = ExitCode::SUCCESS;
     for folder in std::env::args_os().skip(1) {
         let folder = Path::new(&folder);
@@ -117,6 +119,7 @@ fn select_data(entries: Entries, is_on_volume: bool, is_readable: bool) -> Resul
     let (data, others): (Entries, Entries) = entries
         .into_iter()
         .partition(|(name, _)| is_of_broker || has_data && is_one_of(name, ZOOKEEPER_NAMES));
+
     let may_stay = |(name, found): &(OsString, Stat)| {
         let is_harmless = if name.as_bytes().starts_with(b".") {
             is_one_of(name, PLACEHOLDERS)
@@ -142,6 +145,7 @@ impl Claim {
         if !is_allowed(path, &self.mounts) {
             return Err(Errno::PERM);
         }
+
         let mut folder = open_folder(CWD, OsStr::new("/"))?;
         let mut is_new = false;
         for name in path.iter().skip(1) {
@@ -151,12 +155,14 @@ impl Claim {
             is_new = mkdirat(&folder, name, Mode::from_raw_mode(0o755)).is_ok();
             folder = open_folder(&folder, name)?;
         }
+
         let found = fstat(&folder)?;
         let is_on_volume = self.mounts.covering(path).is_some();
         let is_readable = self.owns_or_has_access(&found, READ | ENTER);
         // Premise: the folder whose owner changes holds this server's data, or nothing.
         let entries = select_data(list(&folder)?, is_on_volume, is_readable)?;
         let mut former = self.take_entries(&folder, path, entries, MAX_DEPTH)?;
+
         // The user may have the rights without being the owner, as in `/tmp` or on a volume of Kubernetes.
         if self.is_taken(&found) && !self.has_access(&found, READ | WRITE | ENTER) {
             fchown(&folder, Some(self.uid), Some(self.gid))?;
@@ -180,6 +186,7 @@ impl Claim {
             if !is_taken && found.st_uid != self.uid.as_raw() || self.mounts.is_point(&path) {
                 continue;
             }
+
             match kind_of(&found) {
                 FileType::Directory if depth > 0 => {
                     let inner = open_folder(folder, &name)?;
@@ -190,6 +197,7 @@ impl Claim {
                 FileType::RegularFile if found.st_nlink == 1 => {}
                 _ => continue,
             }
+
             if is_taken {
                 let uid = Some(self.uid);
                 let gid = Some(self.gid);

@@ -102,6 +102,7 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
     for folder in &plan.data_folders {
         let _ = fs::create_dir_all(folder);
     }
+
     // Also without work to do: this call uses up the program's turn. A failure shows in the check below.
     let mut claim = Command::new(claim::PROGRAM);
     claim.args(plan.data_folders.iter().map(|it| resolve_links(it)));
@@ -109,6 +110,7 @@ pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Re
         let notes = String::from_utf8_lossy(&claimed.stdout);
         plan.notes.extend(notes.lines().map(str::to_owned));
     }
+
     let checked: Vec<_> =
         plan.data_folders.iter().map(|it| check_writable(it, data_name)).collect();
     if plan.is_one_folder_enough && checked.iter().any(Result::is_ok) {
@@ -134,6 +136,7 @@ fn check_writable(folder: &str, data_name: &str) -> Result<()> {
     if unistd::access(written, AccessFlags::W_OK).is_ok() {
         return Ok(());
     }
+
     let own = Uid::effective().as_raw();
     // A missing folder is created by the owner of the folder above it.
     let found = written.ancestors().find_map(|it| fs::metadata(it).ok());

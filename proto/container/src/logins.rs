@@ -28,15 +28,18 @@ impl Login {
         };
         let users = split("USERS", &[',', ';', ' ']);
         let mut passwords = split("PASSWORDS", &[',', ';']);
+
         // Blanks may be separators. A password keeps its blanks where the count is right with them.
         if users.len() != passwords.len() || list("USERS").is_some_and(|all| all.contains(' ')) {
             passwords = split("PASSWORDS", &[',', ';', ' ']);
         }
+
         if users.len() != passwords.len() {
             return refuse(format!(
                 "{prefix}_USERS and {prefix}_PASSWORDS must list the same number of entries, separated by commas."
             ));
         }
+
         let pairs = users.into_iter().zip(passwords);
         Ok(pairs.map(|(user, password)| Self::new(user, password)).collect())
     }

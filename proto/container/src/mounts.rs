@@ -39,6 +39,7 @@ impl Mounts {
             let mut fields = mount.split(' ').skip(3);
             let source = fields.next()?;
             let point = fields.next()?.replace("\\040", " ");
+
             // A bind folder on the host's tmpfs outlives the container.
             let storage = if file_system.starts_with("tmpfs ") && source == "/" {
                 Storage::Memory

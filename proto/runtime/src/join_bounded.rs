@@ -49,6 +49,7 @@ async fn join_until<F: Future>(
             if is_over {
                 return Poll::Ready(());
             }
+
             if under_way.len() == before {
                 return Poll::Pending;
             }

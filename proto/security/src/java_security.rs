@@ -191,6 +191,7 @@ impl Protection {
         if !self.has_tls() && self.mechanisms.is_empty() {
             return Ok(());
         }
+
         let path = proto::java::jaas::path_of(&location);
         let text = match read_file(path) {
             Ok(text) => text,
@@ -199,6 +200,7 @@ impl Protection {
             }
             Err(error) => return Err(RestrictionError::UnreadableFile { variable, error }),
         };
+
         let file = Properties::parse(path, &text)?;
         let is_on = |name: &str| property(name).is_some_and(|(value, _)| is_word(&value, "true"));
         let has_lists = |port: &Settings| port.revocation.uses_distribution_points;
@@ -216,6 +218,7 @@ impl Protection {
                 .then_some(Restriction::LeafRevocationOnly),
                 _ => self.judge_security_property(name, value, &file),
             };
+
             if let Some(restriction) = why {
                 return Err(RestrictionError::SecurityProperty {
                     path: path.to_owned(),
@@ -278,6 +281,7 @@ impl Protection {
             let why = || Restriction::ServedAlgorithm { entry: entry.to_owned(), key };
             self.ports.iter().any(is_in).then(why)
         };
+
         let is_harmless = match words[..] {
             ["TLSV1.2"] => return is_served(&|port| port.tls12, protocols),
             ["TLSV1.3"] => return is_served(&|port| port.tls13, protocols),

@@ -57,10 +57,12 @@ impl Parameters<'_> {
             "PBKDF2WITHHMACSHA512" => pbkdf2::PBKDF2_HMAC_SHA512,
             _ => return Err(Error::Unsupported),
         };
+
         let rounds = NonZeroU32::new(self.iterations).filter(|n| n.get() <= MAX_ITERATIONS);
         let (Some(rounds), 128 | 192 | 256) = (rounds, self.key_bits) else {
             return Err(Error::Unsupported);
         };
+
         let mut key = vec![0; self.key_bits as usize / 8];
         pbkdf2::derive(function, rounds, salt, secret.as_bytes(), &mut key);
         Ok(key)
@@ -94,6 +96,7 @@ pub fn encode(password: &str, secret: &str, parameters: &Parameters<'_>) -> Resu
     let random = SystemRandom::new();
     let filled = random.fill(&mut salt).and_then(|()| random.fill(&mut iv));
     filled.map_err(|_| Error::NoRandomness)?;
+
     let key = parameters.derive_key(secret, &salt)?;
     let plain = password.as_bytes();
     let encrypted = match key.len() {
@@ -107,6 +110,7 @@ pub fn encode(password: &str, secret: &str, parameters: &Parameters<'_>) -> Resu
         24 => encrypt_cbc::<Aes192>(&key, &iv, plain),
         _ => encrypt_cbc::<Aes256>(&key, &iv, plain),
     };
+
     Ok(format!(
         "initializationVector:{},keyLength:{},salt:{},keyFactoryAlgorithm:{},cipherAlgorithm:{},iterations:{},\
          passwordLength:{},encryptedPassword:{}{}",
@@ -138,6 +142,7 @@ pub fn decode(encoded: &str, secret: &str) -> Result<String, Error> {
     let iv = bytes("initializationVector")?;
     let mut data = bytes("encryptedPassword")?;
     let key = parameters.derive_key(secret, &bytes("salt")?)?;
+
     let plain = match key.len() {
         _ if is_gcm => {
             let (key, nonce) = gcm_key(&key, &iv)?;
@@ -148,6 +153,7 @@ pub fn decode(encoded: &str, secret: &str) -> Result<String, Error> {
         24 => decrypt_cbc::<Aes192>(&key, &iv, &data),
         _ => decrypt_cbc::<Aes256>(&key, &iv, &data),
     };
+
     // One in 256 wrong secrets leaves a padding that looks right.
     let password = plain.and_then(|plain| String::from_utf8(plain).ok());
     let password = password.filter(|password| password.encode_utf16().count() == length);

@@ -96,6 +96,7 @@ fn embedded_secret(value: &str) -> Option<&str> {
         let authority = value.split_once("://")?.1.split('/').next()?;
         Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
     };
+
     // A provider's variable names a secret, and does not have it.
     let joined = joined.filter(|_| !(value.starts_with("${") && value.ends_with('}')));
     let secret = joined.or_else(comment).or_else(of_url);

@@ -48,11 +48,13 @@ pub fn decompress(block: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), B
     if len > limit.saturating_sub(out.len()) {
         return Err(BlockError::TooLarge);
     }
+
     // Snappy's densest element makes 64 bytes of 3: a length that claims more is false, and is
     // found out before memory is taken for it.
     if len > block.len().saturating_mul(22) + 64 {
         return Err(BlockError::FalseLength);
     }
+
     let at = out.len();
     out.resize(at + len, 0);
     let written = snap::raw::Decoder::new().decompress(block, &mut out[at..]);

@@ -37,6 +37,7 @@ pub fn check(
     if ids.iter().any(|id| &*id.scheme == "super") {
         return Ok(());
     }
+
     // A client may have a thousand digests and a list forty thousand entries: each entry is looked up
     // once, not compared with all of them.
     let of = |scheme| ids.iter().filter(move |id| &*id.scheme == scheme);
@@ -44,6 +45,7 @@ pub fn check(
     let subjects: Vec<&str> = of("x509").map(|id| &*id.id).collect();
     let users: Vec<&str> = of("sasl").map(|id| &*id.id).collect();
     let addresses: Vec<&str> = of("ip").map(|id| &*id.id).collect();
+
     let allowed =
         acl.iter().filter(|entry| entry.perms & perm != 0).any(|entry| match entry.id.scheme {
             "digest" => providers.digest_enabled && digests.contains(entry.id.id),
@@ -76,6 +78,7 @@ pub fn fixup<'a>(
         if !seen.insert((entry.perms, entry.id.scheme, entry.id.id)) {
             continue;
         }
+
         let before = fixed.len();
         if entry.id == Id::ANYONE {
             fixed.push(entry.clone());
@@ -93,9 +96,11 @@ pub fn fixup<'a>(
         } else {
             return Err(ErrorCode::InvalidAcl);
         }
+
         let added: usize = fixed[before..].iter().map(entry_len).sum();
         room = room.checked_sub(added).ok_or(ErrorCode::BadArguments)?;
     }
+
     if fixed.is_empty() {
         return Err(ErrorCode::InvalidAcl);
     }

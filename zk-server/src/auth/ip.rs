@@ -56,11 +56,13 @@ fn v6(address: &str) -> Option<[u8; 16]> {
     if parts.next().is_some() {
         return None;
     }
+
     match tail {
         None if count(head) != 8 => return None,
         Some(tail) if count(head) + count(tail) >= 8 => return None,
         _ => {}
     }
+
     parse_groups(head, &mut bytes)?;
     let tail = tail.unwrap_or_default();
     parse_groups(tail, &mut bytes[16 - 2 * count(tail)..])?;

@@ -92,6 +92,7 @@ pub(super) fn read_access(
         Some(value) => list(value.text),
         None => Vec::new(),
     };
+
     let access = Access {
         enforced: is_sasl_required || set.bool("enforce.auth.enabled"),
         schemes,
@@ -118,9 +119,11 @@ fn check_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
             set.describe_key("enforce.auth.enabled")
         )));
     }
+
     if access.schemes.iter().any(|scheme| scheme == "sasl") {
         sasl_can_be_proved(set, access)?;
     }
+
     let digest = access.digest || set.bool("DigestAuthenticationProvider.enabled");
     let unknown = access.schemes.iter().find(|scheme| match scheme.as_str() {
         "ip" => false,
@@ -130,6 +133,7 @@ fn check_schemes(set: &Settings, access: &Access) -> Result<(), ConfigError> {
         "x509" => !access.x509 && set.value("secureClientPort").is_none(),
         _ => true,
     });
+
     match unknown {
         Some(scheme) => Err(ConfigError::invalid(format!(
             "{}: Authentication scheme {scheme} is not available: digest and ip are, x509 with \
@@ -150,6 +154,7 @@ fn sasl_can_be_proved(set: &Settings, access: &Access) -> Result<(), ConfigError
         }
         (true, true) => return Ok(()),
     };
+
     let key = if set.bool("sessionRequireClientSASLAuth") {
         "sessionRequireClientSASLAuth"
     } else {

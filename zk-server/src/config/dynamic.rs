@@ -59,6 +59,7 @@ impl DynamicFiles {
         let erase_client = own.is_some_and(|server| server.client.is_some());
         let text = std::fs::read(&self.config)?;
         let named = std::fs::canonicalize(&dynamic)?;
+
         // Premise: the lines that leave zoo.cfg are in the dynamic file, which is synced. All others stay.
         write_atomically(&self.config, &rewrite_static_config(&text, &named, erase_client))?;
         match std::fs::remove_file(Self::next_path(&self.config)) {
@@ -103,6 +104,7 @@ fn rewrite_static_config(file: &[u8], dynamic: &Path, erase_client: bool) -> Vec
             out.push(b'\n');
         }
     }
+
     let named = escape_value(&dynamic.display().to_string());
     out.extend(format!("dynamicConfigFile={named}\n").into_bytes());
     out

@@ -98,6 +98,7 @@ pub(super) fn read_members(
             .map_err(|error| error.on_machine(ProblemKind::Members))?,
         None => QuorumConfig::parse(set.file(), false, multi)?,
     };
+
     let role = set.text("peerType");
     let Some(role) = Role::parse(&role) else {
         return Err(ConfigError::invalid(format!(
@@ -105,6 +106,7 @@ pub(super) fn read_members(
             set.describe_key("peerType")
         )));
     };
+
     let distributed = check_is_distributed(set, &quorum)?;
     if distributed {
         let listed = files.server_id.and_then(|id| quorum.server(id));
@@ -120,12 +122,14 @@ pub(super) fn read_members(
         }
         check(set, &quorum, files)?;
     }
+
     if set.bool("extendedTypesEnabled") && files.server_id.is_some_and(|id| id > 254) {
         set.warn(ProblemKind::Setting.on_machine(
             "myid is over 254: Apache's servers do not start so where extendedTypesEnabled=true, and take this one's \
              sessions for nodes with a time to live",
         ));
     }
+
     let next = files.next.filter(|_| files.dynamic.is_some());
     let is_reconfig_enabled = set.bool("reconfigEnabled");
     if let Some(file) = next.filter(|_| !is_reconfig_enabled) {
@@ -134,6 +138,7 @@ pub(super) fn read_members(
             file.source()
         )));
     }
+
     let last_seen = match next.filter(|_| is_reconfig_enabled) {
         Some(file) => Some(QuorumConfig::parse(file, true, multi)?),
         None => None,
@@ -152,6 +157,7 @@ fn read_dynamic_members(
             "{place}: dynamic file shouldn't have version inside: take the line out."
         )));
     }
+
     let outside = set.file().iter().find(|property| {
         let key = trim(&property.key);
         ["server.", "group", "weight"].iter().any(|p| key.starts_with(p))
@@ -164,6 +170,7 @@ fn read_dynamic_members(
             property.key
         )));
     }
+
     let mut quorum = QuorumConfig::parse(file, true, multi)?;
     quorum.version = version_from_name(Path::new(&**file.source()));
     Ok(quorum)
@@ -187,6 +194,7 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
             "standaloneEnabled = false then number of participants should be >0",
         );
     }
+
     let observer = quorum.servers.iter().find(|s| s.role == Role::Observer);
     if let (Some(observer), 0) = (observer, voters) {
         return refuse(
@@ -194,6 +202,7 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
             "Observers w/o participants is an invalid configuration",
         );
     }
+
     if voters == 1 && standalone {
         if let Some(observer) = observer {
             return refuse(
@@ -207,9 +216,11 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
         ));
         return Ok(false);
     }
+
     if voters == 0 {
         return Ok(false);
     }
+
     if voters <= 2 {
         set.warn(ProblemKind::Voters.in_file(format!(
             "{}: the list has {voters} server{} with a vote. No server failure will be tolerated. You need at \
@@ -247,12 +258,14 @@ fn check(
             )));
         }
     }
+
     let Some(id) = files.server_id else {
         return Err(no_myid_error(set, files).on_machine(ProblemKind::MyId));
     };
     let Some(own) = quorum.server(id) else {
         return Err(not_listed_error(set, quorum, files, id).on_machine(ProblemKind::MyId));
     };
+
     if let Some((host, port)) = &own.secure_client {
         return Err(ConfigError::invalid(format!(
             "{}: server.{id} has {host}:{port} for clients with TLS, which is not served from that line: take it out and \
@@ -260,6 +273,7 @@ fn check(
             own.place
         )));
     }
+
     warn_of_addresses_twice(set, quorum);
     warn_of_wildcards(set, quorum, id);
     let observers = set.int("observerMasterPort");

@@ -28,6 +28,7 @@ impl JvmFlags {
         if option.is_empty() {
             return;
         }
+
         let Some(definition) = option.strip_prefix("-D") else {
             match Agent::parse(option) {
                 Some(_) => self.exporters.push(option.to_owned()),
@@ -35,6 +36,7 @@ impl JvmFlags {
             }
             return;
         };
+
         let (name, value) = definition.split_once('=').unwrap_or((definition, ""));
         let value = value.trim_matches(QUOTES);
         self.properties.retain(|(known, ..)| known != name);

@@ -74,6 +74,7 @@ fn acceptor(
     if settings.client_auth == ClientAuth::Need && settings.trust_store.is_none() {
         return Err(PortTlsError::NoTrustStore { place, prefix });
     }
+
     Acceptor::new(name, settings.clone(), HANDSHAKE_SILENCE, None).map_err(|error| {
         PortTlsError::Https {
             place: key_places.place_of(&error, port_line),
@@ -92,6 +93,7 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
             set.describe_key("admin.needClientAuth")
         ));
     }
+
     let key =
         ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| set.bool(key))?;
     let client_auth = if needs_certificate { ClientAuth::Need } else { ClientAuth::None };
@@ -106,16 +108,19 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
 pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, ConfigError> {
     const PLAIN: &str = "metricsProvider.httpPort";
     const SECURE: &str = "metricsProvider.httpsPort";
+
     let secure = match set.int(SECURE) {
         -1 => None,
         _ => Some(read_port(set, SECURE)?),
     };
+
     // The default of the plain port applies only without TLS.
     let plain = if secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
         None
     } else {
         Some(read_port(set, PLAIN)?)
     };
+
     let mut settings = read_tls_settings(set, METRICS_PREFIX, ClientAuth::Need)?;
     if !set.bool("metricsProvider.ssl.need.client.auth") {
         let is_wanted = set.bool("metricsProvider.ssl.want.client.auth");
@@ -125,6 +130,7 @@ pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, Con
             ClientAuth::None
         };
     }
+
     Ok(MetricsPorts {
         plain,
         secure,

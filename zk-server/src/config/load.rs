@@ -25,10 +25,12 @@ pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigErro
     variables.extend(["SERVER_JVMFLAGS", "JVMFLAGS"]);
     java_options::refuse_unreadable_files(&variables)
         .map_err(|why| ConfigError::invalid(format!("{why}.")).on_machine(ProblemKind::File))?;
+
     let text = read(path)?;
     let cfg = parse(path, &text)?;
     let values: Vec<String> = secrets::harmless_values(&cfg).map(str::to_owned).collect();
     secrets::hide_in_logs(secrets::harmless_values(&cfg));
+
     let hide = |message: &mut String| {
         *message = secrets::hide_embedded(message, values.iter().map(String::as_str));
     };
@@ -56,6 +58,7 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         }
         None => None,
     };
+
     let next = match dynamic.is_some().then(|| DynamicFiles::next_path(path)) {
         Some(next) if next.exists() => Some(parse(&next, &read(&next)?)?),
         _ => None,
@@ -65,6 +68,7 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         Some(dir) if myid.is_none() => folder_problem(Path::new(dir)),
         _ => None,
     };
+
     let folders = ["dataDir", "dataLogDir"].into_iter();
     let warnings = folders.filter_map(|key| old_folder_warning(&cfg, key));
     let warnings = warnings.map(|line| ProblemKind::Setting.on_machine(line)).collect();
@@ -149,6 +153,7 @@ fn parse(path: &Path, text: &[u8]) -> Result<Properties, ConfigError> {
 /// Reads the JAAS file, if one is named.
 fn read_jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, ConfigError> {
     const KEY: &str = "java.security.auth.login.config";
+
     let (path, source) = match (flags.get(KEY), cfg.trimmed_value(KEY)) {
         (Some((path, source)), _) => (path, source),
         (None, Some(path)) => (path, "zoo.cfg"),
@@ -158,6 +163,7 @@ fn read_jaas(cfg: &Properties, flags: &JvmFlags) -> Result<Option<JaasText>, Con
     if path.is_empty() {
         return Ok(None);
     }
+
     let bytes = match read(Path::new(path)) {
         Ok(bytes) => bytes,
         // Brokers get the same variable: the file may be theirs, on another machine.
@@ -178,6 +184,7 @@ fn read_myid(cfg: &Properties) -> Result<Option<String>, ConfigError> {
     let Some(dir) = cfg.trimmed_value("dataDir") else {
         return Ok(None);
     };
+
     let path = Path::new(dir).join("myid");
     match std::fs::read(&path) {
         Ok(text) => {

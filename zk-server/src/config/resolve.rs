@@ -125,6 +125,7 @@ impl Settings {
             .filter(|(name, value)| value.is_some() || DEFAULTS.contains(name))
             .map(|(name, value)| line(name, value))
             .collect();
+
         let is_family = |name: &str| keys::find(name).is_some_and(|key| key.name.ends_with('*'));
         let names = self.cfg.iter().map(|property| trim(&property.key));
         let families = names.filter(|name| is_family(name));
@@ -159,6 +160,7 @@ impl Settings {
         for (name, value, _) in self.flags.properties() {
             set(name.to_owned(), value);
         }
+
         for property in self.cfg.iter() {
             let key = keys::find(trim(&property.key));
             if key.is_none() && secrets::may_be_slipped(&self.cfg, &property.key) {
@@ -172,6 +174,7 @@ impl Settings {
                 set(name, trim(&property.value));
             }
         }
+
         all.sort();
         all
     }
@@ -202,6 +205,7 @@ impl Settings {
             let Some(key) = keys::find(name) else {
                 continue;
             };
+
             let read = match key.place {
                 ReadFrom::Cfg => false,
                 ReadFrom::CfgOrProperty | ReadFrom::Property => property != name,
@@ -210,10 +214,12 @@ impl Settings {
             if !read || key.place != ReadFrom::Bare && self.cfg.get(name).is_some() {
                 continue;
             }
+
             if let Some(value) = self.flag_value(&property) {
                 self.check_value(key, name, &value)?;
             }
         }
+
         let ignored = self.flags.ignored();
         if !ignored.is_empty() {
             self.notes.push(format!(
@@ -221,6 +227,7 @@ impl Settings {
                 java_options::without_values(ignored.iter().map(String::as_str))
             ));
         }
+
         let jmx = |(name, ..): (&str, &str, &str)| name.starts_with("com.sun.management.jmxremote");
         let agent = |option: &String| option.starts_with("-javaagent:");
         if self.flags.properties().any(jmx) || ignored.iter().any(agent) {
@@ -246,6 +253,7 @@ impl Settings {
             }
             Status::Warned { .. } | Status::Refused { .. } => {}
         }
+
         if key.place.in_cfg() && !key.name.ends_with('*') {
             self.check_strict(key, name, value)?;
         }
@@ -279,6 +287,7 @@ impl Settings {
             Kind::Bool => (parse_strict_bool(text).is_some(), "false"),
             _ => (words.contains(&text.as_str()), key.default),
         };
+
         if !known {
             let [on, off] = words;
             self.warn(format!(
@@ -310,6 +319,7 @@ impl Settings {
             }
             _ => return Ok(()),
         };
+
         // to Java it is part of the value too
         let comment =
             if text.contains('#') { ", and the comment on a line of its own" } else { "" };
@@ -331,6 +341,7 @@ impl Settings {
             self.warn(format!("{source}, line {line}: {what}."));
             return;
         }
+
         let place = self
             .cfg
             .location_of(name)
@@ -338,6 +349,7 @@ impl Settings {
         let bare = name.strip_prefix("zookeeper.").unwrap_or(name);
         let intended = keys::all().find(|key| key.name.eq_ignore_ascii_case(bare));
         let names = keys::all().map(|key| key.name);
+
         match intended {
             Some(key) => self.warn(ProblemKind::Typo.in_file(format!(
                 "{place}: {name} is not a key of zoo.cfg and has no effect: write {}.",
@@ -376,6 +388,7 @@ impl Settings {
         let Some(value) = self.value(name) else {
             return fallback;
         };
+
         let read = if keys::find(name).is_some_and(|key| key.place.in_cfg()) {
             value.text.parse().ok()
         } else {
@@ -473,6 +486,7 @@ fn repeated_key_warnings(file: &Properties) -> Vec<String> {
             repeated.used
         )
     };
+
     let is_named = |one: &&Repeated| {
         keys::find(&one.key).is_some() || !secrets::may_be_slipped(file, &one.key)
     };

@@ -49,9 +49,11 @@ fn protection(config: &Config) -> Protection {
     if logins.users.is_some() || members.is_some_and(|auth| auth.kerberos.is_none()) {
         mechanisms.push("DIGEST-MD5");
     }
+
     if logins.kerberos.is_some() || members.is_some_and(|auth| auth.kerberos.is_some()) {
         mechanisms.push("GSSAPI");
     }
+
     Protection {
         ports: ports.map(|(_, settings)| settings.clone()).collect(),
         connects_with_tls: has_quorum_tls,

@@ -45,15 +45,18 @@ fn read_section(
     let Some(JaasText { file, text }) = jaas else {
         return Ok(None);
     };
+
     let properties: BTreeMap<String, String> = set.system_properties().into_iter().collect();
     let parsed = JaasFile::parse(file, text, |name| properties.get(name).cloned())
         .map_err(|error| ConfigError::security(format!("{error}.")))?;
     let Some(modules @ [module, ..]) = parsed.section(section) else {
         return Ok(None);
     };
+
     if let Some(warning) = modules.iter().find_map(LoginModule::pasted_text_warning) {
         set.warn(ProblemKind::Security.on_machine(format!("{file}, section {section}: {warning}")));
     }
+
     let users = modules.iter().flat_map(LoginModule::users);
     let found = Section {
         first: module.clone(),
@@ -62,6 +65,7 @@ fn read_section(
     if Account::is_module(module) {
         return Ok(Some(found));
     }
+
     if !DIGEST_MODULES.contains(&module.class.as_str()) {
         return Err(ConfigError::security(format!(
             "{file}: the section {section} has an unknown login module: write {} or \
@@ -69,6 +73,7 @@ fn read_section(
             DIGEST_MODULES[0]
         )));
     }
+
     // Java's servers of 3.9.6 refuse these logins unless it is false. No operator sets it to true by accident.
     if set.value("fips-mode").is_some_and(|value| is_word(&value.text, "true")) {
         return Err(ConfigError::security(format!(
@@ -118,6 +123,7 @@ pub(super) fn read_sasl_logins(
             set.describe_key(KEY)
         )));
     }
+
     let kerberos = match server_account(&section, module.as_ref().map(|found| &found.first), set)? {
         Some(account) => Some(read_kerberos_logins(set, account)?),
         None => None,
@@ -130,6 +136,7 @@ pub(super) fn read_sasl_logins(
         }
         users
     });
+
     let mut super_users = set.values_with_prefix("superUser.");
     super_users.push(set.text("superUser"));
     super_users.retain(|user| !user.is_empty());
@@ -190,6 +197,7 @@ pub(super) fn read_quorum_auth(
     const ENABLED: &str = "quorum.auth.enableSasl";
     const SERVER: &str = "quorum.auth.serverRequireSasl";
     const LEARNER: &str = "quorum.auth.learnerRequireSasl";
+
     for (key, needed) in [(SERVER, ENABLED), (LEARNER, ENABLED), (SERVER, LEARNER)] {
         if set.bool(key) && !set.bool(needed) {
             return Err(ConfigError::invalid(format!(
@@ -198,9 +206,11 @@ pub(super) fn read_quorum_auth(
             )));
         }
     }
+
     if !is_member || !set.bool(ENABLED) {
         return Ok(None);
     }
+
     let mut module = |context: &str| {
         let section = set.text(context);
         match read_section(set, jaas, &section)? {
@@ -212,6 +222,7 @@ pub(super) fn read_quorum_auth(
             ))),
         }
     };
+
     let (server_section, server) = module("quorum.auth.server.saslLoginContext")?;
     let (section, learner) = module("quorum.auth.learner.saslLoginContext")?;
     let learner = learner.first;
@@ -223,6 +234,7 @@ pub(super) fn read_quorum_auth(
     } else {
         Login::from_module(&learner).map(PeerLogin::Password)
     };
+
     let login = if set.bool(LEARNER) {
         Some(login.map_err(|why| {
             ConfigError::security(format!(
@@ -233,6 +245,7 @@ pub(super) fn read_quorum_auth(
     } else {
         None
     };
+
     Ok(Some(Arc::new(QuorumAuth {
         kerberos: server_account(&server_section, Some(&server.first), set)?,
         users: server.users,

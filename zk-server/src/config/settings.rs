@@ -238,6 +238,7 @@ impl Config {
         for dir in [&data_dir, &data_log_dir] {
             warn_of_relative_path(set, dir);
         }
+
         let client = read_client_port(set)?;
         let (tick, min, max) = read_session_times(set)?;
         let server_id = server_id(sources.myid.as_deref(), &data_dir)?;
@@ -248,6 +249,7 @@ impl Config {
             data_dir: &data_dir,
             no_data_dir: sources.no_data_dir,
         };
+
         let members = read_members(set, &member_files)?;
         let client = merge_client_port(client, &members.quorum, server_id)?;
         let mut config = Self {
@@ -277,6 +279,7 @@ impl Config {
             notes: Vec::new(),
             warnings: Vec::new(),
         };
+
         config.admin.tls = read_admin_tls(set, &config.quorum_tls.settings);
         super::restrictions::check(set, &config)?;
         config.notes = set.notes().to_vec();
@@ -355,6 +358,7 @@ fn read_client_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigErro
         }
         return Ok(None);
     };
+
     let place = port.place.clone();
     let port = read_port(set, "clientPort")?;
     let backlog = u32::try_from(set.int("clientPortListenBacklog")).ok();
@@ -386,6 +390,7 @@ fn read_session_times(set: &mut Settings) -> Result<(i32, i32, i32), ConfigError
             set.describe_key("tickTime")
         )));
     }
+
     let or_ticks = |value: i32, ticks: i32| match value {
         -1 => tick.saturating_mul(ticks),
         value => value,
@@ -406,6 +411,7 @@ fn server_id(myid: Option<&str>, data_dir: &Path) -> Result<Option<i64>, ConfigE
     let Some(text) = myid else {
         return Ok(None);
     };
+
     let text = trim(text);
     text.parse().map(Some).map_err(|_| {
         let what = match text {
@@ -416,6 +422,7 @@ fn server_id(myid: Option<&str>, data_dir: &Path) -> Result<Option<i64>, ConfigE
                 format!("serverid {begin:?} is not a number")
             }
         };
+
         ConfigError::invalid(format!(
             "{}: {what}: write the N of this server's line server.N into it and nothing else.",
             data_dir.join("myid").display()
@@ -434,6 +441,7 @@ fn merge_client_port(
     let Some((own, (host, port))) = own.and_then(|s| Some((s, s.client.as_ref()?))) else {
         return Ok(client);
     };
+
     let any = |host: Option<&str>| matches!(host, None | Some("0.0.0.0" | "::"));
     if let Some(known) = &client {
         // a name and an address may mean the same
@@ -451,6 +459,7 @@ fn merge_client_port(
             )));
         }
     }
+
     Ok(Some(ClientPort {
         key: "clientPort",
         host: (!any(Some(host))).then(|| host.clone()),
@@ -469,6 +478,7 @@ fn read_limits(set: &mut Settings) -> Limits {
     };
     let longest_record = frame.saturating_add(extra.max(1024));
     let at_least_0 = |value: i32| u32::try_from(value).unwrap_or(0);
+
     Limits {
         max_client_cnxns: at_least_0(set.int("maxClientCnxns")),
         max_cnxns: at_least_0(set.int("maxCnxns")),
@@ -506,6 +516,7 @@ fn read_core(set: &mut Settings) -> Result<Core, ConfigError> {
             set.describe_key("DigestAuthenticationProvider.digestAlg")
         )));
     };
+
     Ok(Core {
         digest_algorithm,
         skip_acl: set.text("skipACL") == "yes",
@@ -540,6 +551,7 @@ fn read_files(set: &mut Settings) -> Files {
                 .with_key("autopurge.snapRetainCount"),
         );
     }
+
     let snap_count = set.int("snapCount");
     if snap_count < 2 {
         set.warn(
@@ -547,6 +559,7 @@ fn read_files(set: &mut Settings) -> Files {
                 .with_key("snapCount"),
         );
     }
+
     let mut compression = set.text("snapshot.compression.method").to_lowercase();
     if !matches!(compression.as_str(), "" | "gz" | "snappy") {
         set.warn(format!(
@@ -555,6 +568,7 @@ fn read_files(set: &mut Settings) -> Files {
         ));
         compression.clear();
     }
+
     let purge = set.milliseconds("autopurge.purgeInterval");
     let pre_alloc = set.long("preAllocSize");
     let fsync = set.long("fsync.warningthresholdms");
@@ -588,6 +602,7 @@ fn read_four_letter(set: &Settings) -> FourLetter {
     if set.text("readonlymode.enabled") == "true" {
         always.push("isro");
     }
+
     for word in always {
         if !enabled.iter().any(|known| known == word) {
             enabled.push(word.to_owned());
@@ -602,6 +617,7 @@ fn read_admin(set: &mut Settings) -> Result<Admin, ConfigError> {
     if !command_url.starts_with('/') {
         command_url.insert(0, '/');
     }
+
     let status = Audience::parse(&set.text("admin.status")).ok_or_else(|| {
         let place = set.describe_key("admin.status");
         ConfigError::invalid(format!("{place}: write local, all or off."))
@@ -635,6 +651,7 @@ fn read_metrics(set: &mut Settings) -> Result<Metrics, ConfigError> {
             )));
         }
     };
+
     Ok(Metrics {
         prometheus,
         host: set.text("metricsProvider.httpHost"),

@@ -48,6 +48,7 @@ impl KeyPlaces {
             (Setting::TrustStorePassword, "trustStore.password"),
             (Setting::CipherSuites, "ciphersuites"),
         ];
+
         let of_lists = has_lists(prefix).then_some((Setting::CrlFile, "crl.location"));
         let places = keys.into_iter().chain(of_lists).filter_map(|(setting, name)| {
             let key = format!("{prefix}{name}");
@@ -179,6 +180,7 @@ fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revoca
         revocation.file = (!file.is_empty()).then(|| file.into());
         revocation.uses_distribution_points = set.bool(&format!("{prefix}crl"));
     }
+
     let property = |name: &str| {
         let (value, variable) = set.flags().get(name).filter(|_| has_tls)?;
         Some((value.to_owned(), variable))
@@ -199,6 +201,7 @@ pub(super) fn read_quorum_tls(
 ) -> Result<QuorumTls, ConfigError> {
     let is_dialled = set.bool("sslQuorum");
     let asking = if is_dialled { "sslQuorum" } else { "portUnification" };
+
     // fips-mode does not count: it turns the check off in Apache's 3.9.1 to 3.9.5, which is CVE-2026-59969.
     let checks_names = set.bool("ssl.quorum.hostnameVerification");
     let incoming = "ssl.quorum.clientHostnameVerification";
@@ -206,6 +209,7 @@ pub(super) fn read_quorum_tls(
         allows_lookups: set.bool("ssl.quorum.allowReverseDnsLookup"),
         knows_script: set.value(incoming).is_none() || !set.bool(incoming),
     };
+
     // A file that asks for the check of dialled servers gets it without the exception for `secure.sh`.
     let asks_for_check = set.value("ssl.quorum.hostnameVerification").is_some()
         || set.value("fips-mode").is_some() && !set.bool("fips-mode");
@@ -219,9 +223,11 @@ pub(super) fn read_quorum_tls(
         silence_ms: silence_ms(set, "ssl.quorum.handshakeDetectionTimeoutMillis"),
         place: set.describe_key(asking),
     };
+
     if !is_member || !(tls.is_dialled || tls.is_unified) {
         return Ok(tls);
     }
+
     for (store, key) in [
         (&tls.settings.key_store, "ssl.quorum.keyStore.location"),
         (&tls.settings.trust_store, "ssl.quorum.trustStore.location"),
@@ -267,6 +273,7 @@ fn check_complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError
             tls.config_line()
         )));
     }
+
     let shown = match tls.settings.client_auth {
         ClientAuth::None => return Ok(()),
         ClientAuth::Want => "that show a certificate ",
@@ -294,6 +301,7 @@ fn read_secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigErro
             None => Ok(None),
         };
     };
+
     let backlog = u32::try_from(set.int("clientPortListenBacklog")).ok();
     Ok(Some(ClientPort {
         key: "secureClientPort",
@@ -330,6 +338,7 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
             _ => (true, true),
         });
     }
+
     let names: Vec<&str> = text.split(',').map(trim).collect();
     let served = (names.contains(&"TLSv1.2"), names.contains(&"TLSv1.3"));
     let place = set.describe_key(key);
@@ -338,6 +347,7 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
             "{place}: TLSv1.2 and TLSv1.3 are served: write one or both, with a comma."
         )));
     }
+
     let others = names.iter().filter(|name| !matches!(**name, "TLSv1.2" | "TLSv1.3"));
     let others: Vec<&str> = others.copied().collect();
     if !others.is_empty() {

@@ -62,6 +62,7 @@ impl Fields<'_> {
                 let _ = write!(text, "\t{name}={value}");
             }
         }
+
         let result = if self.failed { "failure" } else { "success" };
         let _ = write!(text, "\tresult={result}");
         Event::Audit { text, failed: self.failed }
@@ -134,6 +135,7 @@ impl Server {
             })),
             _ => {}
         }
+
         Some(Box::new(Asked {
             session: conn.session,
             user: self.user_names(conn),
@@ -161,6 +163,7 @@ impl Server {
             address: &asked.address,
             ..Fields::default()
         };
+
         let mode_of = |path: &str| {
             let of_path = asked.modes.iter().find(|(created, _)| created == path);
             of_path.map_or("", |(_, mode)| *mode)
@@ -177,11 +180,13 @@ impl Server {
                     self.write_audit(&Fields { operation, path: sub.path, mode, ..all });
                 }
             }
+
             if failed {
                 self.write_audit(&Fields { operation: asked.operation, failed, ..all });
             }
             return;
         }
+
         let path = if refused { asked.path.as_deref().unwrap_or_default() } else { applied.path };
         self.write_audit(&Fields {
             operation: asked.operation,

@@ -51,16 +51,19 @@ impl Server {
         if !self.counts_turns() {
             return;
         }
+
         let reads = self.stats.read_latency.summary().count() - began.reads;
         let commits = self.stats.committed - began.commits;
         if reads == 0 && commits == 0 {
             return;
         }
+
         let held = self.held as u64;
         let writes = self.outstanding_writes() as u64;
         let turns = &mut self.stats.turns;
         turns.reads_waiting.add(held);
         turns.writes_waiting.add(writes);
+
         let released = turns.reads_released.sum - began.released;
         turns.reads.add(reads.saturating_sub(released));
         turns.commits.add(commits);

@@ -65,6 +65,7 @@ impl ConnStats {
         if xid >= 0 {
             self.last_cxid = xid.into();
         }
+
         let latency = now_us.saturating_sub(from_us);
         self.last_zxid = zxid;
         self.last_op = op;
@@ -242,6 +243,7 @@ impl Conns {
         if out.len() > self.replies.max_shared_len() {
             return Some((conn.id, out.into()));
         }
+
         let bytes = self.replies.copy(&out);
         out.clear();
         if out.capacity() > 0 && self.spare.len() < SPARE_BUFFERS {

@@ -150,9 +150,11 @@ impl QuotaWarnings {
             }
             return due;
         }
+
         if self.0.len() >= Self::MAX_EVENTS {
             self.0.retain(|_, (at, _)| fresh(*at));
         }
+
         let due = self.0.len() < Self::MAX_EVENTS;
         if due {
             self.0.insert(quota.prefix.clone(), (now_us, quota.hard));

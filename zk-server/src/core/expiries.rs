@@ -39,6 +39,7 @@ impl Server {
         let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0);
         let is_shared = self.mode != Mode::Standalone && !self.tracker.is_local(session);
         let now = self.now.mono_us;
+
         // A client that outlived its connection by more than this was connected to another server.
         let max_absence_us = (timeout_ms + 3 * self.settings.tick_time_ms) * 1000;
         let closed = self.last_connections.remove(&session);
@@ -53,10 +54,12 @@ impl Server {
             closed_us: None,
             is_closed_by_server: false,
         });
+
         let tree = self.db.tree();
         let named = tree.ephemeral_ids(session).take(MAX_NAMED_EPHEMERALS);
         let mut ephemerals: Vec<String> = named.map(|id| tree.arena().path_of(id)).collect();
         ephemerals.sort();
+
         let expiry = Expiry {
             session,
             timeout_ms,

@@ -63,10 +63,12 @@ impl Forwards {
         if oldest.xid != header.cxid || Zxid(header.zxid) <= oldest.after || !same_op {
             return None;
         }
+
         let answered = queue.pop_front();
         if queue.is_empty() {
             self.by_session.remove(&session);
         }
+
         self.writes -= 1;
         answered
     }

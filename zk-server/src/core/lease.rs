@@ -151,6 +151,7 @@ impl Server {
         if !has_leases || self.tracker.is_local(conn.session) {
             return None;
         }
+
         // A later leader knows only the timeout with which the session was created.
         let created = self.db.sessions().get(&conn.session);
         let timeout_ms = created.map_or(conn.timeout_ms, |&ms| ms.min(conn.timeout_ms));
@@ -179,13 +180,16 @@ impl Server {
         let Some(conn) = self.conns.get(slot) else {
             return true;
         };
+
         let session = conn.session;
         let timeout_ms = conn.timeout_ms;
+
         // The session may have expired while the request waited.
         if self.mode == Mode::Leading && !self.tracker.is_alive(session) {
             self.close(slot, out);
             return true;
         }
+
         if let Some(timeout_ms) = self.lease_timeout_ms(conn) {
             let now_us = self.now.mono_us;
             if self.is_learner() && report_end_us(conn) <= now_us {
@@ -197,6 +201,7 @@ impl Server {
             }
             self.begin_lease(slot);
         }
+
         self.finish_session_init(slot, true, out);
         // The request may have waited behind other data for most of the timeout.
         if self.is_late(slot) {
@@ -258,6 +263,7 @@ impl Server {
         if self.leases.next_deadline().is_none_or(|at| now_us < at) {
             return;
         }
+
         let is_learner = self.is_learner();
         let leases = &mut self.leases;
         let is_open = |one: &Handshake| self.conns.get(one.slot).is_some_and(|c| c.id == one.conn);
@@ -265,6 +271,7 @@ impl Server {
         leases.shortest_us = leases.handshakes.iter().map(|one| one.timeout_us).min();
         leases.shortest_lease_us = None;
         leases.reports_end_us = None;
+
         let mut ended = Vec::new();
         let mut unconfirmed = 0;
         for (slot, conn) in &self.conns.slots {
@@ -279,11 +286,13 @@ impl Server {
                 leases.add(conn, is_learner);
             }
         }
+
         let ms = now_us.saturating_sub(leases.start_us()) / 1000;
         let shortest_us = leases.shortest_us;
         if shortest_us.is_some_and(|us| !leases.is_fresh(us, now_us)) {
             self.request_renewal(out);
         }
+
         if let Some(us) = shortest_us.filter(|&us| self.leases.ask_us(us) <= now_us) {
             self.leases.asked_us = now_us;
             out.push(Output::Quorum(ToQuorum::AskVoters));
@@ -291,9 +300,11 @@ impl Server {
                 out.push(client_waiting(i32::try_from(us / 1000).unwrap_or(i32::MAX)));
             }
         }
+
         if unconfirmed > 0 {
             self.push_event(super::Event::LeasesEnded { connections: unconfirmed, ms });
         }
+
         for slot in ended {
             self.close(slot, out);
         }

@@ -141,6 +141,7 @@ impl Overlay {
             .unwrap_or(0)
             .wrapping_sub(old_crc.into())
             .wrapping_add(new_crc.into());
+
         let hash = self.hasher.hash_one(path);
         let before = self.set(hash, path, Change { zxid, record });
         if let Some(undo) = &mut self.undo {
@@ -154,11 +155,13 @@ impl Overlay {
         if owner != SessionId::NONE {
             *self.owned.entry(owner).or_default() += 1;
         }
+
         if let Some(entry) = self.changes.find_mut(hash, |e| *e.path == *path) {
             let before = std::mem::replace(&mut entry.change, change);
             self.decrement_owner(before.owner());
             return Some(before);
         }
+
         let mut own = self.spare.pop().unwrap_or_default();
         own.push_str(path);
         let path = own;

@@ -154,12 +154,14 @@ impl Server {
                 tracker.track(id, if is_aged { timeout / 3 } else { timeout });
             }
         }
+
         let first_session = id::first_id(settings.server_id, now.wall_ms);
         let orphans = if matches!(mode, Mode::Standalone | Mode::Leading) {
             db.orphaned_sessions()
         } else {
             Vec::new()
         };
+
         let containers = ContainerSweep::new(&settings, db.last_zxid(), now);
         let path_stats = settings.path_stats;
         let top_paths = path_stats
@@ -220,9 +222,11 @@ impl Server {
         if self.abandoned {
             return;
         }
+
         // Inputs that came together have one time: nothing gets due between them.
         let passed = now.mono_us != self.now.mono_us || matches!(input, Input::Tick);
         self.now = now;
+
         if passed {
             if let Some(gap) = self.tracker.advance_clock(now.mono_us) {
                 self.stats.stalls += 1;
@@ -230,9 +234,11 @@ impl Server {
                 self.push_event(Event::Stalled { ms: gap / 1000 });
             }
         }
+
         self.read_bytes = 0;
         self.check_leases(out);
         let turn = self.begin_turn();
+
         // Before anyone can meet what they left behind.
         self.close_orphans(out);
         match input {
@@ -268,6 +274,7 @@ impl Server {
             Input::SnapshotDone { ok, .. } => self.snapshots.on_snapshot_done(ok),
             Input::Tick => {}
         }
+
         if passed {
             self.expire_sessions(out);
             self.sweep_containers(out);
@@ -276,6 +283,7 @@ impl Server {
                 self.push_event(report);
             }
         }
+
         self.wake_throttled(out);
         self.end_turn(turn);
         self.flush(out);
@@ -353,6 +361,7 @@ impl Server {
             let Some(&slot) = self.by_id.get(&conn) else {
                 return;
             };
+
             let len = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize;
             at += 4;
             if len > frames.len() - at {
@@ -362,6 +371,7 @@ impl Server {
                 self.close(slot, out);
                 return;
             }
+
             self.handle_frame(slot, frames, at..at + len, out);
             at += len;
         }
@@ -380,6 +390,7 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         conn.stats.received += 1;
         conn.heard_us = at_us;
         let range_len = range.len();
@@ -411,6 +422,7 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let connecting = conn.phase == Phase::Connecting;
         if !conn.paused && conn.outstanding() > 0 && (busy || connecting) {
             conn.paused = true;
@@ -453,6 +465,7 @@ impl Server {
         let Some(conn) = self.conns.slots.try_remove(slot as usize) else {
             return;
         };
+
         self.by_id.remove(&conn.id);
         self.exchanges.remove(&conn.id);
         self.waiting -= usize::from(conn.waits);
@@ -463,6 +476,7 @@ impl Server {
             self.by_session.remove(&conn.session);
             self.note_closed_connection(&conn, is_closed_by_server);
         }
+
         self.watches.remove_watcher(slot);
         for waiting in conn.queue.iter() {
             if let Waiting::Request { frame, .. } = waiting {
@@ -483,6 +497,7 @@ impl Server {
                 self.expire_session(session, out);
             }
         }
+
         if needs_round {
             out.push(Output::Quorum(ToQuorum::Renew));
         }
@@ -511,6 +526,7 @@ impl Server {
         for slot in dirty.drain(..) {
             self.send(slot, out);
         }
+
         self.conns.dirty = dirty;
         let exceeded = std::mem::take(&mut self.quota_events);
         for quota in exceeded {

@@ -81,14 +81,17 @@ impl Server {
         if now == work.noted {
             return;
         }
+
         let done = now.since(std::mem::replace(&mut work.noted, now));
         let held = work.held.min(done.requests);
         work.held -= held;
         work.throttled.record_many(0, done.requests - held);
+
         let prepared = match self.mode {
             Mode::Following | Mode::Observing => 0,
             _ => done.proposed + done.reads + done.remote_syncs,
         };
+
         // To a learner's client a `sync` waits like a write.
         let (reads, writes) = match self.mode {
             Mode::Standalone | Mode::ReadOnly => (0, 0),

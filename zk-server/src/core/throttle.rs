@@ -37,12 +37,14 @@ impl ConnectionThrottle {
         if self.max == 0 {
             return true;
         }
+
         let settings = self.settings;
         let need = match (settings.weighted, resumed) {
             (false, _) => 1,
             (true, false) => settings.new_weight,
             (true, true) => settings.renew_weight,
         };
+
         let passed = now_ms.saturating_sub(self.filled_ms);
         if passed > settings.fill_time_ms {
             let weight = if settings.weighted { settings.new_weight } else { 1 };
@@ -51,12 +53,14 @@ impl ConnectionThrottle {
             self.tokens = self.tokens.saturating_add(refill).min(self.max);
             self.filled_ms = now_ms;
         }
+
         if let Some(freeze) = settings.freeze_time_ms {
             self.adjust_drop_chance(freeze, now_ms);
             if self.random.next_fraction() < self.drop {
                 return false;
             }
         }
+
         let enough = self.tokens >= u64::from(need);
         if enough {
             self.tokens -= u64::from(need);

@@ -87,11 +87,13 @@ impl TopPaths {
         let Some(kind) = read_write_index(op) else {
             return;
         };
+
         // A `sync` may ask for any text, with line breaks for the log.
         if self.random.next_fraction() >= self.settings.sample_rate || path::validate(path).is_err()
         {
             return;
         }
+
         let depth = self.settings.max_depth.min(MAX_PATH_DEPTH);
         let end = path.match_indices('/').nth(depth).map(|(at, _)| at);
         let path = &path[..end.unwrap_or(path.len())];

@@ -68,11 +68,13 @@ impl ZnodeAges {
         if mutants::is_active(Mutant::AgeByWallClock) {
             return by_wall;
         }
+
         let present = Period::new(Zxid::NONE, now);
         let begun = self.0.partition_point(|period| period.after.0 < stat.mzxid);
         let Some(period) = self.0.get(begun.saturating_sub(1)) else {
             return 0;
         };
+
         let without_jumps = by_wall.saturating_sub(period.jump_ms(&present));
         let lasted = present.begin_ms - period.begin_ms;
         match begun {

@@ -61,6 +61,7 @@ impl Vote {
         if mutants::is_active(Mutant::VoteById) {
             return self.leader > other.leader;
         }
+
         // A server of weight 0 votes for itself at first, but no other server does. Among equals it yields, because a
         // reconfiguration may need its vote (in Java its high id never yields).
         let id = |vote: &Self| match weight(vote.leader) {

@@ -249,6 +249,7 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return out.push(Order::Close { wire });
         };
+
         peer.dialling = false;
         peer.mark_reached(server, now, out);
         if server > self.me {
@@ -276,10 +277,12 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         peer.dialling = false;
         if peer.wire.is_some() {
             return;
         }
+
         if let Some((wire, remote)) = peer.offered.filter(|_| server < self.me) {
             if is_due(&mut peer.one_way_warned_at, now) {
                 out.push(Order::Warn(format!(
@@ -288,6 +291,7 @@ impl Links {
             }
             return self.adopt_connection(server, wire, remote, now, out);
         }
+
         peer.offering_since = None;
         peer.has_login_failed = failure == DialFailure::Login;
         let refused = failure == DialFailure::Refused;
@@ -306,11 +310,13 @@ impl Links {
                 peer.failures + 1
             )));
         }
+
         reason.clone_into(&mut peer.why);
         if refused && !peer.gone {
             peer.gone = true;
             out.push(Order::Reach { server, gone: true });
         }
+
         let pause = (FIRST_PAUSE_US << peer.failures.min(10)).min(LONGEST_PAUSE_US);
         peer.failures = peer.failures.saturating_add(1);
         peer.retry_at = peer.wanted.then_some(now.mono_us + pause);
@@ -329,10 +335,12 @@ impl Links {
         if server == self.me {
             return self.reject_own_id(wire, remote, &initial, now, out);
         }
+
         if server == ANY_OBSERVER {
             server = self.next_observer;
             self.next_observer = ServerId(server.0 - 1);
         }
+
         if !self.has_room_for(server) {
             out.push(Order::Close { wire });
             if is_due(&mut self.non_members_warned_at, now) {
@@ -342,6 +350,7 @@ impl Links {
             }
             return;
         }
+
         self.warn_of_id_clash(server, remote, &initial, now, out);
         let peer = self.peers.entry(server).or_default();
         peer.announced = initial.addresses;
@@ -350,13 +359,16 @@ impl Links {
             peer.mark_reached(server, now, out);
             return self.adopt_connection(server, wire, remote, now, out);
         }
+
         // It runs; whether it can be reached shows when it is dialled back.
         peer.report_reachable(server, out);
         peer.hold_offered(server, wire, remote, out);
+
         // The open connection may be dead: that server would not dial otherwise.
         if let Some(old) = peer.wire.take() {
             out.push(Order::Close { wire: old });
         }
+
         peer.retry_at = None;
         peer.wanted = true;
         self.connect(server, now, out);
@@ -392,10 +404,12 @@ impl Links {
             peer.retry_at = peer.retry_at.map(|at| at.min(retry_at));
             return;
         }
+
         let by_wire = |(_, peer): &(&ServerId, &mut Peer)| peer.wire == Some(wire);
         let Some((&server, peer)) = self.peers.iter_mut().find(by_wire) else {
             return;
         };
+
         peer.wire = None;
         peer.on_connection_ended(server, self.me, now, out);
         if !self.known.contains_key(&server) {
@@ -415,6 +429,7 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         peer.last_message_at = Some(now.mono_us);
         peer.mark_reached(server, now, out);
         let offered = peer.offered.filter(|(offered, _)| *offered == wire);
@@ -451,19 +466,23 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         let waits = peer.retry_at.is_some_and(|at| at > now.mono_us);
         if peer.wire.is_some() || peer.dialling || waits {
             return;
         }
+
         let mut addresses = known.cloned().unwrap_or_default();
         for address in &peer.announced {
             if !addresses.contains(address) && !is_wildcard(&address.host) {
                 addresses.push(address.clone());
             }
         }
+
         if addresses.is_empty() {
             return;
         }
+
         peer.dialling = true;
         out.push(Order::Dial { server, addresses });
     }
@@ -480,10 +499,12 @@ impl Links {
         if let Some(old) = peer.wire.replace(wire) {
             out.push(Order::Close { wire: old });
         }
+
         let offered = peer.offered.take().filter(|(offered, _)| *offered != wire);
         if let Some((unused, _)) = offered {
             out.push(Order::Close { wire: unused });
         }
+
         peer.offering_since = None;
         peer.remote = Some(remote);
         peer.since = now.mono_us;
@@ -532,11 +553,13 @@ impl Links {
         let Some(peer) = self.peers.get(&server) else {
             return;
         };
+
         let fresh = peer.wire.is_some() && now.mono_us < peer.since + CLASH_US;
         let elsewhere = peer.remote.filter(|known| *known != remote && fresh);
         let Some(other) = elsewhere else {
             return;
         };
+
         if self.clashes.len() < MAX_NON_MEMBERS && self.clashes.insert((server, remote)) {
             out.push(Order::Warn(format!(
                 "Two hosts say that they are server {server}: {other} ({}) and {remote} ({}). Give each server its own number, in its file myid and in its line server.N",

@@ -132,6 +132,7 @@ impl Election {
         self.state = PeerState::Looking;
         self.backers = None;
         self.passed_over.begin_new_round(now.mono_us);
+
         let own = self.own_vote(basis);
         self.vote = own;
         let interval_us = self.settings.min_interval_ms * 1000;
@@ -239,6 +240,7 @@ impl Election {
         if looking.decide_at.is_some_and(|at| at <= now.mono_us) {
             return self.conclude(self.vote, out);
         }
+
         if looking.yield_at <= now.mono_us {
             looking.yields += 1;
             if looking.yields < MAX_YIELDS {
@@ -249,9 +251,11 @@ impl Election {
                 self.vote_for_the_best(now, out);
             }
         }
+
         let Some(looking) = &mut self.looking else {
             return;
         };
+
         if looking.send_at <= now.mono_us {
             let settings = &self.settings;
             let longest = settings.max_interval_ms.max(settings.min_interval_ms) * 1000;
@@ -266,11 +270,13 @@ impl Election {
         let Some(looking) = self.looking.as_ref().filter(|l| l.decide_at.is_none()) else {
             return;
         };
+
         let could_lead = |vote: &Vote| {
             self.weight(vote.leader) != 0 && !self.passed_over.is_unreached(vote.leader)
         };
         let others = insistent_votes(&looking.received, &self.vote).filter(could_lead);
         let others = others.max_by_key(|vote| vote.leader);
+
         // It has no weight here, or this server would vote for it.
         let is_reached = |vote: &Vote| !self.passed_over.is_unreached(vote.leader);
         let endorsed = endorsed_votes(&looking.received, &self.vote).filter(is_reached);
@@ -291,6 +297,7 @@ impl Election {
         let Some(looking) = self.looking.as_ref().filter(|l| l.decide_at.is_none()) else {
             return;
         };
+
         let basis = looking.basis;
         let may_have = |vote: &Vote| self.is_candidate() || vote.covers_history(&basis);
         let looks = |ballot: &&Ballot| ballot.state == PeerState::Looking;
@@ -304,6 +311,7 @@ impl Election {
                 best = vote;
             }
         }
+
         if best != self.vote {
             self.vote = best;
             self.send_all(out);
@@ -321,6 +329,7 @@ impl Election {
         if from == self.me {
             return;
         }
+
         self.out_of_reach.remove(&from);
         if let Some(newer) = self.newer_view(from, notification) {
             let restart = !newer.has_members_of(&self.view);
@@ -329,13 +338,16 @@ impl Election {
                 return;
             }
         }
+
         if !self.is_voter(from) {
             return self.reply_to_non_voter(from, now, out);
         }
+
         self.senders.insert(from);
         if notification.state == PeerState::Leading {
             self.leaders.insert(from);
         }
+
         let ballot = Ballot::from_notification(notification);
         let asks = ballot.state == PeerState::Looking;
         if self.looking.is_none() {
@@ -348,6 +360,7 @@ impl Election {
             }
             return;
         }
+
         if self.is_voter(ballot.vote.leader) {
             match ballot.state {
                 PeerState::Looking => self.on_looking_vote(from, ballot, now, out),
@@ -357,6 +370,7 @@ impl Election {
                 PeerState::Observing => {}
             }
         }
+
         // One that votes for less has not seen this vote, or had a leader when it came (Java leaves
         // that one to the next interval).
         let theirs = ballot.vote;
@@ -372,10 +386,12 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
+
         let Vote { zxid, round, .. } = ballot.vote;
         if !looking.basis.has_vote() || zxid == Zxid::NONE || round < self.round {
             return;
         }
+
         let ahead = round > self.round;
         if ahead {
             self.round = round;
@@ -386,6 +402,7 @@ impl Election {
             self.vote = looking.own;
             self.passed_over.begin_new_round(now.mono_us);
         }
+
         let basis = looking.basis;
         // A server that is no voter yet has nothing committed that the voters lack. Without this rule one
         // that has logged its own joining would wait for its leader to have it, and the leader for its vote
@@ -400,6 +417,7 @@ impl Election {
         if better {
             self.vote = ballot.vote;
         }
+
         if let Some(looking) = &mut self.looking {
             looking.received.insert(from, ballot.without_version());
             if ahead || better {
@@ -408,6 +426,7 @@ impl Election {
                 looking.yield_at = looking.yield_at.max(now.mono_us + self.passed_over.insist_us());
             }
         }
+
         if ahead || better {
             self.send_all(out);
         }
@@ -439,15 +458,18 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
+
         let same_round = ballot.vote.round == self.round;
         let before = looking.settled.insert(from, ballot);
         let is_new = before.is_none_or(|before| before.vote != ballot.vote);
         if same_round {
             looking.received.insert(from, ballot.without_version());
         }
+
         let Some(looking) = &self.looking else {
             return;
         };
+
         // Of two with an oracle, one that leads has the oracle's permission or both votes.
         let of_two = self.has_oracle()
             && ballot.state == PeerState::Leading
@@ -475,6 +497,7 @@ impl Election {
             let can_lead = self.can_lead && self.looking.as_ref().is_some_and(has_vote);
             return can_lead && like.vote.round == self.round && self.is_quorum(&ids);
         }
+
         // Of a configuration that was proposed here the others may know nothing, and it may have been given
         // up: a quorum of the active one is enough (Java waits for its quorum too, for ever). Whether this
         // server may follow is the leader's to decide.
@@ -487,16 +510,19 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
+
         debug_assert_eq!(self.state, PeerState::Looking);
         debug_assert_eq!(self.vote.round, self.round, "a vote is of this round");
         let own = Ballot::looking(self.vote);
         if self.view.is_voter(self.me) || self.next.as_ref().is_some_and(|v| v.is_voter(self.me)) {
             looking.received.insert(self.me, own);
         }
+
         let waits_since = looking.decide_at.take();
         let Some(looking) = &self.looking else {
             return;
         };
+
         let agree = supporters(&looking.received, &own);
         // A vote for a server without weight may change soon, or others know a configuration that gives it some.
         let counts = |vote: &Vote| !vote.is_abstention() && self.weight(vote.leader) != 0;
@@ -505,10 +531,12 @@ impl Election {
         if self.vote.is_abstention() || !looking.basis.has_vote() {
             return;
         }
+
         let alone = self.has_oracle() && self.oracle == Some(true) && agree.contains(&self.me);
         if !alone && !self.is_quorum(&agree) {
             return;
         }
+
         // A server that has sent nothing yet is starting, likely: it is waited for. One that has voted in this round for
         // less than this server does has nothing better.
         let down = |id: &ServerId| self.out_of_reach.contains(id) && self.senders.contains(id);
@@ -516,6 +544,7 @@ impl Election {
         if self.voters().iter().all(settled) {
             return self.conclude(self.vote, out);
         }
+
         let at = waits_since.unwrap_or(now.mono_us + self.settings.finalize_ms * 1000);
         if let Some(looking) = &mut self.looking {
             looking.decide_at = Some(at);
@@ -529,6 +558,7 @@ impl Election {
             vote.leader != self.me || looking.as_ref().is_some_and(|l| l.basis.has_vote()),
             "a server without a history never leads"
         );
+
         if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
             let backers =
                 looking.received.iter().filter(|(_, ballot)| ballot.vote.leader == self.me);
@@ -536,6 +566,7 @@ impl Election {
             backers.insert(self.me);
             self.backers = self.is_quorum(&backers).then_some(backers);
         }
+
         self.round = vote.round;
         self.vote = vote;
         self.state = self.role_under(vote.leader);

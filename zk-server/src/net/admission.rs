@@ -51,10 +51,12 @@ impl Admission {
             (self.per_address > 0 && held >= self.per_address)
                 .then_some(Refusal::Address { max: self.per_address })
         };
+
         if let Some(refusal) = refused {
             self.rejected.add(1);
             return Err(refusal);
         }
+
         open.total += 1;
         *open.by_address.entry(address).or_default() += 1;
         Ok(Place { admission: self.clone(), address })

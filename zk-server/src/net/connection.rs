@@ -53,8 +53,10 @@ pub(super) async fn serve(
             (Wire::tls(write, tls.records), tls.subject.map(Box::new))
         }
     };
+
     let conn = net.core.connect(write, peer);
     let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
+
     // What a connection needs at its beginning and at its end only is not kept all its life.
     let own = &conn;
     let half = &mut read;
@@ -67,6 +69,7 @@ pub(super) async fn serve(
         }
         Some(())
     }));
+
     match begin.await {
         Ok(Some(())) => serve_frames(&conn, &mut read, &mut buffer, net).await,
         Ok(None) => {}
@@ -111,6 +114,7 @@ async fn read_first_frame(
             net.counters.dropped.add(1);
             return None;
         }
+
         if !known {
             match detect_protocol(buffer.partial_frame()) {
                 None => continue,
@@ -123,11 +127,13 @@ async fn read_first_frame(
                 }
             }
         }
+
         let (frames, error) = buffer.split_frames(net.limits.jute_max_buffer);
         if let Some(error) = error {
             report_len_error(conn, error, net);
             return None;
         }
+
         let has_room = conn.track_partial_frame(buffer.partial_frame().len());
         if frames.is_some() || !has_room {
             return frames;
@@ -177,10 +183,12 @@ async fn answer_non_client(
         }
         SniffedProtocol::TelnetClose | SniffedProtocol::Frames => Bytes::new(),
     };
+
     conn.queue_bytes(answer);
     conn.close_when_sent();
     conn.flush();
     write_rest(conn).await;
+
     // The next request must not list a connection that has ended.
     net.core.disconnect(conn.id);
     finish(conn, read).await;
@@ -226,6 +234,7 @@ async fn serve_frames(
             Box::pin(write_rest(conn)).await;
             return Box::pin(finish(conn, read)).await;
         }
+
         if conn.take_drained() {
             // The next replies may be as long: other tasks get their turn first.
             tokio::task::yield_now().await;
@@ -236,6 +245,7 @@ async fn serve_frames(
             }
             continue;
         }
+
         let unfinished = buffer.has_partial_frame();
         let mut cut = (None, None);
         if pending && todo.read {
@@ -256,6 +266,7 @@ async fn serve_frames(
                 () = conn.wake.notified() => continue,
             }
         }
+
         match cut.0.take() {
             Some(frames) if frames.len() > PING_BYTES && must_wait(net) => {
                 let deliver = move || net.core.handle_frames(conn.id, frames);
@@ -264,9 +275,11 @@ async fn serve_frames(
             Some(frames) => net.core.handle_frames(conn.id, frames),
             None => {}
         }
+
         if let Some(error) = cut.1 {
             return report_len_error(conn, error, net);
         }
+
         let counts = unfinished || buffer.has_partial_frame();
         if counts && !conn.track_partial_frame(buffer.partial_frame().len()) {
             return;
@@ -329,6 +342,7 @@ fn read_some<'a>(
                     Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                     Poll::Ready(Ok(())) => {}
                 }
+
                 let filled = bytes.filled_mut();
                 if filled.is_empty() {
                     return Poll::Ready(Ok(false));
@@ -337,6 +351,7 @@ fn read_some<'a>(
                     take(filled);
                     return Poll::Ready(Ok(true));
                 };
+
                 match tls.receive(filled, &mut *take) {
                     Ok(Received::Nothing) => {}
                     received => return Poll::Ready(received.map(|r| r == Received::Bytes)),

@@ -51,6 +51,7 @@ pub(super) async fn connect(
                 format!("no answer in {} ms", connect_timeout.as_millis())
             }
         };
+
         last = if resolved.ip().to_string() == address.host {
             format!("{address}: {why}")
         } else {

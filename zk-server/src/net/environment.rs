@@ -38,6 +38,7 @@ const NAME_TIMEOUT: Duration = Duration::from_millis(500);
 /// The canonical name of this machine, or its local host name if the lookup fails.
 pub fn host_name() -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
+
     NAME.get_or_init(|| {
         let (sender, receiver) = mpsc::channel();
         let thread = std::thread::Builder::new().name("names".to_owned());
@@ -69,6 +70,7 @@ pub fn entries() -> Vec<(&'static str, String)> {
         "x86_64" => "amd64",
         arch => arch,
     };
+
     vec![
         ("zookeeper.version", full_version().to_owned()),
         ("host.name", host_name().to_owned()),

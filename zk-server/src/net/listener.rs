@@ -52,6 +52,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
         };
         format!("{}: cannot bind {address}: {error}: {what}.", port.place)
     };
+
     let host = port.host.as_deref().unwrap_or_default();
     let addresses = if listen::is_every_interface(host) {
         listen::every_interface(port.port)
@@ -63,6 +64,7 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
             .take(1)
             .collect()
     };
+
     let backlog = port.backlog.and_then(|count| i32::try_from(count).ok());
     let options = Options { backlog: backlog.unwrap_or(BACKLOG), ..Options::default() };
     let mut last = format!("{}: {}Address has no address.", port.place, port.key);
@@ -104,11 +106,13 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: PortProtocols)
                 continue;
             }
         };
+
         // A client of an IPv4 address on a socket of both families.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
         if let Err(error) = set_socket_options(&stream, net.limits.keep_alive) {
             tracing::debug!("connection of {peer}: {error}");
         }
+
         if !net.descriptors.has_room_for_client(&stream) {
             net.admission.rejected.add(1);
             if let Some(complaint) = net.descriptors.warning_if_due() {
@@ -119,6 +123,7 @@ pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: PortProtocols)
             }
             continue;
         }
+
         match net.admission.admit(peer.ip()) {
             Ok(place) => {
                 let net = net.clone();
@@ -158,13 +163,16 @@ fn reply_to_refused(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, places:
 fn log_refusal(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr>>) {
     /// Limit of the remembered addresses. The set is cleared when it is full.
     const MAX_REMEMBERED_ADDRESSES: usize = 1000;
+
     let mut warned = warned.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.len() >= MAX_REMEMBERED_ADDRESSES {
         warned.clear();
     }
+
     if !warned.insert(peer.ip()) {
         return;
     }
+
     match refusal {
         Refusal::Address { max } => tracing::warn!(
             "Too many connections from /{} - max is {max} (raise maxClientCnxns in zoo.cfg if it \

@@ -97,6 +97,7 @@ impl Conn {
         if out.broken || out.closing || bytes.is_empty() {
             return;
         }
+
         let waiting = out.bytes + bytes.len();
         let unfinished = out.unfinished;
         out.set(waiting, unfinished);
@@ -110,6 +111,7 @@ impl Conn {
         } else {
             out.more.push_back(bytes);
         }
+
         if out.blocked {
             self.enforce_backlog_limit(BACKLOG, &mut out);
         }
@@ -217,6 +219,7 @@ impl Conn {
                 }
                 self.write.try_write_vectored(&slices[..count])
             };
+
             match written {
                 Ok(n) => out.consume_written(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

@@ -101,6 +101,7 @@ pub(super) async fn log_in(
     let Some((auth, login)) = auth.and_then(|auth| Some((auth, auth.login.as_ref()?))) else {
         return Ok(());
     };
+
     let mut buffer = BytesMut::new();
     let result = match login {
         PeerLogin::Password(login) => {
@@ -113,6 +114,7 @@ pub(super) async fn log_in(
                 service.host = Some(host.to_owned());
                 service.address = address.filter(|_| auth.canonicalizes_hosts);
             }
+
             match timeout(limit, ClientExchange::begin(account.clone(), service)).await {
                 Ok(Ok(exchange)) => {
                     timeout(limit, send_ticket(exchange, stream, &mut buffer)).await
@@ -122,6 +124,7 @@ pub(super) async fn log_in(
             }
         }
     };
+
     match result {
         Ok(Ok(())) => {
             // The server can send more directly after the login.
@@ -145,6 +148,7 @@ async fn send_password(
     if challenge.status == AuthStatus::Error {
         return Err(PeerLoginError::RefusesDigest);
     }
+
     let answer = DigestClient { service }.answer_challenge(
         &challenge.token,
         user,
@@ -153,6 +157,7 @@ async fn send_password(
     );
     let (proof, response) = answer?;
     send(stream, AuthStatus::InProgress, &response).await?;
+
     let last = receive(stream, buffer).await?;
     if last.status != AuthStatus::Success {
         return Err(PeerLoginError::RefusesPassword { user: user.clone() });
@@ -190,6 +195,7 @@ pub(super) async fn accept_login(
     let Some(auth) = auth else {
         return Ok(());
     };
+
     while buffer.len() < 8 {
         match timeout(SILENCE, stream.read_buf(buffer)).await {
             Ok(Ok(0)) | Err(_) => break,
@@ -197,9 +203,11 @@ pub(super) async fn accept_login(
             Ok(Err(error)) => return Err(PeerLoginError::Read(error)),
         }
     }
+
     if !is_sasl(buffer) {
         return if auth.is_required { Err(PeerLoginError::NoLogin) } else { Ok(()) };
     }
+
     let admitted = match &auth.kerberos {
         Some(account) => check_ticket(auth, account, hosts, stream, buffer).await,
         None => check_password(auth, stream, buffer).await,
@@ -246,11 +254,13 @@ async fn has_host(client: &Client, hosts: Vec<String>, canonicalizes: bool) -> b
     let Some(own) = Principal::parse(&client.principal).and_then(|principal| principal.host) else {
         return false;
     };
+
     let own = own.to_owned();
     let is_own = move |host: &String| host.eq_ignore_ascii_case(&own);
     if !canonicalizes {
         return hosts.iter().any(is_own);
     }
+
     let found = tokio::task::spawn_blocking(move || {
         let canonical = |host: String| kerberos::canonical_name(&host).unwrap_or(host);
         hosts.into_iter().map(canonical).any(|host| is_own(&host))
@@ -281,6 +291,7 @@ async fn check_password(
     if login.authzid() != user {
         return Err(PeerLoginError::OtherAuthzid { user: shown() });
     }
+
     let password = auth.users.get(&user).map(String::as_str);
     let last = login
         .check(password)

@@ -52,9 +52,11 @@ impl PeerTls {
             silence_ms,
             place,
         } = &config.quorum_tls;
+
         if !config.members.distributed || !(*is_dialled || *is_unified) {
             return Ok(None);
         }
+
         let failed = |error| key_places.start_error(error, place);
         let silence = Duration::from_millis(*silence_ms);
         let name = "TLS between servers";
@@ -78,6 +80,7 @@ impl PeerTls {
         let own = config.server_id.and_then(|id| config.members.quorum.server(id));
         let own = own.into_iter().flat_map(|server| &server.addresses);
         let hosts: Vec<String> = own.map(|(host, ..)| host.clone()).collect();
+
         async move {
             if let Some(certificate) = certificate {
                 for host in &hosts {
@@ -91,6 +94,7 @@ impl PeerTls {
                     );
                 }
             }
+
             let with_place = |line| format!("{}: {line}", tls.place);
             lines.into_iter().map(with_place).collect()
         }
@@ -145,12 +149,14 @@ pub(super) async fn secure_incoming(
     let Some(tls) = tls else {
         return Ok(Some(Duplex::plain(stream)));
     };
+
     let mut first = [0];
     match stream.peek(&mut first).await {
         Ok(1) => {}
         Ok(_) => return Ok(None),
         Err(error) => return Err(PeerRefusal::Read(error)),
     }
+
     if !is_tls(first[0]) {
         return if tls.accepts_plain_text {
             Ok(Some(Duplex::plain(stream)))
@@ -158,6 +164,7 @@ pub(super) async fn secure_incoming(
             Err(PeerRefusal::PlainText)
         };
     }
+
     match tls.acceptor.accept(&stream).await {
         Ok(accepted) => {
             if let (Some(rule), Some(certificate)) = (tls.host_rule, accepted.certificate()) {
@@ -170,6 +177,7 @@ pub(super) async fn secure_incoming(
                 let verified = rule.verify(certificate, remote).await;
                 verified.map_err(PeerRefusal::Host)?;
             }
+
             let first = accepted.first_bytes;
             Ok(Some(Duplex::plain(stream).with_records(accepted.records, &first)))
         }

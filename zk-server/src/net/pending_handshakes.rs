@@ -73,10 +73,12 @@ impl PendingHandshakes {
         if places.count(host) >= PER_HOST {
             places.evict(host);
         }
+
         let all = if crowded { CROWDED } else { ALL };
         while places.waiting.len() >= all {
             places.evict_of_largest();
         }
+
         let id = places.next;
         places.next += 1;
         places.open += 1;
@@ -181,12 +183,15 @@ impl HostWarnings {
             known.reasons.push(why.to_owned());
             return Some(0);
         }
+
         if hosts.len() >= HOSTS {
             hosts.retain(|_, logged| in_force(logged));
         }
+
         if hosts.len() >= HOSTS {
             return None;
         }
+
         let fresh = LoggedHost { since: now_us, reasons: vec![why.to_owned()], more: 0 };
         let before = hosts.insert(host, fresh);
         Some(before.map_or(0, |logged| logged.more))

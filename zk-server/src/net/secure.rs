@@ -64,6 +64,7 @@ impl Secure {
         if !tls.is_served() {
             return Ok(None);
         }
+
         let name = match tls.port {
             Some(_) => "secureClientPort",
             None => "client.portUnification",
@@ -119,6 +120,7 @@ impl Secure {
         let own = own.into_iter().flat_map(|server| &server.addresses);
         let mut names: Vec<&str> = own.map(|(host, ..)| host.as_str()).collect();
         names.extend(config.tls.port.as_ref().and_then(|port| port.host.as_deref()));
+
         let own = self.certificates();
         let is_missing = |name: &&str| {
             !proto_runtime::net::listen::is_every_interface(name)
@@ -126,6 +128,7 @@ impl Secure {
         };
         let names: Vec<&str> = names.into_iter().filter(is_missing).collect();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
+
         let line = |name: &&str| {
             format!(
                 "{}: the certificate {} is not for {name}: clients that call this server so refuse it, unless they set \
@@ -169,12 +172,14 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let (Some(port), Some(own)) = (&tls.port, &tls.settings.key_store) else {
         return Err(SecureWordError::NoPort);
     };
+
     let mut pem = String::new();
     let store = own.read().map_err(TlsError::KeyStore)?;
     for certificate in store.keys.iter().flat_map(|entry| &entry.chain) {
         let text = STANDARD.encode(certificate);
         pem.push_str(&format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"));
     }
+
     let key = "ssl.keyStore.location".to_owned();
     let connector = Connector::new(
         "secureClientPort",
@@ -188,6 +193,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
             ..tls.settings.clone()
         },
     )?;
+
     let host =
         port.host.as_deref().filter(|host| !proto_runtime::net::listen::is_every_interface(host));
     let host = host.unwrap_or("localhost");
@@ -207,6 +213,7 @@ pub(super) async fn serve(
     let Some(secure) = &net.secure else {
         return;
     };
+
     if speaks == PortProtocols::Both {
         let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
         let mut first = [0];
@@ -218,6 +225,7 @@ pub(super) async fn serve(
             _ => return,
         }
     }
+
     // On the heap, and gone after the handshake: the connection may last for months.
     match Box::pin(secure.accept(&stream, peer)).await {
         Ok(accepted) => connection::serve(stream, Some(Box::new(accepted)), peer, net).await,

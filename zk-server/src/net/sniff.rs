@@ -25,6 +25,7 @@ pub(super) fn detect_protocol(bytes: &[u8]) -> Option<SniffedProtocol> {
     if let Some(word) = WORDS.iter().find(|word| word.as_bytes() == head) {
         return Some(SniffedProtocol::Word(word));
     }
+
     Some(match head {
         [0xff, 0xf4, 0xff, 0xfd] => SniffedProtocol::TelnetClose,
         b"GET " | b"POST" | b"HEAD" | b"PUT " | b"DELE" | b"OPTI" | b"PRI " | b"CONN" => {
@@ -42,8 +43,10 @@ pub(super) fn detect_protocol(bytes: &[u8]) -> Option<SniffedProtocol> {
 fn is_kafka(bytes: &[u8]) -> Option<bool> {
     /// protocol version, zxid, timeout, session, and the password's length
     const BEFORE_PASSWORD: u32 = 4 + 8 + 4 + 8 + 4;
+
     /// Passwords have 16 bytes. The check does not wait for the rest of a longer one.
     const MAX_PASSWORD_BYTES: u32 = 100;
+
     let number = |at: usize| Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?));
     let (Some(length), Some(version)) = (number(0), number(4)) else {
         return Some(false);
@@ -54,9 +57,11 @@ fn is_kafka(bytes: &[u8]) -> Option<bool> {
     if !(BEFORE_PASSWORD..MAX_PASSWORD_BYTES).contains(&length) {
         return Some(true);
     }
+
     // a null password counts as empty
     let password = Some(number(BEFORE_PASSWORD as usize)?).filter(|length| *length != u32::MAX);
     let password = password.unwrap_or(0);
+
     // Clients since 3.4 send one more byte: whether a read-only server will do.
     let rest = length - BEFORE_PASSWORD;
     Some(password != rest && password.saturating_add(1) != rest)

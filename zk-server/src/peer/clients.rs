@@ -18,6 +18,7 @@ impl Peer {
         if matches!(self.db_owner, DatabaseOwner::Serving(_)) {
             return self.feed_server(input, out);
         }
+
         match input {
             Input::Connected { conn, peer } => {
                 self.early.insert(conn, peer);

@@ -37,6 +37,7 @@ impl Peer {
         if !self.divergence.is_checking || self.digest_mismatches() == before {
             return None;
         }
+
         let epoch = self.learner().map(Learner::epoch)?;
         // That leader has lost its quorum without this server, and so would each later one. Java's learner serves too.
         if self.divergence.found_in.replace(epoch).is_some_and(|former| former != epoch) {
@@ -48,6 +49,7 @@ impl Peer {
             );
             return None;
         }
+
         Some(format!(
             "the digest of the leader's transaction 0x{zxid:x} shows that the leader has another history. This server asks \
              for a snapshot, and keeps a copy of the znodes that it loses"

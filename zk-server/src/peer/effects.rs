@@ -140,10 +140,12 @@ impl Peer {
             let reason = format!("transaction 0x{zxid:x} of the leader: {error}");
             return self.effects.push_front(Effect::Abandon { reason });
         }
+
         let mismatches = self.digest_mismatches();
         let DatabaseOwner::Idle(database) = &mut self.db_owner else {
             return self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         };
+
         match database.apply_logged(&record) {
             Ok(_) if mutants::is_active(Mutant::HoleInCommittedLog) => {}
             Ok(_) => database.committed_mut().push(zxid, record.clone()),
@@ -151,6 +153,7 @@ impl Peer {
                 reason: format!("transaction 0x{zxid:x} of the leader: {error}"),
             }),
         }
+
         // A transaction of another history stays out of the log, so the files still have this server's own tree.
         if let Some(reason) = self.detect_divergence(zxid, mismatches) {
             self.retire(reason, out);
@@ -204,18 +207,22 @@ impl Peer {
         if let Some(leader) = self.learner().map(Learner::leader) {
             self.election.on_leader_reached(leader);
         }
+
         for (zxid, record) in std::mem::take(&mut self.pending) {
             self.notify_server(FromQuorum::Pending { zxid, record }, out);
         }
+
         if mode == Mode::Leading {
             self.notify_views(out);
         } else if self.learner().is_some_and(Learner::serves_observers) {
             out.push(PeerOutput::Listen(Some(Port::Observers)));
         }
+
         self.admit_early_clients(out);
         self.election.set_epoch(self.current_epoch);
         self.events.push(PeerEvent::Serving { epoch });
         self.has_restored();
+
         // A learner's first report also begins its lease.
         self.report_disk_state();
     }
@@ -226,6 +233,7 @@ impl Peer {
                 let view = &self.active;
                 database.set_config(view.text(), view.version(), self.now.wall_ms);
                 let mut settings = self.settings.server.clone();
+
                 // As in Java: all learners together may have as many requests outstanding as a leader.
                 let others = view.voters().len().saturating_sub(1);
                 if mode != Mode::Observing && others > 1 {
@@ -235,6 +243,7 @@ impl Peer {
                     settings.snap_count = u64::MAX;
                     settings.snap_size_bytes = 0;
                 }
+
                 let mut server = Server::serve(settings, mode, *database, epoch, self.now);
                 server.set_stats(std::mem::take(&mut self.stats));
                 DatabaseOwner::Serving(Box::new(server))
@@ -284,6 +293,7 @@ impl Peer {
         let DatabaseOwner::Serving(server) = &mut self.db_owner else {
             return;
         };
+
         let mut outputs = std::mem::take(&mut self.outputs);
         server.handle(self.now, input, &mut outputs);
         let mut proposed = None;
@@ -333,10 +343,12 @@ impl Peer {
         else {
             return;
         };
+
         let mut touched = server.take_report(self.now.mono_us);
         touched.extend(reports_disk.then_some(DISK_FULL));
         let covered = std::mem::take(&mut self.vouches.covered);
         touched.extend(covered.into_iter().map(|server| (SessionId(server.0), COVERED)));
+
         let mut effects = std::mem::take(&mut self.spare);
         learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
         learner.renew(observer, is_urgent, self.now, &mut effects);
@@ -348,10 +360,12 @@ impl Peer {
         if self.seen.version() < view.version() {
             self.seen = view.clone();
         }
+
         let next = Some(self.seen.clone()).filter(|seen| seen.version() > view.version());
         self.election.set_views(view.clone(), next.clone());
         self.notify_views(out);
         out.push(PeerOutput::Configured { view, active: true });
+
         // That takes the file of a proposed one away. A newer one, proposed while a learner was brought up to
         // date, has yet to be logged.
         if !mutants::is_active(Mutant::ForgetProposedConfig) {
@@ -364,6 +378,7 @@ impl Peer {
         let Role::Leading(leader) = &mut self.role else {
             return;
         };
+
         let view = match self.reconfig.take() {
             Some((of, view)) if of == zxid => Some(view),
             other => {
@@ -371,6 +386,7 @@ impl Peer {
                 None
             }
         };
+
         let mut effects = std::mem::take(&mut self.spare);
         leader.on_txn_appended(zxid, record, view, self.now, &mut effects);
         self.queue_effects(effects);

@@ -55,6 +55,7 @@ impl Peer {
             let _ = self.stop_server(out);
             return self.reload_database(out);
         }
+
         self.role = Role::Looking(Looking { begun: true, begin_us: 0 });
         self.looking_since_us = self.now.mono_us;
         self.events.push(PeerEvent::Looking);
@@ -62,6 +63,7 @@ impl Peer {
             self.election.designate_leader(leader, zxid);
             return self.begin_role(leader, out);
         }
+
         let basis = Basis { zxid: self.last_appended, epoch: self.current_epoch };
         let mut from_election = Vec::new();
         self.election.start_round(basis, self.now, &mut from_election);
@@ -136,6 +138,7 @@ impl Peer {
                 self.begin_election(out);
             }
         }
+
         let mut from_election = Vec::new();
         self.election.tick(self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
@@ -229,6 +232,7 @@ impl Peer {
         if leader != self.settings.id {
             self.end_restore(&format!("server {leader} was elected to lead"));
         }
+
         let took_us = self.now.mono_us - self.looking_since_us;
         self.election_us = Some(took_us);
         let connects_us = if leader == self.settings.id {
@@ -236,6 +240,7 @@ impl Peer {
         } else {
             self.retries.begin_attempt(self.now)
         };
+
         let start = Start {
             me: self.settings.id,
             active: self.active.clone(),
@@ -247,6 +252,7 @@ impl Peer {
             connects_us,
             takeover_timeout_us: self.takeover_timeout_us(leader),
         };
+
         let mut effects = Vec::new();
         let zab = self.settings.zab;
         if leader == self.settings.id {
@@ -264,6 +270,7 @@ impl Peer {
             } else {
                 PeerEvent::Following { leader, took_us }
             });
+
             let link = self.next_link;
             self.next_link = LinkId(link.0 + LINKS);
             let masters = self.observer_masters(leader);

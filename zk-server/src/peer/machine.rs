@@ -123,6 +123,7 @@ impl Peer {
             // The election is not looking yet, so this has no effects.
             election.set_oracle_grant(grants, now, &mut Vec::new());
         }
+
         Self {
             election,
             settings,
@@ -192,6 +193,7 @@ impl Peer {
                 }
             }
         }
+
         self.drain_effects(out);
         #[cfg(debug_assertions)]
         self.assert_invariants();
@@ -237,6 +239,7 @@ impl Peer {
             }
             return;
         }
+
         let mut effects = std::mem::take(&mut self.spare);
         match &mut self.role {
             Role::Leading(leader) => {
@@ -259,6 +262,7 @@ impl Peer {
         if matches!(done, DiskDone::Logged { .. } | DiskDone::EpochWritten { .. }) {
             self.write_time.on_durable(self.now);
         }
+
         match &done {
             DiskDone::EpochWritten { which, value } => match which {
                 EpochFile::Current => {
@@ -294,6 +298,7 @@ impl Peer {
             }
             _ => {}
         }
+
         let mut effects = std::mem::take(&mut self.spare);
         match &mut self.role {
             Role::Leading(leader) => {
@@ -325,6 +330,7 @@ impl Peer {
             Role::Learning(learner) => learner.tick(self.now, &mut effects),
             Role::Looking(_) | Role::Retiring(_) => {}
         }
+
         self.queue_effects(effects);
         self.tick_restoring();
         self.update_growth_refusal();
@@ -441,6 +447,7 @@ impl Peer {
             }
             Role::Looking(_) | Role::Retiring(_) => (PeerState::Looking, None),
         };
+
         let zab = match &self.role {
             Role::Looking(_) | Role::Retiring(_) => ZabState::Election,
             _ if serving => ZabState::Broadcast,
@@ -453,6 +460,7 @@ impl Peer {
             },
             Role::Leading(_) => ZabState::Discovery,
         };
+
         PeerStatus {
             id: self.settings.id,
             state,
@@ -475,11 +483,13 @@ impl Peer {
             DiskOrder::Reload | DiskOrder::Truncate { .. } => self.reloads += 1,
             _ => {}
         }
+
         let of_log = matches!(order, DiskOrder::Append { .. } | DiskOrder::Roll);
         if of_log && !self.keeps_log() {
             self.is_log_missing |= matches!(order, DiskOrder::Append { .. });
             return;
         }
+
         if let DiskOrder::Append { zxid, record } = &order {
             let too_much = self.unlogged.record_append(*zxid, record.len());
             if too_much && matches!(self.db_owner, DatabaseOwner::Serving(_)) {
@@ -488,6 +498,7 @@ impl Peer {
                 self.effects.push_back(Effect::Abandon { reason: reason.to_owned() });
             }
         }
+
         if matches!(order, DiskOrder::Append { .. } | DiskOrder::WriteEpoch { .. }) {
             self.write_time.on_ordered(self.now);
         }

@@ -51,6 +51,7 @@ impl Peer {
         if self.restoring.is_some() {
             return Some("another snapshot is being restored".to_owned());
         }
+
         match &self.role {
             Role::Leading(_) if self.last_in_epoch().is_none() => {
                 Some("the zxids of this epoch are used up: try again".to_owned())
@@ -83,10 +84,12 @@ impl Peer {
             self.events.push(PeerEvent::NotRestored { reason });
             return;
         }
+
         let ours = self.last_appended;
         let last = self.last_in_epoch();
         let links = std::mem::take(&mut self.links);
         self.retire("a snapshot is restored".to_owned(), out);
+
         // Logs a transaction that changes nothing and that no other server has, so this server wins the election among
         // equals. No other log then has the end of this history. So a leader that has the snapshot already, even a Java one,
         // never assumes that this server needs only later transactions.
@@ -95,6 +98,7 @@ impl Peer {
             retiring.hold_until_logged(zxid, record.clone(), links);
             self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         }
+
         self.send_disk_order(DiskOrder::Flush, out);
         self.restoring = Some(Restoring {
             taken: database.last_zxid(),
@@ -112,18 +116,22 @@ impl Peer {
         else {
             return;
         };
+
         let Step::Waits(database) = &mut restoring.step else {
             return;
         };
+
         database.restore_at(zxid);
         let view = &self.active;
         database.set_config(view.text(), view.version(), self.now.wall_ms);
         database.committed_mut().set_limit(self.settings.commit_log_count);
         std::mem::swap(idle, database);
+
         let step = std::mem::replace(&mut restoring.step, Step::Kept);
         if let Step::Waits(before) = step {
             restoring.step = Step::Offered { before };
         }
+
         let taken = restoring.taken;
         self.events.push(PeerEvent::Offers { at: zxid, taken });
         self.inject_restore_bug(zxid, out);
@@ -142,6 +150,7 @@ impl Peer {
             self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
             self.persist_restored(value, out);
         }
+
         if mutants::is_active(Mutant::RestoreUnheard) {
             let taken = Zxid::ZERO;
             let ours = self.last_appended;
@@ -157,6 +166,7 @@ impl Peer {
         else {
             return;
         };
+
         let step = std::mem::replace(&mut restoring.step, Step::Kept);
         let image = database.image();
         self.last_appended = database.last_zxid();
@@ -164,6 +174,7 @@ impl Peer {
             let replacement = Replacement::Snapshot(image.clone());
             self.send_disk_order(DiskOrder::SetAside { ours: before.image(), replacement }, out);
         }
+
         self.send_disk_order(DiskOrder::SaveSnapshot(image), out);
         let which = EpochFile::Current;
         let value = epoch;
@@ -184,6 +195,7 @@ impl Peer {
         let Some(restoring) = self.restoring.take() else {
             return;
         };
+
         let now = match restoring.step {
             Step::Waits(_) => "nothing has changed: try again",
             Step::Offered { before } => {
@@ -225,6 +237,7 @@ impl Peer {
         if ours <= Zxid::ZERO || at == here {
             return;
         }
+
         self.events.push(if at > here {
             PeerEvent::Replaced(Replaced { at, taken, ours })
         } else {

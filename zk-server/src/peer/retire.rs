@@ -46,6 +46,7 @@ impl Peer {
             Role::Leading(_) => false,
             Role::Looking(_) | Role::Retiring(_) => return,
         };
+
         self.retire(reason, out);
         if reload {
             self.reload_database(out);
@@ -62,6 +63,7 @@ impl Peer {
             Role::Looking(_) | Role::Retiring(_) => 0,
         };
         self.events.push(PeerEvent::Abandoned { reason, silent_us });
+
         let serves = matches!(self.db_owner, DatabaseOwner::Serving(_));
         if !serves {
             let began_us = self.looking_since_us + self.election_us.unwrap_or(0);
@@ -70,6 +72,7 @@ impl Peer {
         if matches!(self.role, Role::Leading(_)) {
             self.election.resign();
         }
+
         self.observed = match &self.role {
             Role::Learning(learner) => {
                 self.masters_left += learner.tried_master_count();
@@ -77,6 +80,7 @@ impl Peer {
                     let zab = &self.settings.zab;
                     self.retries.schedule_retry(self.now, zab.ticks_us(zab.init_limit));
                 }
+
                 // A server that has never led refuses connections because of that.
                 let was_leader = self.election.has_led(learner.leader());
                 if learner.never_reached_leader() && was_leader {
@@ -92,6 +96,7 @@ impl Peer {
         for link in std::mem::take(&mut self.links) {
             out.push(PeerOutput::Close { link });
         }
+
         // The role that these were meant for has ended.
         self.effects.clear();
         self.to_zab.clear();
@@ -124,6 +129,7 @@ impl Peer {
         let Role::Retiring(retiring) = &mut self.role else {
             return;
         };
+
         match done {
             // Answers to what the role had ordered come first.
             DiskDone::Reloaded { database } if retiring.reload && self.reloads == 0 => {
@@ -136,10 +142,12 @@ impl Peer {
                 for link in std::mem::take(&mut retiring.links) {
                     out.push(PeerOutput::Close { link });
                 }
+
                 let mut unapplied = std::mem::take(&mut retiring.unapplied);
                 if mutants::is_active(Mutant::ForgetUnapplied) {
                     unapplied.clear();
                 }
+
                 if self.apply_logged(unapplied) {
                     self.start_looking(out);
                 } else {

@@ -51,6 +51,7 @@ impl Peer {
         if mutants::is_active(Mutant::NoVouches) {
             return;
         }
+
         self.report(None, None, false);
         let now_us = self.now.mono_us;
         let question = Notification {
@@ -60,6 +61,7 @@ impl Peer {
             peer_epoch: self.current_epoch.0,
             ..self.election.own_notification()
         };
+
         let voters = self.active.voters().union(self.seen.voters());
         for &to in voters.filter(|&&id| id != self.settings.id) {
             self.vouches.asked_us.entry(to).or_insert(now_us);
@@ -101,6 +103,7 @@ impl Peer {
         if self.accepted_epoch > Epoch(question.peer_epoch) || !self.has_data() {
             return;
         }
+
         let asked_us = question.zxid.abs_diff(i64::MIN);
         let covers_us = match &self.role {
             Role::Leading(leader) => leader.reported_us(from).unwrap_or(0).min(asked_us),
@@ -114,6 +117,7 @@ impl Peer {
                 asked_us
             }
         };
+
         let notification = Notification {
             round: ANSWER,
             zxid: question.zxid,
@@ -132,6 +136,7 @@ impl Peer {
         let Some(asked_us) = self.vouches.asked_us.remove(&from) else {
             return;
         };
+
         let is_reply = match &self.role {
             Role::Leading(leader) => leader.replies_with_vote(from),
             Role::Learning(learner) => learner.has_foreign_voter(),
@@ -150,6 +155,7 @@ impl Peer {
         let Some(leader) = self.leader_id().filter(|_| is_voter) else {
             return;
         };
+
         self.vouches.asked_us.remove(&from);
         self.vouches.answers.insert(from, answer);
         let mut at_us = self.quorum_time_us(|answer| answer.no_later_epoch_us);

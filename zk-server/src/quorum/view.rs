@@ -37,6 +37,7 @@ impl View {
             let total: &mut i64 = groups.entry(*group).or_default();
             *total = total.saturating_add(weight);
         }
+
         groups.retain(|_, weight| *weight > 0);
         Self(Arc::new(Inner { text: Bytes::from(config.to_string()), config, voters, groups }))
     }
@@ -116,6 +117,7 @@ impl View {
             let enough = usize::from(!mutants::is_active(Mutant::HalfIsQuorum));
             return votes.count() >= self.0.voters.len() / 2 + enough;
         }
+
         let mut weights: BTreeMap<i64, i64> = BTreeMap::new();
         for ServerId(id) in votes {
             if let Some(group) = self.0.config.groups.get(id) {
@@ -123,6 +125,7 @@ impl View {
                 *total = total.saturating_add(self.0.config.weight(*id));
             }
         }
+
         let majority = |(group, all): &(&i64, &i64)| {
             weights.get(group).is_some_and(|weight| *weight > **all / 2)
         };

@@ -62,9 +62,11 @@ impl Expiry {
             };
             return format!("no server heard its client for the timeout of {timeout}. {place}");
         };
+
         let ms_since = |us: u64| self.at_us.saturating_sub(us) / 1000;
         let silent_ms = ms_since(connection.heard_us);
         let silent = format_duration(silent_ms);
+
         // A follower closes the connection of a silent client before the leader expires the session.
         let open_ms = silent_ms.saturating_sub(connection.closed_us.map_or(0, ms_since));
         match connection.closed_us.map(|us| format_duration(ms_since(us))) {
@@ -94,6 +96,7 @@ impl fmt::Display for Expiry {
         if let Some(connection) = &self.connection {
             write!(f, " of {}", connection.client)?;
         }
+
         write!(f, " expired: {}", self.reason())?;
         if self.ephemeral_count > 0 {
             let names: Vec<String> =

@@ -112,6 +112,7 @@ impl SessionTracker {
             self.touch(id, timeout_ms);
             return;
         }
+
         self.sessions.insert(
             id,
             TrackedSession {
@@ -135,8 +136,10 @@ impl SessionTracker {
         if session.closing {
             return false;
         }
+
         session.timeout_ms = timeout_ms;
         session.deadline = bucket;
+
         // A client may come back with a shorter timeout.
         if bucket < session.listed {
             session.listed = bucket;
@@ -220,6 +223,7 @@ impl SessionTracker {
             if *entry.key() > self.now_ms {
                 break;
             }
+
             let (bucket, ids) = entry.remove_entry();
             for id in ids {
                 let Some(session) = self.sessions.get_mut(&id) else {
@@ -228,6 +232,7 @@ impl SessionTracker {
                 if session.listed != bucket || session.closing {
                     continue;
                 }
+
                 if session.deadline > bucket {
                     session.listed = session.deadline;
                     let next = session.deadline;
@@ -269,6 +274,7 @@ impl SessionTracker {
             if confirmed_us < since_us {
                 return true;
             }
+
             let timeout_us = u64::try_from(session.timeout_ms).unwrap_or(0) * 1000;
             let is_covered = covered_us.is_some_and(|at_us| confirmed_us < at_us + timeout_us);
             if is_covered && self.now_ms < session.deadline + timeout_us / 1000 + max_report_ms {

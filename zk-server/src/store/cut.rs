@@ -51,6 +51,7 @@ fn cut_and_save_tail(
     } else {
         None
     };
+
     if offset <= FILE_HEADER_LEN as u64 {
         disk.remove(path).map_err(StoreError::io("remove", path))?;
         disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
@@ -116,11 +117,13 @@ pub fn discard_from_damage(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail
             }
         },
     };
+
     // newest first: what stays is a prefix even if this stops half-way
     let later = at.map_or(&[][..], |i| &logs[i + 1..]);
     for file in later.iter().rev() {
         done.copies.push(set_aside_file(disk, &file.path)?);
     }
+
     done.copies.extend(cut_damaged_tail(disk, path, offset, used)?);
     Ok(done)
 }
@@ -146,6 +149,7 @@ pub fn truncate(
             ),
         });
     }
+
     drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
     cut_logs(disk, log_dir, zxid)
 }
@@ -174,6 +178,7 @@ pub(super) fn finish_install(
     let Some(zxid) = names::zxid_of(name, SNAPSHOT) else {
         return set_aside_file(disk, installing).map(|_| ());
     };
+
     let snapshots = list(disk, snap_dir, SNAPSHOT)?;
     drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
     cut_logs(disk, log_dir, zxid)?;
@@ -197,6 +202,7 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
     let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
         return Ok(());
     };
+
     let mut cut = None;
     let mut end = FILE_HEADER_LEN as u64;
     loop {
@@ -209,11 +215,13 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
                 break;
             }
         }
+
         if cut.is_none() && reader.entry().zxid() > zxid {
             cut = Some(end);
         }
         end = reader.entry().end();
     }
+
     match cut {
         None => {}
         Some(cut) if cut <= FILE_HEADER_LEN as u64 => {
@@ -287,6 +295,7 @@ fn copy_bytes(
         target.write_at(&buf[..n], at - start).map_err(StoreError::io("write to", to))?;
         at += n as u64;
     }
+
     target.sync().map_err(StoreError::io("sync", to))?;
     Ok(())
 }

@@ -32,6 +32,7 @@ pub(super) fn all_damaged_error(
             log_dir.display()
         ),
     };
+
     Ok(StoreError::DamagedSnapshot {
         path: newest.path.clone(),
         why: why.to_owned(),
@@ -67,6 +68,7 @@ pub(super) fn check_logs_cover(
     let Some((newest, why)) = damaged.first() else {
         return Ok(());
     };
+
     let mut scan = LogScan::new(disk, log_dir, base)?;
     let mut last_good = base;
     while scan.last() < newest.zxid {
@@ -77,11 +79,13 @@ pub(super) fn check_logs_cover(
             last_good = scan.last();
         }
     }
+
     // A snapshot of a transaction that no log has was a leader's.
     let is_in_logs = scan.last() == newest.zxid || newest.zxid.0 & 0xffff_ffff == 0;
     if is_in_logs && scan.last() >= newest.zxid && scan.gaps().is_empty() {
         return Ok(());
     }
+
     let entries = disk.list(log_dir).map_err(StoreError::io("list", log_dir))?;
     let logs = names::sorted_by_zxid(log_dir, &entries, LOG);
     let snapshots = damaged.iter().map(|(file, _)| file);
@@ -95,6 +99,7 @@ pub(super) fn check_logs_cover(
             format!("mv --backup=t {} {}", shell_word(&path), shell_word(&aside))
         })
         .collect();
+
     Err(StoreError::DamagedSnapshot {
         path: newest.path.clone(),
         why: why.clone(),

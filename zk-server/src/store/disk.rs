@@ -83,6 +83,7 @@ pub fn read_small(disk: &dyn Disk, path: &Path, limit: u64) -> io::Result<Vec<u8
             format!("{len} bytes, expected at most {limit}"),
         ));
     }
+
     let mut bytes = vec![0; len as usize];
     let n = file.read_at(&mut bytes, 0)?;
     bytes.truncate(n);

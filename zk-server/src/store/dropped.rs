@@ -52,9 +52,11 @@ pub(super) fn set_aside(
             _ => Fate::Kept,
         }),
     };
+
     if loss.lost == 0 {
         return Ok(None);
     }
+
     let part = Part { whole: ours, paths: &loss.paths };
     let (kind, image): (_, &dyn ImageSource) = match loss.missing * 2 >= loss.total {
         true => (TREE, ours),
@@ -108,6 +110,7 @@ fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
     let identity = |node: &ImageNode<'_>| hash((node.path, node.stat.czxid, node.stat.ctime));
     let content = |node: &ImageNode<'_>| hash((node.stat.mzxid, node.stat.mtime, node.data));
     let mut known = Vec::new();
+
     // If their history continues ours, we have each of their znodes that has not changed since our end.
     let mut unchanged = 0_usize;
     let mut shared = 0;
@@ -118,6 +121,7 @@ fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
         }
     });
     known.sort_unstable();
+
     let loss = Loss::count(ours, |node| {
         let Ok(at) = known.binary_search_by_key(&identity(node), |entry| entry.0) else {
             return Fate::Missing;

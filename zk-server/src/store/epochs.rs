@@ -115,6 +115,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             of_last
         }
     };
+
     if of_last > current {
         let unfinished = read_unfinished(disk, dir, EpochFile::Current);
         let value = match unfinished {
@@ -131,6 +132,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         notes.push(interrupted_sync_message(value));
         current = value;
     }
+
     let accepted = match read(disk, dir, EpochFile::Accepted)? {
         Some(accepted) => accepted,
         None => {
@@ -143,9 +145,11 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             value
         }
     };
+
     if accepted >= current {
         return Ok(Epochs { current, accepted, notes });
     }
+
     // A Java server that could not rename its file has gone on with the new epoch in memory.
     match read_unfinished(disk, dir, EpochFile::Accepted) {
         Ok(Some(accepted)) if accepted >= current => {

@@ -135,6 +135,7 @@ impl Mismatch {
             "A server without an ensemble starts with the data that is left after: rm {}",
             shell_word(&pairing.to_string_lossy())
         );
+
         let lost = format!("If that disk is lost for good: {REFILL}");
         match self {
             Self::MissingLogs => format!(

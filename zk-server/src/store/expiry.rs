@@ -55,6 +55,7 @@ pub(super) fn sweep(
     let mut removed = Vec::new();
     let mut evicted = None;
     files.sort_by_key(|file| (!file.is_outdated, file.batch, file.path.clone()));
+
     let mut list = format!("{HEADER}\n");
     for file in &files {
         let batch = Some(file.batch);
@@ -64,13 +65,16 @@ pub(super) fn sweep(
             let _ = writeln!(list, "{} {} {}", file.batch, file.hours, file.key);
             continue;
         }
+
         if is_young(&file) {
             bytes -= file.len;
             evicted = batch.filter(|_| !file.is_outdated);
         }
+
         disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
         removed.push(file.path.clone());
     }
+
     if removed.len() == files.len() {
         remove_durably(disk, snap_dir, LIST)?;
     } else if list != text {
@@ -126,6 +130,7 @@ fn list_files(
             let Some((kind, _)) = names::parse_set_aside(&entry.name) else {
                 continue;
             };
+
             let key = format!("{} {} {}", entry.len, entry.modified_ms, entry.name);
             let known = listed.get(key.as_str());
             let (batch, hours) =

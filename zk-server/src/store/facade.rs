@@ -122,12 +122,14 @@ impl Store {
             check_content(&*disk, &log_dir, SNAPSHOT, "Log directory has snapshot files")?;
             check_content(&*disk, &snap_dir, LOG, "Snapshot directory has log files")?;
         }
+
         let snapshots = Snapshots::new(
             disk.clone(),
             snap_dir.clone(),
             config.compression,
             config.last_zxid_trailer,
         );
+
         let id = config.pairing_id;
         let is_synced = config.force_sync;
         Ok(Self {
@@ -159,6 +161,7 @@ impl Store {
             },
             found: Recovered::default(),
         };
+
         let recovered = recovery.run(replay)?;
         self.pairing.check_end(recovered.zxid)?;
         self.damaged = false;
@@ -300,6 +303,7 @@ impl Store {
     pub fn install_snapshot(&mut self, image: &Image) -> Result<(), StoreError> {
         let zxid = image.0.zxid();
         self.log.close()?;
+
         // Premise: the files that stay are the past of this state, which a purge may remove and a learner may get.
         if self.damaged {
             // Only the bounds show that logs are missing, so they stay until the snapshot is whole.
@@ -320,6 +324,7 @@ impl Store {
         } else {
             self.snapshots.write(&*image.0)?;
         }
+
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
         self.update_pairing();
         Ok(())
@@ -331,6 +336,7 @@ impl Store {
         if self.log.last_zxid().is_none_or(|last| last < zxid) {
             return Ok(false);
         }
+
         let theirs = image.0.digest().map(|theirs| theirs.digest);
         let mut scan = LogScan::new(&*self.disk, &self.log_dir, Zxid(zxid.0 - 1))?;
         let is_logged = matches!(scan.advance()?, ScanStep::Entry) && scan.last() == zxid;
@@ -338,6 +344,7 @@ impl Store {
             // A learner would get this log as the way to the snapshot. A failed write has no digest that could confirm that.
             return Ok(theirs.is_none() || Record::tree_digest(entry.bytes) != theirs);
         }
+
         let file = self.snapshots.list()?.into_iter().find(|file| file.zxid == zxid);
         let loaded = file.and_then(|file| snapshot::verify(&*self.disk, &file.path).ok());
         let ours = loaded.and_then(|loaded| loaded.trailer.digest);
@@ -389,6 +396,7 @@ fn prepare_dir(
             StoreError::Datadir(format!("Unable to create {what} directory {shown}: {e}"))
         })?;
     }
+
     disk.writable(dir).map_err(|e| {
         let advice = match e.kind() {
             io::ErrorKind::ReadOnlyFilesystem => "mount it for writing".to_owned(),
@@ -408,6 +416,7 @@ fn make_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         }
         made.push(ancestor);
     }
+
     disk.create_dir_all(dir)?;
     for dir in made {
         let parent = dir.parent().filter(|p| !p.as_os_str().is_empty());

@@ -73,6 +73,7 @@ pub fn search(
         Target::Znode(_) => !matches!(one.effect, Effect::Created(_)),
         Target::Session(_) => matches!(one.effect, Effect::SessionOpened { .. }),
     };
+
     for file in names::sorted_by_zxid(&dir, &entries, LOG).iter().rev() {
         if found.matches.iter().any(is_enough) {
             break;
@@ -81,10 +82,12 @@ pub fn search(
             found.is_partial = true;
             break;
         }
+
         // A file that was just created has no header.
         let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
             continue;
         };
+
         let mut matches = VecDeque::new();
         let mut first_ms = None;
         // The record that a running server is writing looks damaged.
@@ -98,6 +101,7 @@ pub fn search(
                 find_effects(target, &header, (header.op, &record.body), &mut add);
             }
         }
+
         found.since_ms = first_ms.or(found.since_ms);
         for newer in std::mem::replace(&mut found.matches, matches) {
             push_bounded(&mut found.matches, newer);

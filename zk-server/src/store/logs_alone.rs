@@ -33,6 +33,7 @@ pub fn predict_refusal(
     {
         return None;
     }
+
     let error = check_whole(disk, &log_dir, &snap_dir).err();
     error.filter(|error| matches!(error, StoreError::LogsWithoutSnapshot { .. }))
 }
@@ -59,6 +60,7 @@ pub(super) fn check_whole(
             ScanStep::End => break,
         }
     }
+
     for dir in [log_dir, snap_dir] {
         for entry in disk.list(dir).map_err(StoreError::io("list", dir))? {
             let name = entry.name.as_str();
@@ -72,6 +74,7 @@ pub(super) fn check_whole(
                 return refuse("the newest one is empty");
             }
         }
+
         if pairing::records_more(disk, dir, end)? {
             return refuse("the file pairing shows that this server had further files");
         }

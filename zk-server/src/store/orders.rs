@@ -443,14 +443,17 @@ impl Worker {
         if epoch <= self.claimed {
             return Ok(());
         }
+
         self.write_epoch(|disk, dir| epochs::write_unfinished(disk, dir, epoch))?;
         let disk = &**self.store.disk();
         let dir = self.store.snap_dir();
         let last = self.store.last_zxid().unwrap_or_default();
+
         // Of an epoch without transactions only the file knows.
         if last.epoch() == self.claimed {
             epochs::remove_current(disk, dir)?;
         }
+
         self.claimed = epoch;
         Ok(())
     }
@@ -506,6 +509,7 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
             zxid.0
         )
     }));
+
     let mut database = restoring.database;
     if found.zxid.0 < 0 {
         database.mark_untrusted();

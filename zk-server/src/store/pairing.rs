@@ -189,11 +189,13 @@ impl Pairing {
             }
             return Ok(());
         }
+
         let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
         let log = newest(&self.list(&self.log_dir)?, LOG);
         if snapshot == Zxid::NONE {
             return Ok(());
         }
+
         let mark = Mark { id: self.id, snapshot, log, end, former_id: self.former_id };
         self.write(if self.is_log_synced { mark } else { mark.without_log_bounds() })
     }
@@ -215,12 +217,14 @@ impl Pairing {
             remove_durably(&*self.disk, &self.log_dir, PAIRING)?;
             self.marks[1] = None;
         }
+
         let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, true);
         for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.marks) {
             if written.replace(mark) != Some(mark) || was_in_doubt {
                 replace_small(&*self.disk, dir, PAIRING, mark.text().as_bytes())?;
             }
         }
+
         self.is_in_doubt = false;
         Ok(())
     }

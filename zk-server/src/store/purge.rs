@@ -26,12 +26,14 @@ pub fn files_to_purge(
         let entries = disk.list(dir).map_err(StoreError::io("list", dir))?;
         Ok::<_, StoreError>(names::sorted_by_zxid(dir, &entries, prefix))
     };
+
     // Premise: a whole snapshot of the same server has all that the removed files have.
     pairing::check_ids(disk, log_dir, snap_dir)?;
     let snapshots = list(snap_dir, SNAPSHOT)?;
     let Some(least) = oldest_retained(disk, &snapshots, retain.max(LEAST_RETAINED))? else {
         return Ok(Vec::new());
     };
+
     let logs = list(log_dir, LOG)?;
     // A log that begins before the snapshot may hold what follows it.
     let needed = names::logs_after(&logs, least).len();

@@ -135,6 +135,7 @@ impl LogReader {
         if self.len < FILE_HEADER_LEN as u64 {
             return Ok(Err(damage("the file header is cut off")));
         }
+
         let header = self.bytes_at(0, FILE_HEADER_LEN)?;
         if header.iter().all(|b| *b == 0) {
             return Ok(Err(damage("the file header was never written")));
@@ -193,6 +194,7 @@ impl LogReader {
         if left < PREFIX_LEN as u64 {
             return Ok(Ok(None));
         }
+
         let (crc, len) = read_prefix(self.bytes_at(offset, PREFIX_LEN)?);
         if len == 0 {
             return Ok(Ok(None));
@@ -206,9 +208,11 @@ impl LogReader {
         if len < HEADER_LEN {
             return Ok(Err("the record is too short for a transaction"));
         }
+
         if len > self.max_record_bytes {
             return Ok(Err("the record is too long for a transaction"));
         }
+
         let body = self.bytes_at(offset + PREFIX_LEN as u64, len + 1)?;
         if body[len] != END_MARK {
             return Ok(Err("the record's end mark is missing"));
@@ -228,6 +232,7 @@ impl LogReader {
         let mut end = used;
         let mut behind = used;
         let mut at = from + 1;
+
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
             match self.record_at(at, last_good)? {
                 Some((len, zxid)) => {
@@ -245,6 +250,7 @@ impl LogReader {
                 None => at += 1,
             }
         }
+
         Ok(Tail {
             used,
             records_after,
@@ -261,10 +267,12 @@ impl LogReader {
         if body >= tail.used {
             return Ok(false);
         }
+
         let (crc, len) = read_prefix(self.bytes_at(damage.offset, PREFIX_LEN)?);
         let Ok(rest) = usize::try_from(tail.used - body) else {
             return Ok(false);
         };
+
         let bytes = self.bytes_at(body, rest)?;
         let sound = |bytes: &[u8]| u64::from(adler32(&bytes)) == crc;
         let claimed = usize::try_from(len).ok().filter(|&len| len < bytes.len());
@@ -274,6 +282,7 @@ impl LogReader {
                 return Ok(true);
             }
         }
+
         // The last one of the file, with another length.
         let (&last, rest) = bytes.split_last().unwrap_or((&0, bytes));
         Ok(last == END_MARK && sound(rest))
@@ -301,6 +310,7 @@ impl LogReader {
         if rest as u64 > ZEROS && self.bytes_at(from, rest)?.iter().all(|b| *b == 0) {
             return Ok(true);
         }
+
         while at + SECTOR <= to {
             if self.bytes_at(at, SECTOR as usize)?.iter().all(|b| *b == 0) {
                 return Ok(true);
@@ -316,6 +326,7 @@ impl LogReader {
         if len <= PREFIX_LEN + HEADER_LEN {
             return Ok(false);
         }
+
         let record = self.bytes_at(from, len)?;
         let (checksum, claimed) = read_prefix(record);
         let body = &record[PREFIX_LEN..len - 1];
@@ -326,6 +337,7 @@ impl LogReader {
         if in_frame + (checksum ^ u64::from(actual)).count_ones() == 1 {
             return Ok(true);
         }
+
         let written = u32::try_from(checksum).ok().filter(|_| in_frame == 0);
         let found = written.and_then(|written| find_flipped_bit(body, written, actual));
         // a sector that was never written may have had a single bit set
@@ -357,15 +369,18 @@ impl LogReader {
             if self.buf.len() < want {
                 self.buf.resize(want, 0);
             }
+
             let got = self
                 .file
                 .read_at(&mut self.buf[..want], offset)
                 .map_err(StoreError::io("read", &self.path))?;
+
             // Reserved zeros that the log's writer has released since.
             self.buf[got..want].fill(0);
             self.buf_at = offset;
             self.buf_len = want;
         }
+
         let start = (offset - self.buf_at) as usize;
         Ok(&self.buf[start..start + n])
     }
@@ -375,6 +390,7 @@ impl LogReader {
 /// is the sum of all bytes, and its high half weighs each byte by its distance from the end.
 fn find_flipped_bit(body: &[u8], written: u32, actual: u32) -> Option<usize> {
     const MODULUS: i64 = 65_521;
+
     let change = |shift: u32| {
         let half = |sum: u32| i64::from((sum >> shift) & 0xffff);
         (half(actual) - half(written)).rem_euclid(MODULUS)

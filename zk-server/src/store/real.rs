@@ -50,6 +50,7 @@ impl Disk for RealDisk {
             let (true, Ok(name)) = (meta.is_file(), entry.file_name().into_string()) else {
                 continue;
             };
+
             let modified = meta.modified()?.duration_since(UNIX_EPOCH);
             entries.push(DirEntry {
                 name,
@@ -124,10 +125,12 @@ impl DiskFile for RealFile {
         if len <= now {
             return Ok(());
         }
+
         // Of 32 bits on a Raspberry Pi's smaller system, where a log may be larger all the same.
         let (Ok(at), Ok(more)) = (off_t::try_from(now), off_t::try_from(len - now)) else {
             return self.0.set_len(len);
         };
+
         match fallocate(&self.0, FallocateFlags::empty(), at, more) {
             Ok(()) => Ok(()),
             // a file system without fallocate: a sparse tail, as Java makes it

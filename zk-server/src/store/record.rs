@@ -64,6 +64,7 @@ impl<'a> LogRecord<'a> {
             }
             body => body?,
         };
+
         let digest = match TxnDigest::read(&mut r) {
             Ok(digest) => Some(digest),
             Err(ReadError::Truncated { .. }) => None,
@@ -91,6 +92,7 @@ impl<'a> LogRecord<'a> {
             Body::Error(t) => t.write(out),
             Body::Multi(t) => t.write(out),
         }
+
         if let Some(digest) = &self.digest {
             digest.write(out);
         }

@@ -84,6 +84,7 @@ impl Recovery<'_> {
         let begun = self.disk.clock();
         let base = self.load_snapshot(replay)?;
         self.found.snapshot_took = self.disk.clock().saturating_sub(begun);
+
         if let Some((loaded, path)) = base {
             self.found.zxid = loaded.zxid;
             self.found.snapshot = Some(path);
@@ -91,6 +92,7 @@ impl Recovery<'_> {
             self.make_durable(&torn)?;
             return Ok(self.found);
         }
+
         if !self.list_logs()?.is_empty() {
             let why = if self.rules.trust_empty_snapshot {
                 "snapshot.trust.empty is set"
@@ -98,6 +100,7 @@ impl Recovery<'_> {
                 logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
                 "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
             };
+
             let torn = self.replay_log(replay)?;
             self.add_note(format!(
                 "No snapshot found, but there are log entries. This should only be allowed during \
@@ -106,11 +109,13 @@ impl Recovery<'_> {
                 self.found.zxid.0
             ));
             self.make_durable(&torn)?;
+
             // The next start has to find one.
             let written = self.snapshots.write(&*replay.image().0)?;
             self.found.snapshot = Some(written.path);
             return Ok(self.found);
         }
+
         if trust_empty {
             // A snapshot stands before the first log: later starts rely on it.
             let written = self.snapshots.write(&*replay.image().0)?;
@@ -128,6 +133,7 @@ impl Recovery<'_> {
         if mutants::is_active(Mutant::TrustUnsyncedLog) {
             return Ok(());
         }
+
         reserve::trim_preallocation(self.disk, self.log_dir, torn)?;
         if let Some(newest) = self.list_logs()?.last() {
             let path = &newest.path;
@@ -140,6 +146,7 @@ impl Recovery<'_> {
                 return Err(StoreError::io("sync", path)(error));
             }
         }
+
         for dir in [self.log_dir, self.snap_dir] {
             let synced = self.disk.sync_dir(dir);
             synced.map_err(StoreError::io("sync", dir))?;
@@ -215,6 +222,7 @@ impl Recovery<'_> {
                     return Err(StoreError::io("read", &file.path)(error));
                 }
             }
+
             replay.restart();
             let result = snapshot::load(self.disk, &file.path, replay.sink());
             match result.and_then(|l| replay.loaded(l.zxid).map(|()| l)) {
@@ -234,6 +242,7 @@ impl Recovery<'_> {
                 Err(why) => broken.push((file, why)),
             }
         }
+
         replay.begin_new();
         match broken.first() {
             // A server that died while it wrote its first snapshot had acknowledged nothing.
@@ -266,9 +275,11 @@ impl Recovery<'_> {
                     break;
                 }
             }
+
             let Some((path, entry)) = scan.entry() else {
                 break;
             };
+
             if let Some(&(last, next)) = scan.gaps().first() {
                 return Err(StoreError::Hole {
                     path: path.to_owned(),
@@ -277,6 +288,7 @@ impl Recovery<'_> {
                     next,
                 });
             }
+
             replay.apply(&entry.header, entry.bytes).map_err(|why| StoreError::Replay {
                 path: path.to_owned(),
                 offset: entry.offset,
@@ -287,6 +299,7 @@ impl Recovery<'_> {
             self.found.replayed += 1;
             self.found.zxid = entry.zxid();
         }
+
         self.found.replay_took = self.disk.clock().saturating_sub(begun);
         self.remove_empty_logs()?;
         Ok(scan.into_torn_files())
@@ -312,10 +325,12 @@ impl Recovery<'_> {
         let tail = self.inspect_tail(&damaged)?;
         let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
         let may_be_unsynced = damaged.newest && (tail.fits_one_batch() || !self.rules.force_sync);
+
         // Premise: a power cut explains the damage, so nothing behind it was acknowledged.
         if !may_be_unsynced || !torn {
             return Err(damaged_log_error(&damaged));
         }
+
         let kept = cut::cut_damaged_tail(self.disk, path, offset, tail.used)?;
         let kept = kept.map_or("nothing was in it".to_owned(), |kept| {
             format!("a copy is in {}", kept.display())
@@ -324,6 +339,7 @@ impl Recovery<'_> {
             0 => String::new(),
             n => format!(" and {n} transactions after a place that was never written"),
         };
+
         // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
         let doubt = if tail.records_after > 0 {
             ". If no power was lost, acknowledged transactions were damaged on the disk: check the disk"
@@ -332,6 +348,7 @@ impl Recovery<'_> {
         } else {
             ""
         };
+
         self.add_note(format!(
             "the torn end of {} was cut off at offset {offset} ({}){after}; {kept}; the last \
              transaction is 0x{:x}{doubt}",
@@ -355,6 +372,7 @@ impl Recovery<'_> {
         if let Ok(mut reader) = LogReader::open(self.disk, path)? {
             return reader.inspect_tail(damaged.damage, damaged.last_good);
         }
+
         // Without a header: cut short or never written is a power cut, other bytes are not.
         let mut reader = LogReader::open_unchecked(self.disk, path)?;
         let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;

@@ -26,12 +26,14 @@ pub(super) fn trim_preallocation(
         if torn.contains(path) {
             continue;
         }
+
         // Premise: only zeros follow the end mark of the last record.
         let file = disk.open(path, Access::Read);
         let end = file.and_then(|file| end_of_records(&*file));
         let Some(end) = end.map_err(StoreError::io("read", path))? else {
             continue;
         };
+
         // Another user's old log may be read only.
         let Ok(mut file) = disk.open(path, Access::ReadWrite) else {
             continue;
@@ -59,6 +61,7 @@ fn end_of_records(file: &dyn DiskFile) -> io::Result<Option<u64>> {
     if last != [0] {
         return Ok(None);
     }
+
     let mut bytes = vec![0; clamp_len(CHUNK, len)];
     let mut end = len;
     while end > 0 {

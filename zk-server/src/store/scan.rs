@@ -118,6 +118,7 @@ impl<'d> LogScan<'d> {
                     }
                 },
             };
+
             match step {
                 Step::Entry => {
                     if self.accept_record() {
@@ -141,15 +142,18 @@ impl<'d> LogScan<'d> {
         let Some(reader) = &self.reader else {
             return false;
         };
+
         let zxid = reader.entry().zxid();
         if zxid <= self.last {
             // before the place to start from, or written twice
             self.skipped += 1;
             return false;
         }
+
         if !is_successor(self.last, zxid) {
             self.gaps.push((self.last, zxid));
         }
+
         self.last = zxid;
         true
     }
@@ -182,6 +186,7 @@ impl<'d> LogScan<'d> {
             },
             _ => true,
         };
+
         Ok(missing.then(|| DamagedFile {
             file,
             damage,
@@ -221,6 +226,7 @@ pub fn records_from(
     let Some(first) = scan.files.first().filter(|f| f.zxid <= after) else {
         return Ok(Vec::new());
     };
+
     scan.last = Zxid(first.zxid.0 - 1);
     let mut records: Vec<(Zxid, Bytes)> = Vec::new();
     let mut bytes = 0;
@@ -230,19 +236,23 @@ pub fn records_from(
             ScanStep::End => break,
             ScanStep::Damaged(_) => return Ok(Vec::new()),
         }
+
         let Some((_, entry)) = scan.entry() else {
             break;
         };
+
         if entry.zxid() <= after {
             records.clear();
             bytes = 0;
         }
+
         bytes += entry.bytes.len() as u64;
         if bytes > limit {
             return Ok(Vec::new());
         }
         records.push((entry.zxid(), Bytes::copy_from_slice(entry.bytes)));
     }
+
     let entries = disk.list(snap_dir).map_err(StoreError::io("list", snap_dir))?;
     let skipped = |zxid: Zxid| {
         zxid > after && zxid < scan.last && records.binary_search_by_key(&zxid, |r| r.0).is_err()

@@ -129,6 +129,7 @@ impl Incoming {
             proto::xerial::MAGIC => Compression::Snappy,
             _ => return Ok(()),
         };
+
         let mut name = self.path.clone().into_os_string();
         name.push(compression.suffix());
         let named = PathBuf::from(name);
@@ -145,6 +146,7 @@ impl Incoming {
         let loaded = snapshot::load(&*self.intake.disk, &self.path, &mut *database)
             .map_err(SnapshotUploadError::NoSnapshot)?;
         let trailer = loaded.trailer;
+
         // 3.8 and older hold no other one than the digest's.
         let digest = trailer.digest.map(|digest| Zxid(digest.zxid));
         let zxid = trailer.last_processed.or(digest).unwrap_or_default();
@@ -152,6 +154,7 @@ impl Incoming {
             let why = format!("no server can go on from its zxid 0x{:x}", zxid.0);
             return Err(SnapshotUploadError::NoSnapshot(why));
         }
+
         let same_digest = database.finish_load(zxid);
         database.committed_mut().set_limit(self.intake.settings.commit_log);
         Ok(Received { database, zxid, nodes: loaded.nodes, longest: loaded.longest, same_digest })

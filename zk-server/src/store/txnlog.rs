@@ -139,9 +139,11 @@ impl TxnLog {
         if let Some(last) = self.last.filter(|last| zxid <= *last) {
             return Err(StoreError::OutOfOrder { zxid, last });
         }
+
         self.batch_first.get_or_insert(zxid);
         push_record(&mut self.batch, record);
         self.last = Some(zxid);
+
         if self.batch.len() >= WRITE_OUT && !self.is_out_of_space {
             match self.write_batch() {
                 // The sync reports it.
@@ -179,6 +181,7 @@ impl TxnLog {
                 self.roll()?;
             }
         }
+
         let (elapsed, bytes) = std::mem::take(&mut self.carried);
         Ok(Synced { zxid: self.last, elapsed, bytes })
     }
@@ -219,6 +222,7 @@ impl TxnLog {
         let Some(first) = self.batch_first else {
             return Ok(());
         };
+
         let mut log = match self.current.take() {
             Some(log) => log,
             None => self.create(first)?,
@@ -229,6 +233,7 @@ impl TxnLog {
             header[4..8].copy_from_slice(&VERSION.to_be_bytes());
             self.batch.splice(0..0, header);
         }
+
         let end = log.position + self.batch.len() as u64;
         let size = padded_size(log.position, end, log.size, self.options.pre_alloc);
         if size > log.size {
@@ -237,9 +242,11 @@ impl TxnLog {
             }
             log.size = size;
         }
+
         if let Err(e) = log.file.write_at(&self.batch, log.position) {
             return Err(self.undo_failed_write(log, "write to", e));
         }
+
         if let Some(writing) = &log.writing {
             if let Err(e) = self.disk.rename(writing, &log.path) {
                 return Err(self.undo_failed_write(log, "rename", e));
@@ -247,6 +254,7 @@ impl TxnLog {
             log.writing = None;
             self.has_new_file = true;
         }
+
         log.unsynced += self.batch.len() as u64;
         log.position = end;
         log.size = log.size.max(end);
@@ -276,6 +284,7 @@ impl TxnLog {
             self.is_out_of_space = true;
             return error;
         }
+
         log.drop_unsynced();
         self.poison(op, &log.path, source)
     }
@@ -290,6 +299,7 @@ impl TxnLog {
             Ok(true) => Err(io::ErrorKind::AlreadyExists.into()),
             Err(e) => Err(e),
         };
+
         match created {
             Ok(file) => Ok(OpenLog {
                 path,
@@ -310,6 +320,7 @@ impl TxnLog {
             log.unsynced = 0;
             return Ok(());
         }
+
         match log.file.sync() {
             Ok(elapsed) => self.carried.0 += elapsed,
             Err(e) => {
@@ -321,6 +332,7 @@ impl TxnLog {
                 return Err(self.poison("sync", &log.path, e));
             }
         }
+
         // A file whose name is lost is lost: its first sync covers the folder.
         if !log.name_synced {
             if let Err(e) = self.disk.sync_dir(&self.dir) {
@@ -329,6 +341,7 @@ impl TxnLog {
             }
             log.name_synced = true;
         }
+
         self.carried.1 += log.unsynced;
         log.unsynced = 0;
         Ok(())
@@ -360,6 +373,7 @@ pub fn padded_size(position: u64, end: u64, size: u64, step: u64) -> u64 {
     if step == 0 {
         return size;
     }
+
     let grow = |position: u64, size: u64| {
         if position + 4096 < size {
             size
@@ -370,6 +384,7 @@ pub fn padded_size(position: u64, end: u64, size: u64, step: u64) -> u64 {
             size + step
         }
     };
+
     // Java pads when the header alone is in the file.
     let header = FILE_HEADER_LEN as u64;
     let size = grow(position.max(header), size.max(header));

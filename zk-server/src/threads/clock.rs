@@ -61,6 +61,7 @@ pub(super) async fn log_clock_jumps(clock: Clock) {
     let mut steps = Steps::default();
     let mut every = tokio::time::interval(Duration::from_secs(1));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         every.tick().await;
         let now = clock.now();
@@ -68,6 +69,7 @@ pub(super) async fn log_clock_jumps(clock: Clock) {
         if clock.now().mono_us - now.mono_us > 100_000 {
             continue;
         }
+
         if let Some(step) = steps.detect_jump(now) {
             tracing::warn!(
                 "The clock of this machine jumped by {}{} ms (it was set, or the machine slept). Sessions \

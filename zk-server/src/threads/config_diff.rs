@@ -20,6 +20,7 @@ pub(super) fn first_difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Op
             }
             Some(_) => {}
         }
+
         let weights = (ours.weight(id), theirs.weight(id));
         if weights.0 != weights.1 {
             return Some(format!("weight.{id} is {} here and {} there", weights.0, weights.1));
@@ -28,6 +29,7 @@ pub(super) fn first_difference(ours: &QuorumConfig, theirs: &QuorumConfig) -> Op
             return Some(format!("server.{id} is in another group there"));
         }
     }
+
     let missing = theirs.servers.iter().find(|s| ours.server(s.id).is_none());
     missing.map(|server| format!("server.{}={server} is there and not here", server.id))
 }

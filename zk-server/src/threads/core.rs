@@ -269,6 +269,7 @@ impl Core {
                 let _ = sender.send(Err("another snapshot is being restored".to_owned()));
                 return receiver;
             }
+
             state.restoring = Some(sender);
             if let Machine::Member(_) = state.machine {
                 let now = self.clock.now();
@@ -278,6 +279,7 @@ impl Core {
                 self.restore_standalone(&mut state, database, &mut after);
             }
         }
+
         self.finish(after);
         receiver
     }
@@ -310,12 +312,15 @@ impl Core {
                     return state.finish_restore(Err(why));
                 }
             };
+
         for output in outputs.drain(..) {
             self.apply_output(state, output, after);
         }
+
         if database.last_zxid() <= last {
             database.continue_at(last.next());
         }
+
         let replacement = Replacement::Snapshot(database.image());
         self.log.push_disk_order(DiskOrder::SetAside { ours, replacement });
         self.log.push_disk_order(DiskOrder::SaveSnapshot(database.image()));
@@ -406,6 +411,7 @@ impl Core {
             }
             return;
         };
+
         let mut outputs = std::mem::take(&mut state.outputs);
         server.handle(now, input, &mut outputs);
         for output in outputs.drain(..) {
@@ -430,6 +436,7 @@ impl Core {
         if let Machine::Member(_) = state.machine {
             return self.step_peer(state, now, PeerInput::Disk(done), after);
         }
+
         match done {
             DiskDone::Logged { zxid } => {
                 self.step_server(state, now, Input::Logged { zxid }, after)
@@ -457,6 +464,7 @@ impl Core {
                 if let Some(server) = peer.server_mut() {
                     server.note_work(took_us);
                 }
+
                 let events = peer.drain_events();
                 let deadline = peer.next_deadline();
                 for event in events {
@@ -487,6 +495,7 @@ impl Core {
         let Some(ensemble) = &self.ensemble else {
             return;
         };
+
         let quorum = &ensemble.quorum;
         match output {
             PeerOutput::Client(output) => self.apply_output(state, output, after),
@@ -572,9 +581,11 @@ impl Core {
         for link in &after.closed {
             link.close();
         }
+
         for conn in &after.touched {
             conn.flush();
         }
+
         for event in after.events {
             if let (CoreEvent::Peer(event), Some(ensemble)) = (&event, &self.ensemble) {
                 ensemble.record_event(event, self.clock.now());
@@ -603,6 +614,7 @@ impl Core {
     pub async fn run_timer(&self) {
         /// Ticks come at least this often: the core detects a stall of the server by their gap.
         const LONGEST_US: u64 = 500_000;
+
         loop {
             let now = self.clock.now().mono_us;
             let at = {
@@ -617,6 +629,7 @@ impl Core {
                 self.armed_us.store(at, Ordering::Relaxed);
                 at
             };
+
             tokio::select! {
                 () = tokio::time::sleep_until(self.clock.instant(at).into()) => {
                     self.feed_input(Input::Tick);

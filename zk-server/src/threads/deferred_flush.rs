@@ -68,13 +68,16 @@ pub(crate) fn flush() {
         deferred.inputs = 0;
         (deferred.log.take(), std::mem::take(&mut deferred.links))
     });
+
     // The disk is the slowest of all: it begins first.
     if let Some(log) = log {
         log.wake();
     }
+
     for link in links.drain(..) {
         link.flush();
     }
+
     // for its capacity
     DEFERRED.with_borrow_mut(|deferred| deferred.links = links);
 }

@@ -68,6 +68,7 @@ pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
             // A disk on a network may keep it waiting. A panic there is logged by the runtime.
             let _ = tokio::task::spawn_blocking(move || jobs.check_disk_space()).await;
         }
+
         if let Some(lasts) = last_warning.wait_to_report(queue.waiting.since(), Instant::now()) {
             tracing::warn!(
                 "The disk of {} has not finished a write of the transaction log for {} s: this \

@@ -95,9 +95,11 @@ impl ElectionMetrics {
                         self.follower_sync_ms.record(ms)
                     }
                 }
+
                 let Some(since) = self.looking_since_us.take() else {
                     return;
                 };
+
                 let ms = now.mono_us.saturating_sub(since) / 1000;
                 self.unavailable_ms.record(ms);
                 if self.leads {
@@ -207,6 +209,7 @@ impl Ensemble {
         if client(&old).as_ref() == Some(&(host.clone(), port)) {
             return;
         }
+
         let any = host == "0.0.0.0" || host == "::";
         self.client.send_replace(Some(ClientPort {
             key: "clientPort",
@@ -237,10 +240,12 @@ impl Ensemble {
         let Ok(theirs) = QuorumConfig::from_text("a notification", config, true) else {
             return;
         };
+
         let ours = self.view();
         if theirs.servers.is_empty() || Zxid(theirs.version) != ours.version() {
             return;
         }
+
         let mut logged = self.differences.lock().unwrap_or_else(PoisonError::into_inner);
         match config_diff::first_difference(ours.config(), &theirs) {
             None => {

@@ -35,6 +35,7 @@ pub(super) fn report(event: CoreEvent, ensemble: Option<&Ensemble>, now: Now) {
     if let (CoreEvent::Peer(event), Some(ensemble)) = (&event, ensemble) {
         record_role(event, ensemble, now);
     }
+
     match event {
         CoreEvent::Server(event) | CoreEvent::Peer(PeerEvent::Server(event)) => {
             report_server(&event)
@@ -78,9 +79,11 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
         }
         _ => return false,
     };
+
     if server.is_some_and(|id| ensemble.is_member(id)) {
         return false;
     }
+
     let warnings = &ensemble.host_warnings;
     warnings.warn(peer.ip(), now.mono_us, &line, why);
     true
@@ -254,6 +257,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
                 zab::event::Sync::Snap => format!("Getting a snapshot from {from}"),
             };
             tracing::info!("{what}, {}, as of zxid 0x{zxid:x}", name(leader.id()));
+
             if *sync != zab::event::Sync::Diff && ours > zxid {
                 tracing::warn!(
                     "Transactions of this server up to 0x{ours:x} that come after 0x{zxid:x} are dropped: \

@@ -162,6 +162,7 @@ impl Jobs {
         let Some(change) = self.space.check_disks() else {
             return;
         };
+
         self.core.set_disk_full(change.shortage.is_some());
         let folder = change.folder.display();
         let free = proto_runtime::process::disk_space::format_megabytes(change.free);
@@ -170,6 +171,7 @@ impl Jobs {
             tracing::info!("{sentence}");
             return history::record(Event::new(Kind::Disk, &format!("{sentence}.")));
         };
+
         let sentence = format!(
             "The disk of {folder} is full: {free} are free, and {shortage}. Writes that need more room are refused, in an \
              ensemble once no quorum has room."
@@ -219,6 +221,7 @@ impl Jobs {
             }
             !is_late
         });
+
         for link in given_up {
             tracing::warn!(
                 "The log cannot be read for a learner while the disk hangs: it gets a snapshot"
@@ -239,6 +242,7 @@ impl Jobs {
             }
             Job::ReadLog { link, .. } => (Vec::new(), job, Some(link)),
         };
+
         self.reads().extend(link.map(|link| (link, Instant::now())));
         let jobs = self.clone();
         let thread = std::thread::Builder::new().name("snap".to_owned());
@@ -272,6 +276,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
     if let Job::Snapshot { image, .. } = &job {
         tracing::info!("Snapshotting: 0x{:x}", image.0.zxid().0);
     }
+
     let snapshots = job.snapshots();
     let (done, result) = match &snapshots {
         Some(snapshots) if !jobs.space.has_room_for_snapshot() => {
@@ -279,6 +284,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
         }
         _ => job.run(),
     };
+
     let wanted = sender.as_ref().and(snapshots);
     let result = match (sender, wanted, result) {
         (Some(sender), Some(snapshots), result) => {
@@ -286,6 +292,7 @@ fn run_job(job: Job, sender: Option<SnapshotSender>, jobs: &Jobs) {
         }
         (.., result) => result,
     };
+
     match result {
         Ok(None) => {}
         Ok(Some(written)) => {
@@ -333,12 +340,14 @@ fn note_snapshot(written: &Written, begun: Instant, jobs: &Jobs) {
     if jobs.purges.is_on && jobs.space.free_and_shortage().1.is_some() {
         jobs.queue.purge();
     }
+
     {
         let mut metrics = jobs.queue.metrics();
         metrics.snapshot_ms.record(millis(begun.elapsed()));
         metrics.last_snapshot =
             Some((written.zxid, proto_runtime::process::clock::now_ms() / 1000));
     }
+
     tracing::info!(
         "Snapshot {} taken in {} ms",
         written.path.display(),

@@ -34,6 +34,7 @@ pub(super) fn start(config: &Config, core: &Arc<Core>) {
     let Some(kerberos) = &config.access.logins.kerberos else {
         return;
     };
+
     let (sender, mut tickets) = mpsc::channel(MAX_WAITING_TICKETS);
     core.send_tickets_to(sender);
     let account = kerberos.account.clone();

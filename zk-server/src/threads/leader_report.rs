@@ -75,6 +75,7 @@ impl LeaderReport {
         let (Some(previous), Some((reason, since_us))) = (previous, self.ended.take()) else {
             return Some(format!("{is}, in epoch 0x{epoch:x}: the first that this process knows."));
         };
+
         let change = match previous {
             _ if previous == (leader, epoch) => "as before".to_owned(),
             (former, _) if former == leader => "elected again".to_owned(),

@@ -255,6 +255,7 @@ impl LogQueue {
         if ends && std::mem::replace(&mut orders.is_last, true) {
             return false;
         }
+
         while orders.waiting.is_empty() {
             if self.stop.load(Ordering::Relaxed) {
                 return false;
@@ -262,6 +263,7 @@ impl LogQueue {
             orders.idle = true;
             orders = self.came.wait(orders).unwrap_or_else(PoisonError::into_inner);
         }
+
         orders.idle = false;
         orders.note_arrivals();
         std::mem::swap(&mut orders.waiting, batch);
@@ -313,6 +315,7 @@ impl LogThread {
         let log = worker.synced_log().clone();
         let purges = settings.purges.clone();
         let jobs = Jobs::new(core.clone(), queue.clone(), log, space, purges);
+
         // Set only once: a second thread would be a second owner of the files.
         let _ = queue.jobs.set(Arc::downgrade(&jobs));
         let files = Files {
@@ -360,6 +363,7 @@ impl Files {
             }
             self.beside.queue.note_times(&mut arrivals, taken);
         }
+
         // Snapshots that are being written end with the process, and the next start removes them.
         if let Err(error) = self.worker.close() {
             exit_on_log_error(&error);
@@ -399,6 +403,7 @@ impl Files {
                 }
             }
         }
+
         self.write(done)?;
         if purge {
             self.beside.jobs.purge();
@@ -434,6 +439,7 @@ impl Files {
         let Some(files) = &self.settings.dynamic else {
             return;
         };
+
         let written = if active {
             files.write_active(view.config())
         } else {
@@ -479,6 +485,7 @@ impl JobRunner for Reports {
             MAX_AGE_HOURS / 24,
             shell_word(&path)
         );
+
         if *is_outdated {
             tracing::info!(
                 "The snapshot changes or deletes {znodes} znode(s) of this server. {copy}"
@@ -500,12 +507,14 @@ impl JobRunner for Reports {
         if std::mem::take(&mut self.is_out_of_room) {
             tracing::info!("The transaction log is written again");
         }
+
         {
             let mut metrics = self.queue.metrics();
             metrics.fsync_ms.record(millis(sync.elapsed));
             metrics.batch_size.record(records);
             metrics.slow_syncs += u64::from(slow);
         }
+
         if slow {
             tracing::warn!(
                 "fsync-ing the write ahead log in {} took {}ms which will adversely effect \
@@ -521,6 +530,7 @@ impl JobRunner for Reports {
         if self.jobs.space.is_ignored() || self.queue.stop.load(Ordering::Relaxed) {
             return false;
         }
+
         let is_first = !std::mem::replace(&mut self.is_out_of_room, true);
         if is_first {
             tracing::error!(
@@ -528,12 +538,14 @@ impl JobRunner for Reports {
                  -n 3 removes snapshots and logs that no start needs. No restart is needed"
             );
         }
+
         // It is no disk that hangs.
         let was_syncing = self.queue.waiting.since().is_some();
         // Other orders may be in the middle of replacing files.
         if was_syncing && is_first {
             self.jobs.purge_if_enabled();
         }
+
         self.queue.waiting.end();
         self.jobs.check_disk_space();
         std::thread::sleep(ROOM_INTERVAL);

@@ -36,18 +36,21 @@ pub(super) async fn build_core(
     let Some(me) = config.server_id.map(ServerId) else {
         return Err(unexpected_error("myid file is missing.".to_owned()));
     };
+
     tracing::info!(target: STARTUP, "Starting quorum peer, myid={me}");
     let epochs =
         worker.load_epochs(loaded.found.zxid).map_err(|error| prepare::store_error(&error))?;
     for note in &epochs.notes {
         tracing::warn!(target: STARTUP, "{note}");
     }
+
     tracing::info!(
         "currentEpoch {}, acceptedEpoch {}, last zxid 0x{:x}",
         epochs.current,
         epochs.accepted,
         loaded.found.zxid.0
     );
+
     let active = View::new(config.members.quorum.clone());
     let start = PeerStart {
         database: loaded.database,
@@ -56,6 +59,7 @@ pub(super) async fn build_core(
         active: active.clone(),
         seen: config.members.last_seen.clone().map(View::new),
     };
+
     let tls = PeerTls::new(config).map_err(unexpected_error)?.map(Arc::new);
     if let Some(tls) = &tls {
         tls.watch_certificates();
@@ -66,6 +70,7 @@ pub(super) async fn build_core(
             }
         });
     }
+
     let quorum = Arc::new(QuorumNet::new(
         quorum_net_settings(config, me, tls.clone()),
         active.clone(),
@@ -78,11 +83,13 @@ pub(super) async fn build_core(
     let peer = Peer::new(peer_settings(config, me), start, clock.now());
     let core = Arc::new(Core::for_member(peer, ensemble, clock, queue));
     quorum.attach_core(&core);
+
     if let Some(path) = &config.ensemble.oracle {
         oracle::spawn_watcher(path.clone(), &core).map_err(|error| {
             unexpected_error(format!("cannot start the oracle's thread: {error}"))
         })?;
     }
+
     let weak_core = Arc::downgrade(&core);
     let forward = move |event| {
         if let Some(core) = weak_core.upgrade() {
@@ -97,10 +104,12 @@ pub(super) async fn build_core(
             });
         }
     };
+
     elections
         .start(forward)
         .await
         .map_err(|message| StartError { message, exit_code: ELECTION_PORT })?;
+
     // It is only listened on while this server leads, which may be in a month. A look-up may take long.
     let quorum_port = tokio::spawn(async move {
         if let Some(why) = quorum.bind_failure().await {
@@ -196,6 +205,7 @@ fn quorum_net_settings(
 ) -> QuorumNetSettings {
     /// Maximum size of a packet without its record.
     const EXTRA: usize = 1 << 20;
+
     let ensemble = &config.ensemble;
     let ticks = |ticks: u32| Duration::from_millis(tick_ms(config).saturating_mul(ticks.into()));
     QuorumNetSettings {

@@ -15,6 +15,7 @@ pub(super) fn write(net: &Net, out: &mut dyn Write) -> io::Result<()> {
         )?,
         None => writeln!(out, "Transaction log: {orders} orders wait")?,
     }
+
     if let Some(peer) = net.core.peer_status() {
         let leader = peer.leader.map_or("none".to_owned(), |id| id.to_string());
         writeln!(

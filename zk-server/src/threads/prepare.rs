@@ -46,6 +46,7 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
     let begun = Instant::now();
     let store =
         Store::open(Arc::new(RealDisk), store_config(config)).map_err(|e| folder_error(&e))?;
+
     // Before the log is read: what another server is writing looks like a torn end.
     let folders =
         FolderLock::acquire(&store_config(config)).map_err(|error| store_error(&error))?;
@@ -53,6 +54,7 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
     let open = if others.is_empty() { Worker::open } else { Worker::open_member };
     let (worker, loaded) =
         open(store, database_settings(config)).map_err(|error| store_error(&error))?;
+
     if let Some(damage) = &loaded.damage {
         tracing::error!(
             target: STARTUP,
@@ -61,13 +63,16 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
             others.join(", ")
         );
     }
+
     let found = &loaded.found;
     if found.zxid.0 < 0 && !config.members.distributed {
         return Err(empty_data_dir_error(config));
     }
+
     for note in &found.notes {
         tracing::warn!(target: STARTUP, "{note}");
     }
+
     let ms = |took: Duration| u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
     let startup = Startup {
         load_ms: ms(begun.elapsed()),
@@ -76,6 +81,7 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
         replay_ms: ms(found.replay_took),
         snapshot: found.snapshot.as_deref().and_then(snapshot_zxid_and_time),
     };
+
     tracing::info!(
         "Snapshot loaded in {} ms, highest zxid is 0x{:x}, {} transactions replayed",
         startup.load_ms,
@@ -153,6 +159,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
     let member = config.members.distributed;
     let access = &config.access;
     let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
+
     Settings {
         // A server that is alone numbers its sessions from 1, whatever myid says, in Java too.
         server_id: ServerId(if config.members.distributed {
@@ -230,6 +237,7 @@ pub fn folder_warnings(config: &Config) -> Vec<Problem> {
     if config.data_log_dir != config.data_dir {
         folders.push(("dataLogDir", &config.data_log_dir));
     }
+
     for (key, folder) in folders {
         let (scope, why) = if is_tmpfs(folder) {
             (Scope::Machine, "is in memory (tmpfs) and is lost when the machine stops")

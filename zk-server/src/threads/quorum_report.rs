@@ -65,6 +65,7 @@ impl QuorumReport {
                 Some(Line::Info(format!("There is a leader after {seconds} s")))
             });
         };
+
         let reachable = reachability.reachable_voters(since, now_us);
         if reachability.view.is_quorum(&reachable) {
             let due = self.stuck.map(|(_, logged_at)| logged_at + WARN_AGAIN_US);
@@ -76,14 +77,17 @@ impl QuorumReport {
             }
             return self.quorum_back_line(reachability, now_us, &reachable);
         }
+
         let logged_at = self.lost.map(|(_, logged_at)| logged_at);
         let due = logged_at.map_or(since + WARN_AFTER_US, |logged_at| logged_at + WARN_AGAIN_US);
         if now_us < due {
             return None;
         }
+
         let begun = self.lost.map_or(since, |(begun, _)| begun);
         self.lost = Some((begun, now_us));
         let text = reachability.no_quorum_text(&reachable, begun, now_us);
+
         // The server that starts first has to wait for the second. That becomes a warning with the next line.
         let is_first =
             reachability.contacts.iter().all(|contact| contact.last_message_at.is_none());
@@ -140,6 +144,7 @@ impl Reachability<'_> {
             .filter(|id| !reachable.contains(id))
             .map(|id| self.describe_missing(*id, now_us))
             .collect();
+
         format!(
             "No quorum for {} s, clients wait: {}; not heard: {}",
             (now_us - begun) / 1_000_000,
@@ -152,6 +157,7 @@ impl Reachability<'_> {
         let Some(contact) = self.contacts.iter().find(|contact| contact.server == id) else {
             return format!("server {id}");
         };
+
         let ago = |at: u64| now_us.saturating_sub(at) / 1_000_000;
         let addresses: Vec<String> = contact.addresses.iter().map(ToString::to_string).collect();
         let at = addresses.join("|");
@@ -186,10 +192,12 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
         let Some(ensemble) = core.ensemble() else {
             return;
         };
+
         let looking_since = ensemble.metrics().looking_since_us();
         if looking_since.is_none() && report.lost.is_none() && report.stuck.is_none() {
             continue;
         }
+
         let view = ensemble.view();
         let reachability = Reachability {
             me: ensemble.me(),
@@ -197,12 +205,14 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
             contacts: &ensemble.election.contacts(),
             looking_since,
         };
+
         let has_warned = report.lost.is_some() || report.stuck.is_some();
         let line = report.next_line(reachability, clock.now().mono_us);
         // The history gets the beginning and the end.
         if let (Some(Line::Warn(text)), false) | (Some(Line::Info(text)), _) = (&line, has_warned) {
             history::record(history::Event::new(Kind::Ensemble, &format!("{text}.")));
         }
+
         match line {
             Some(Line::Warn(text)) => tracing::warn!("{text}"),
             // The console shows the warning, so it must also show that the problem has ended.

@@ -65,6 +65,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     for warning in folder_warnings(&config) {
         tracing::warn!(target: STARTUP, "{warning}");
     }
+
     check_keytabs(&config).map_err(unexpected_error)?;
     let RestoredState { mut worker, loaded, folders, startup } = prepare::load_database(&config)?;
     let secure = Secure::new(&config).map_err(unexpected_error)?;
@@ -73,6 +74,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
             tracing::warn!(target: STARTUP, "{warning}");
         }
     }
+
     let secure_client = match &config.tls.port {
         Some(port) => Some(listener::bind(port).await.map_err(unexpected_error)?),
         None => None,
@@ -82,10 +84,12 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         None if config.members.distributed || secure_client.is_some() => None,
         None => return Err(no_port_error(&config)),
     };
+
     let bound = ClientPortBound::default();
     bound.set(address_of(client.as_ref()));
     let secure_bound = ClientPortBound::default();
     secure_bound.set(address_of(secure_client.as_ref()));
+
     let admin = bind_admin(&config).await;
     let queue = Arc::new(LogQueue::default());
     super::why::open_history(&config);
@@ -97,6 +101,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         let server = Server::new(prepare::core_settings(&config), loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))
     };
+
     kerberos::start(&config, &core);
     let intake = worker.snapshot_upload();
     let settings = LogSettings {
@@ -107,6 +112,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         },
         min_free: config.files.disk_min_free,
     };
+
     let log = LogThread::start(worker, core.clone(), queue.clone(), settings)
         .map_err(|error| unexpected_error(format!("cannot start the log thread: {error}")))?;
     let net = Arc::new(Net {
@@ -148,6 +154,7 @@ fn dynamic_files(config: &Config, file: Option<PathBuf>) -> Option<DynamicFiles>
     if !members.distributed || !config.core.reconfig_enabled {
         return None;
     }
+
     let files = DynamicFiles::new(file, me);
     if members.in_config {
         if let Err(error) = files.backup() {
@@ -180,6 +187,7 @@ async fn run(
     tokio::spawn(clock::log_clock_jumps(clock));
     tokio::spawn(net.log.clone().expire_hourly());
     scrub::start(net);
+
     let files = net.clone();
     tokio::spawn(async move {
         disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await
@@ -194,17 +202,20 @@ async fn run(
     if net.core.ensemble().is_none() {
         events::report_writes_begin(ServerId(0));
     }
+
     if let Some(listener) = admin {
         tokio::spawn(http::serve(listener, net.clone()));
     }
     if net.config.metrics.prometheus {
         monitor::serve(net).await;
     }
+
     monitor::start_exporters(net);
     let files = &net.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
     let interval = format_hours(files.purge_interval_ms);
     tracing::info!("autopurge.purgeInterval set to {interval}");
+
     if files.purge_interval_ms > 0 {
         let log = net.log.clone();
         tokio::spawn(purge(purge_interval(&net.config), move || log.purge()));
@@ -228,15 +239,18 @@ async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
     let Some(ensemble) = net.core.ensemble() else {
         return;
     };
+
     let mut addresses = ensemble.client_addresses();
     while addresses.changed().await.is_ok() {
         let Some(port) = addresses.borrow_and_update().clone() else {
             continue;
         };
+
         // zoo.cfg may have named it before the configuration did
         if net.bound.get() == Some(port.port) {
             continue;
         }
+
         match listener::bind(&port).await {
             Ok(listener) => {
                 net.bound.set(address_of(Some(&listener)));
@@ -282,6 +296,7 @@ async fn bind_admin(config: &Config) -> Option<http::Port> {
         tracing::info!("The AdminServer is off (admin.enableServer=false)");
         return None;
     }
+
     match http::bind(admin).await {
         Ok(listener) => {
             tracing::info!(

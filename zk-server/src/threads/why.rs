@@ -103,6 +103,7 @@ fn explain(
             return answer;
         }
     };
+
     let is_znode = matches!(question, Question::Znode(_));
     // The history has more to say about an expiry.
     let is_known = |one: &Match| {
@@ -118,6 +119,7 @@ fn explain(
         let sentence = format!("{sentence} (zxid 0x{:x}).", one.header.zxid);
         Entry::new(one.header.time, TRANSACTION_LOG, kind, &sentence)
     });
+
     let entries = entries.collect();
     answer.merge(Answer::new(entries));
     let mut newest_first = found.matches.iter().rev();
@@ -126,6 +128,7 @@ fn explain(
         let session = Question::Session(expiry.header.client_id);
         answer.merge(Answer::new(recorded(&session)));
     }
+
     if found.matches.is_empty() {
         let since = found.since_ms.map(|ms| format!(" since {}", text::format_time(ms)));
         answer.add_note(&format!(
@@ -133,6 +136,7 @@ fn explain(
             since.unwrap_or_default()
         ));
     }
+
     if found.is_partial {
         answer.add_note("Older transaction logs were not searched: zkWhy.sh searches all.");
     }

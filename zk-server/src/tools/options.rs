@@ -69,6 +69,7 @@ pub(super) fn parse(command: &mut Command, args: &[String]) -> Result<ArgMatches
         if error.kind() != ErrorKind::InvalidValue {
             return Err(OptionError::Unrecognized(word.clone()));
         }
+
         if args.get(at + 1).is_none_or(|next| next.starts_with('-')) {
             let option = &respelled[at];
             let long =
@@ -77,6 +78,7 @@ pub(super) fn parse(command: &mut Command, args: &[String]) -> Result<ArgMatches
             return Err(OptionError::MissingValue(letter.unwrap_or_default()));
         }
     }
+
     let matches = command.try_get_matches_from_mut(respelled);
     matches.map_err(|_| OptionError::Unrecognized(args.join(" ")))
 }
@@ -93,6 +95,7 @@ fn respell(command: &Command, word: &str) -> Result<String, OptionError> {
         Some(exact) => vec![exact],
         None => options().filter(|(long, _)| long.starts_with(name)).collect(),
     };
+
     match found[..] {
         [(long, arg)] if arg.get_action().takes_values() => Ok(format!("--{long}{value}")),
         [(long, _)] => Ok(format!("--{long}")),

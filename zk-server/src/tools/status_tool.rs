@@ -23,6 +23,7 @@ pub(super) fn run(
     if let Err(error) = proto_runtime::logging::init_for_tool() {
         err!("{error}");
     }
+
     let program = Program { name, print_version };
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {

@@ -55,6 +55,7 @@ impl AclList {
                 world |= acl.perms;
             }
         }
+
         list.world = world;
         list.empty = empty;
         list
@@ -98,6 +99,7 @@ pub fn skip_list<'a>(r: &mut Reader<'a>) -> Result<Option<&'a [u8]>, ReadError> 
     if all.starts_with(open) {
         return r.take(open.len()).map(Some);
     }
+
     let start = r.position();
     let n = r.i32()?;
     if n == -1 {
@@ -106,6 +108,7 @@ pub fn skip_list<'a>(r: &mut Reader<'a>) -> Result<Option<&'a [u8]>, ReadError> 
     if n < 0 {
         return Err(ReadError::BadLength(n.into()));
     }
+
     for _ in 0..n {
         Acl::read(r)?;
     }

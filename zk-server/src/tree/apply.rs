@@ -108,6 +108,7 @@ impl DataTree {
                 Ok(Stat::default())
             }
         };
+
         match done {
             Ok(stat) => applied.stat = stat,
             Err(err) => applied.err = err.code(),

@@ -117,11 +117,13 @@ impl Buckets {
                 self.len -= 1;
                 break;
             }
+
             if bucket.passed == 0 {
                 return;
             }
             at = self.next_bucket(at);
         }
+
         let mut passed = own;
         while passed != at {
             self.buckets[passed].passed -= 1;

@@ -166,6 +166,7 @@ impl Chunk {
         } else {
             self.waste += record.bytes_len();
         }
+
         let record = &mut self.records[slot];
         record.at = 0;
         record.name_len = 0;
@@ -182,6 +183,7 @@ impl Chunk {
         if owner != 0 {
             flags |= OWNED;
         }
+
         let owner = owner.to_be_bytes();
         let owner = if flags & OWNED == 0 { &[] } else { &owner[..] };
         let data = data.unwrap_or_default();
@@ -201,6 +203,7 @@ impl Chunk {
             }
             at
         };
+
         let record = &mut self.records[slot];
         // `make_room` and the number of slots keep it small
         record.at = at as u16;
@@ -217,10 +220,12 @@ impl Chunk {
         if self.text.capacity() - self.text.len() >= more {
             return;
         }
+
         let spare = self.text.len() / 8;
         if self.waste <= spare {
             return self.text.reserve_exact(more.max(spare));
         }
+
         let mut text = Vec::with_capacity(self.text.len() - self.waste + more);
         for record in &mut self.records {
             if !record.has_flag(IS_SEPARATE) {
@@ -230,6 +235,7 @@ impl Chunk {
                 text.extend_from_slice(&self.text[at..at + len]);
             }
         }
+
         self.text = text;
         self.waste = 0;
     }
@@ -327,6 +333,7 @@ impl NodeMut<'_> {
         self.cversion = stat.cversion;
         self.aversion = stat.aversion;
         self.pzxid = stat.pzxid;
+
         if self.view().owner() != stat.ephemeral_owner {
             let old = self.view();
             let name = old.name().to_owned();
@@ -354,6 +361,7 @@ impl NodeMut<'_> {
         if new.len() != record.data_len() {
             return false;
         }
+
         let at = usize::from(record.at);
         let end = record.bytes_len();
         let bytes = if record.has_flag(IS_SEPARATE) {
@@ -364,6 +372,7 @@ impl NodeMut<'_> {
         } else {
             &mut self.chunk.text[at..at + end]
         };
+
         bytes[end - new.len()..].copy_from_slice(new);
         match data {
             Some(_) => record.flags &= !NULL_DATA,

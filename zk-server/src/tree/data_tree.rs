@@ -97,6 +97,7 @@ impl DataTree {
         let id = self.nodes.insert(parent, path, data, acl, &stat, crc.prefix);
         self.digest = self.digest.wrapping_add(crc.whole.into());
         self.data_size += (path.len() + data.map_or(0, <[u8]>::len)) as i64;
+
         let owner = stat.ephemeral_owner;
         match self.types.classify(owner) {
             EphemeralType::Container => drop(self.containers.insert(id)),
@@ -207,6 +208,7 @@ impl DataTree {
             self.acls.remove_use(old);
             return Err(ErrorCode::NodeExists);
         }
+
         let acl = self.acls.intern(txn.acl);
         // On replay over a snapshot that was taken meanwhile the parent may be ahead already.
         let cversion = match txn.parent_cversion {
@@ -219,6 +221,7 @@ impl DataTree {
                 stat.pzxid = at.zxid;
             });
         }
+
         let stat = new_stat(at, owner_of(txn.kind, at.session));
         let id = self.link_node(parent, path, data, acl, stat);
         self.update_quota_on_create(path, data);
@@ -247,20 +250,24 @@ impl DataTree {
         if zxid > self.nodes.get(parent).stat().pzxid {
             self.update_stat(parent, parent_path, |stat| stat.pzxid = zxid);
         }
+
         let id = match self.nodes.find(path) {
             Some(id) if id != ROOT => id,
             _ => return Err(ErrorCode::NoNode),
         };
+
         // Only a damaged log deletes a node that has children; they cannot stay without it.
         let below: Vec<NodeId> = self.nodes.arena().children(id).collect();
         for child in below {
             let path = self.nodes.arena().path_of(child);
             self.delete(&path, zxid, observer).ok();
         }
+
         let acl = self.acls.get(self.nodes.get(id).acl);
         let has_ttl = self.has_ttl(self.nodes.get(id).stat().ephemeral_owner);
         let bytes = self.unlink_node(id, path);
         self.update_quota_on_delete(path, bytes);
+
         let parent_path = if parent_path.is_empty() { "/" } else { parent_path };
         let parent_acl = self.acls.get_ref(self.nodes.get(parent).acl);
         let deleted = Changed { path, acl: &acl, bytes: 0, has_ttl };
@@ -281,6 +288,7 @@ impl DataTree {
         self.digest = self.digest.wrapping_sub(self.digest_share(path, node));
         self.data_size -= path.len() as i64 + bytes;
         self.acls.remove_use(acl);
+
         match self.types.classify(owner) {
             EphemeralType::Container => drop(self.containers.remove(&id)),
             EphemeralType::Ttl => drop(self.ttls.remove(&id)),
@@ -294,6 +302,7 @@ impl DataTree {
             }
             EphemeralType::Void => {}
         }
+
         self.nodes.remove(id);
         bytes
     }
@@ -319,12 +328,14 @@ impl DataTree {
                 ..node.stat()
             });
         });
+
         let bytes = data.map_or(0, <[u8]>::len);
         let grown = bytes as i64 - old_len;
         self.data_size += grown;
         if let Some(quota) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(quota, 0, grown);
         }
+
         let node = self.nodes.get(id);
         let changed = Changed {
             path,
@@ -398,6 +409,7 @@ impl DataTree {
                 }
             }
         }
+
         if let Some(prefix) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(prefix, 1, data.map_or(0, <[u8]>::len) as i64);
         }

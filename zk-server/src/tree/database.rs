@@ -97,6 +97,7 @@ impl Database {
         self.last_zxid = zxid.0;
         self.committed.reset_to(zxid);
         self.tree.acls.purge_unused();
+
         // A snapshot of 3.4 has no config node (Java: `createConfigNode`).
         self.add_config_node();
         self.find_quotas();
@@ -136,6 +137,7 @@ impl Database {
         let Some(top) = self.tree.find(quota::ROOT) else {
             return;
         };
+
         let limits: Vec<String> = self
             .tree
             .arena()
@@ -143,6 +145,7 @@ impl Database {
             .filter(|&id| self.tree.node(id).name() == quota::LIMITS_NODE.as_bytes())
             .map(|id| self.tree.arena().path_of(id))
             .collect();
+
         for path in limits {
             if let Some(subtree) = path::parent(&path).strip_prefix(quota::ROOT) {
                 self.tree.quotas.insert(subtree);
@@ -167,6 +170,7 @@ impl Database {
         // Local sessions have no CreateSession, but their writes are here.
         let session = SessionId(header.client_id);
         self.note_session(session);
+
         match body {
             Body::CreateSession { timeout } => {
                 Arc::make_mut(&mut self.sessions).insert(session, timeout);
@@ -176,12 +180,14 @@ impl Database {
             }
             _ => {}
         }
+
         let at = TxnStamp { session, zxid: header.zxid, time: header.time };
         let applied = self.tree.apply(header.op, &body, at, observer)?;
         self.last_zxid = self.last_zxid.max(header.zxid);
         let (count, bytes) = self.since_snapshot;
         self.since_snapshot = (count + 1, bytes + record.len() as u64);
         self.note_digest(header.zxid);
+
         if self.expected.is_some() {
             self.compare_with_snapshot(header.zxid);
         } else if let (Some(logged), Some(actual)) = (digest, self.tree.digest()) {
@@ -216,6 +222,7 @@ impl Database {
         if zxid < expected.zxid {
             return true;
         }
+
         self.expected = None;
         let same = zxid > expected.zxid
             || expected.version != digest::VERSION
@@ -349,10 +356,12 @@ impl ImageSink for Database {
         self.begin_load();
         let acl = self.tree.acls.key_for_loaded(node.acl);
         self.tree.acls.add_use(acl);
+
         let Some(slash) = node.path.rfind('/') else {
             if !node.path.is_empty() {
                 return Err(format!("path \"{}\" does not start with /", node.path));
             }
+
             let prefix = self.tree.prefix_crc("", node.data);
             let root = super::nodes::ROOT;
             self.tree.update(root, "", |root| {
@@ -363,16 +372,19 @@ impl ImageSink for Database {
             });
             return Ok(());
         };
+
         // It would be written as "/", which is the end of the nodes.
         if node.path == "//" {
             return Err("a child of the root has no name".to_owned());
         }
+
         let parent = self.tree.find(&node.path[..slash]).ok_or_else(|| {
             format!("the parent of \"{}\" is missing from the snapshot", node.path)
         })?;
         if self.tree.find(node.path).is_some() {
             return Err(format!("\"{}\" is in the snapshot twice", node.path));
         }
+
         self.tree.link_node(parent, node.path, node.data, acl, node.stat);
         Ok(())
     }

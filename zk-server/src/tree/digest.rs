@@ -60,6 +60,7 @@ pub fn prefix_crc(path: &str, data: &[u8]) -> u32 {
         bytes[middle..end].copy_from_slice(data);
         return crc_padded(0, &mut bytes[..end], zeros);
     }
+
     let mut crc = Hasher::new();
     crc.update(path.as_bytes());
     crc.update(data);
@@ -70,6 +71,7 @@ pub fn prefix_crc(path: &str, data: &[u8]) -> u32 {
 pub fn finish(prefix: u32, stat: &StatPersisted) -> u32 {
     /// Before its 60 bytes.
     const ZEROS: usize = 4;
+
     let mut bytes = [0u8; CRC_BLOCK_BYTES];
     let mut at = ZEROS;
     let mut put = |b: &[u8]| {

@@ -39,6 +39,7 @@ impl EphemeralTypes {
                 return EphemeralType::Ttl;
             }
         }
+
         match owner {
             CONTAINER_OWNER => EphemeralType::Container,
             0 => EphemeralType::Void,

@@ -83,6 +83,7 @@ impl ImageSource for Frozen {
                     Err(_) => path.push_str(&String::from_utf8_lossy(node.name())),
                 }
             }
+
             each(ImageNode {
                 path: &path,
                 data: node.data(),

@@ -65,6 +65,7 @@ impl Index {
             if part.has_room() {
                 return part.insert(hash, id);
             }
+
             let count = part.count();
             if count < self.buckets || self.same[at] == MAX_BITS {
                 let old = std::mem::replace(part, Buckets::new(2 * count));
@@ -86,6 +87,7 @@ impl Index {
             self.which = self.which.iter().flat_map(|&part| [part; 2]).collect();
             self.bits = bits;
         }
+
         // All hashes first: each is somewhere else in memory, and a processor waits for many of them at once
         // when it has nothing else to do between.
         let all: Vec<(u32, u32)> = old.iter().map(|id| (hash_of(id), id)).collect();
@@ -96,6 +98,7 @@ impl Index {
                 _ => other.insert(hash, id),
             }
         }
+
         // The numbers of both lie side by side, those of the new one behind.
         let span = 1 << (self.bits - bits);
         let first = self.directory_slot(hash) & !(2 * span - 1);

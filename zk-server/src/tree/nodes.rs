@@ -71,6 +71,7 @@ impl Arena {
             chain.push(at);
             at = NodeId(self.get(at).parent);
         }
+
         let mut path = Vec::new();
         for &id in chain.iter().rev() {
             path.push(b'/');
@@ -141,6 +142,7 @@ impl Nodes {
             free: NONE,
             used: 0,
         };
+
         let root = nodes.allocate_slot();
         let mut node = nodes.arena.get_mut(root);
         node.init(&StatPersisted::default(), b"", Some(b""));
@@ -212,6 +214,7 @@ impl Nodes {
         let mut above = self.arena.get_mut(parent);
         let next = std::mem::replace(&mut above.first_child, id.0);
         above.children += 1;
+
         let last = match next {
             NONE => id.0,
             next => std::mem::replace(&mut self.arena.get_mut(NodeId(next)).prev, id.0),
@@ -224,6 +227,7 @@ impl Nodes {
         node.parent = parent.0;
         node.next = next;
         node.prev = last;
+
         let arena = &self.arena;
         self.index.insert(hash, id.0, |id| arena.get(NodeId(id)).hash);
         id
@@ -240,6 +244,7 @@ impl Nodes {
         node.clear(self.free);
         self.free = id.0;
         self.used -= 1;
+
         let mut above = self.arena.get_mut(NodeId(parent));
         above.children -= 1;
         let first = above.first_child;
@@ -248,6 +253,7 @@ impl Nodes {
         } else {
             self.arena.get_mut(NodeId(prev)).next = next;
         }
+
         match next {
             // It was the last: the first one names the new last.
             NONE if first != id.0 => self.arena.get_mut(NodeId(first)).prev = prev,

@@ -82,6 +82,7 @@ impl StatsTrack {
     /// Whether it is the text of a quota, or nothing (Java: `StatsTrack.isValidStatsData`).
     pub fn is_valid(data: &[u8]) -> bool {
         const SEPARATORS: [char; 2] = [',', ';'];
+
         let text = String::from_utf8_lossy(data);
         let text = text.trim_end_matches(SEPARATORS);
         let is_number = |value: &str| value.is_empty() || value.parse::<i64>().is_ok();

@@ -167,6 +167,7 @@ impl<'a> Body<'a> {
             }
             Err(e) => return Err(e.into()),
         };
+
         Ok(Self::Create(Create {
             path,
             data,

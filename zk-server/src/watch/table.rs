@@ -199,6 +199,7 @@ impl Watches {
                 return Err(Full);
             }
         }
+
         let slot = match found {
             Some(slot) => slot,
             None => {
@@ -219,12 +220,14 @@ impl Watches {
         if before == after {
             return;
         }
+
         self.paths[slot as usize].watchers.set(watcher, after);
         let count = |modes: u8, mask: u8| usize::from(modes & mask != 0);
         self.data_count =
             self.data_count + count(after, Mode::ON_DATA) - count(before, Mode::ON_DATA);
         self.child_count =
             self.child_count + count(after, Mode::ON_CHILD) - count(before, Mode::ON_CHILD);
+
         let recursive = Mode::RECURSIVE.0;
         self.recursive = self.recursive + count(after, recursive) - count(before, recursive);
         let cost = memory_cost(&self.paths[slot as usize].path);
@@ -237,10 +240,12 @@ impl Watches {
             self.by_watcher[watcher].insert(slot);
             return;
         }
+
         self.cost -= cost;
         if let Some(slots) = self.by_watcher.get_mut(watcher as usize) {
             slots.remove(slot);
         }
+
         if self.paths[slot as usize].watchers.is_empty() {
             let watched = self.paths.remove(slot as usize);
             let hash = self.hasher.hash_one(&*watched.path) as u32;
@@ -281,6 +286,7 @@ impl Watches {
         if self.recursive == 0 {
             return;
         }
+
         let first = out.len();
         let mut above = path;
         while above.len() > 1 {
@@ -293,6 +299,7 @@ impl Watches {
                 });
             }
         }
+
         if out.len() > first {
             out.sort_unstable();
             out.dedup();

@@ -25,6 +25,7 @@ pub(super) fn parse_transaction(zxid: Zxid, record: &[u8]) -> Result<Transaction
     if header.op != OpCode::Reconfig.code() {
         return Ok(Transaction::Plain);
     }
+
     match Record::read(record).map_err(unreadable)?.body {
         Body::SetData { data, .. } => {
             let source = format!("transaction 0x{zxid:x}");

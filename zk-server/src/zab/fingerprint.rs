@@ -78,6 +78,7 @@ impl Fingerprint {
         } else {
             last.and_then(|(_, record)| Record::tree_digest(record))
         };
+
         let last = last.map(|(zxid, record)| (zxid, checksum(record)));
         let has_same_digest = digest.zip(self.digest).map(|(ours, theirs)| ours == theirs);
         let has_same_end = last.zip(self.transactions.last()).map(|(ours, theirs)| ours == *theirs);

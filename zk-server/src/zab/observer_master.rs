@@ -88,6 +88,7 @@ impl ObserverMaster {
         let Some(observer) = self.observers.get_mut(&link) else {
             return;
         };
+
         observer.received += 1;
         let done = match observer.stage {
             Stage::Connected => self.on_learner_info(link, packet, start, now, out),
@@ -117,10 +118,12 @@ impl ObserverMaster {
                 packet.kind
             ));
         }
+
         if let Some(older) = self.observers.older_link(who.server) {
             let reason = format!("server {} has connected again", who.server);
             self.close(older, reason, out);
         }
+
         self.observers.set_identity(link, &who, now, out);
         self.observers.send_leader_info(link, self.epoch, now, out);
         Ok(())
@@ -303,6 +306,7 @@ impl ObserverMaster {
         let Some((link, timeout_ms)) = by else {
             return out.push(Effect::Revalidated { session, valid });
         };
+
         if valid {
             out.push(Effect::Touch { session, timeout_ms });
         }

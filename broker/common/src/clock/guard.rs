@@ -117,6 +117,7 @@ impl AgeClock {
                 "the clock of this machine is {ahead} ahead of the clock of ZooKeeper's leader"
             ),
         };
+
         Some(format!(
             "{what}, so deletion by age leaves that time out for the next {}; it shows {}: correct it before then if that is wrong",
             format_duration(left_ms.unsigned_abs()),
@@ -157,6 +158,7 @@ impl ClockGuard {
         let count = self.doubts.len();
         let is_earlier = |doubt: &Doubt| offset_ms.saturating_sub(doubt.offset_ms) > MAX_DRIFT_MS;
         self.doubts.retain(|doubt| doubt.until_ms > mono_ms && is_earlier(doubt));
+
         let by_ms = offset_ms.saturating_sub(former_ms);
         if by_ms > MAX_DRIFT_MS {
             self.add_doubt(former_ms, mono_ms + STEP_DOUBT_MS, Cause::Step);
@@ -164,6 +166,7 @@ impl ClockGuard {
             self.add_step(Step { from_ms, to_ms: mono_ms + former_ms, by_ms });
             return Some(ClockChange::Forward);
         }
+
         if by_ms < -MAX_DRIFT_MS {
             self.forward_since_ms = last_ms;
             self.take_steps_back(by_ms, wall_ms);
@@ -254,9 +257,11 @@ impl ClockGuard {
             let time_ms = doubt.offset_ms.saturating_add(mono_ms);
             let _ = writeln!(lines, "{word} {time_ms} {}", doubt.until_ms - mono_ms);
         }
+
         if let Some(until_ms) = self.zookeeper_until_ms {
             let _ = writeln!(lines, "zookeeper {}", (until_ms - mono_ms).max(0));
         }
+
         for Step { from_ms, to_ms, by_ms } in &self.steps {
             let _ = writeln!(lines, "step {from_ms} {to_ms} {by_ms}");
         }
@@ -275,6 +280,7 @@ impl ClockGuard {
         if lines.next().is_some_and(|version| version != NOTE_VERSION) {
             return None;
         }
+
         for line in lines {
             let (word, numbers) = line.split_once(' ')?;
             let numbers = numbers.split(' ').map(|number| number.parse().ok());

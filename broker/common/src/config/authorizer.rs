@@ -45,6 +45,7 @@ impl AccessRules {
         if class.is_empty() {
             return Ok(None);
         }
+
         if !CLASSES.contains(&class) {
             let why = format!(
                 "this Java class cannot be loaded, and running without it would let through what it should stop: \
@@ -53,10 +54,12 @@ impl AccessRules {
             );
             return invalid(CLASS, why);
         }
+
         if !["", text("zookeeper.connect")].contains(&text(OTHER_ZOOKEEPER)) {
             let why = "ACLs are read through zookeeper.connect alone: copy them there, and remove the line";
             return invalid(OTHER_ZOOKEEPER, why.to_owned());
         }
+
         let own_tls = settings.names().into_iter().find(|name| {
             let general =
                 name.strip_prefix("authorizer.").filter(|key| key.starts_with("zookeeper.ssl."));
@@ -66,6 +69,7 @@ impl AccessRules {
                 ![in_force.map_or("", trim), "false"].contains(&text(name))
             })
         });
+
         let has_tls =
             ["", "authorizer."].map(|prefix| format!("{prefix}zookeeper.ssl.client.enable"));
         let has_tls = has_tls.iter().any(|key| is_word(text(key), "true"));
@@ -73,6 +77,7 @@ impl AccessRules {
             let why = "ACLs are read with the broker's own TLS: give the key without authorizer. this value";
             return invalid(name, why.to_owned());
         }
+
         let is_on = |key: &str| match text(key) {
             value if is_word(value, "true") => Ok(true),
             value if value.is_empty() || is_word(value, "false") => Ok(false),
@@ -112,13 +117,16 @@ impl KafkaConfig {
             }
             return login.user().map(Principal::user);
         }
+
         if point.protocol != SecurityProtocol::Ssl {
             return Some(Principal::anonymous());
         }
+
         let (tls, rules) = self.read_tls_settings(point).ok()?;
         if matches!(tls.client_auth, ClientAuth::None) {
             return Some(Principal::anonymous());
         }
+
         let own = self.peer_security.tls.as_ref()?.live().certificates();
         let user = rules.apply(&own.first()?.subject)?;
         Some(Principal::user(&user))

@@ -317,6 +317,7 @@ impl KafkaConfig {
         for key in keys::broker_keys() {
             value_in_force(&settings, key)?;
         }
+
         unserved::check_broker(&settings)?;
         let derived = Derived {
             listeners: Listeners::read(&settings)?,
@@ -339,12 +340,14 @@ impl KafkaConfig {
         if let Ok(config) = Self::new(self.settings.with_dynamic(default.clone(), broker.clone())) {
             return (config, Vec::new());
         }
+
         let none = TopicOverrides::new;
         let mut config =
             Self::new(self.settings.with_dynamic(none(), none())).unwrap_or_else(|_| self.clone());
         let of = |of_all: bool| move |(name, text)| (of_all, name, text);
         let default = default.into_iter().map(of(true));
         let mut left: Vec<_> = default.chain(broker.into_iter().map(of(false))).collect();
+
         // a value may be valid only together with another one
         loop {
             let before = left.len();
@@ -356,11 +359,13 @@ impl KafkaConfig {
                 break;
             }
         }
+
         let mut lines = Vec::new();
         for (of_all, name, text) in left {
             let Err(why) = config.with_value(of_all, &name, &text) else {
                 continue;
             };
+
             let safe = safe_retention_value(&name);
             let safe = safe.and_then(|safe| config.with_value(of_all, &name, safe).ok());
             lines.push(match safe {
@@ -462,6 +467,7 @@ impl KafkaConfig {
     /// `host:number` pairs of max.connections.per.ip.overrides.
     pub fn connections_per_host(&self) -> Result<Vec<(&str, usize)>, ConfigError> {
         const KEY: &str = "max.connections.per.ip.overrides";
+
         let pairs = self.max_connections_per_ip_overrides.split(',');
         let pairs = pairs.map(trim).filter(|pair| !pair.is_empty());
         let read = |pair: &'_ str| -> Option<(usize, usize)> {
@@ -469,6 +475,7 @@ impl KafkaConfig {
             let host = trim(host);
             Some((host.len(), trim(max).parse().ok()?)).filter(|_| !host.is_empty())
         };
+
         pairs
             .map(|pair| match read(pair) {
                 Some((host, max)) => Ok((&pair[..host], max)),
@@ -495,6 +502,7 @@ impl KafkaConfig {
                 return Err(self.settings.invalid_value_error(key, problem));
             }
         }
+
         let threads = int("log.cleaner.threads")?.max(1);
         if long("log.cleaner.dedupe.buffer.size")? / threads <= 1 << 20 {
             let key = "log.cleaner.dedupe.buffer.size";
@@ -531,28 +539,34 @@ impl KafkaConfig {
                 "it must be -1 or at least socket.request.max.bytes",
             );
         }
+
         if self.default_replication_factor < 1 {
             return invalid("default.replication.factor", "it must be 1 or more");
         }
+
         if self.offsets_commit_required_acks < -1
             || self.offsets_commit_required_acks > self.offsets_topic_replication_factor
         {
             let problem = "it must be -1 to offsets.topic.replication.factor";
             return invalid("offsets.commit.required.acks", problem);
         }
+
         if !(0..=4).contains(&self.offsets_topic_compression_codec) {
             return invalid("offsets.topic.compression.codec", "it must be 0 to 4");
         }
         if self.group_max_size < 1 {
             return invalid("group.max.size", "it must be 1 or more");
         }
+
         if self.max_connections_per_ip == 0 && self.max_connections_per_ip_overrides.is_empty() {
             let problem = "0 admits no client: set it to 1 or more, or name those who may come in \
                            max.connections.per.ip.overrides";
             return invalid("max.connections.per.ip", problem);
         }
+
         self.connections_per_host()?;
         self.check_against_each_other()?;
+
         // what counts for one listener is as valid as for all
         for name in self.settings.names() {
             let base = strip_listener_prefix(name).and_then(keys::broker_key);

@@ -275,6 +275,7 @@ impl Key {
                 }
             })
         };
+
         let value = match self.kind {
             Kind::Bool if is_word(text, "true") => Value::Bool(true),
             Kind::Bool if is_word(text, "false") => Value::Bool(false),
@@ -361,6 +362,7 @@ fn is_version(text: &str) -> bool {
     if iv.is_some_and(|iv| iv.parse::<u8>().is_err()) {
         return false;
     }
+
     let parts: Option<Vec<u16>> = numbers.split('.').map(|part| part.parse().ok()).collect();
     match parts.as_deref() {
         Some([0, minor, ..]) => (8..=11).contains(minor),

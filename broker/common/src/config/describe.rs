@@ -66,6 +66,7 @@ fn describe_topic_key(
     if let Some(name) = topic.synonyms.first() {
         synonyms.extend(broker_synonyms(settings, name));
     }
+
     let value = match overrides.get(topic.key.name) {
         Some(text) => Some(normalize_value(&topic.key, text)),
         None => broker_default(settings, topic).ok().flatten().map(|value| value.to_string()),
@@ -94,6 +95,7 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
         let mut synonyms = Vec::from_iter(own);
         let of_broker = format!("group.{}", key.name);
         synonyms.extend(broker_synonyms(settings, &of_broker));
+
         if keys::broker_key(&of_broker).is_none() {
             synonyms.push(Synonym {
                 name: key.name.into(),
@@ -101,6 +103,7 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
                 source: Source::Default.wire_code(),
             });
         }
+
         let number = in_force.number(key.name).map(|number| number.to_string());
         let text = overrides.get(key.name).and_then(|text| key.parse(text).ok());
         let text = text.map(|value| value.to_string());
@@ -198,6 +201,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
             source: source.wire_code(),
         })
         .collect();
+
     DescribedKey {
         name: name.into(),
         value: synonyms.first().and_then(|strongest| strongest.value.clone()),

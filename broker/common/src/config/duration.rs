@@ -16,11 +16,13 @@ pub fn parse_duration(text: &str) -> Option<i64> {
     if date.is_empty() && time.is_empty() {
         return None;
     }
+
     let mut total: i64 = 0;
     if !date.is_empty() {
         let days: i64 = date.strip_suffix('D')?.parse().ok()?;
         total = days.checked_mul(86_400_000)?;
     }
+
     let mut left = time;
     for (unit, size) in [('H', 3_600_000), ('M', 60_000)] {
         if let Some((number, rest)) = left.split_once(unit) {
@@ -29,6 +31,7 @@ pub fn parse_duration(text: &str) -> Option<i64> {
             left = rest;
         }
     }
+
     if !left.is_empty() {
         let number = left.strip_suffix('S')?;
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -327,12 +327,14 @@ impl GroupSettings {
                 .ok_or_else(|| format!("Unknown group config name: {name}"))?;
             key.invalid_value_message(text).map_or(Ok(()), Err)?;
         }
+
         for key in &NUMBERS {
             let own = own_value(overrides, key.name()).and_then(to_number);
             if let Some(rule) = own.and_then(|own| key.broken_bound(settings, own)) {
                 return Err(format!("{} must be {rule}", key.name()));
             }
         }
+
         for (session, heartbeat) in &SESSIONS {
             let is_set =
                 overrides.contains_key(session.name()) || overrides.contains_key(heartbeat.name());
@@ -378,6 +380,7 @@ impl KafkaConfig {
     /// A line for each key of groups that Apache's broker refuses, or that does not apply as it is written.
     pub fn group_warnings(&self) -> Vec<String> {
         const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+
         let settings = &self.settings;
         let mut lines = Vec::new();
         let mut warn = |name: &str, problem: String| {
@@ -388,12 +391,14 @@ impl KafkaConfig {
                            it: remove it";
             warn(PROTOCOLS, problem.into());
         }
+
         for key in keys::broker_keys().filter(|key| key.age == VersionSpan::Kafka4) {
             if let Some(Err(problem)) = settings.text(key.name).map(|(text, _)| key.parse(text)) {
                 let default = key.default.unwrap_or_default();
                 warn(key.name, format!("{problem}; the default applies, which is {default}"));
             }
         }
+
         for name in broker_list(settings, ASSIGNORS) {
             if Assignor::from_name(&name).is_none() {
                 warn(
@@ -402,6 +407,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         for key in &NUMBERS {
             if let Some(rule) = key.broken_bound(settings, broker_number(settings, key.default)) {
                 warn(
@@ -410,6 +416,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         for (session, heartbeat) in &SESSIONS {
             let session_ms = broker_number(settings, session.default);
             let heartbeat_ms = broker_number(settings, heartbeat.default);
@@ -422,6 +429,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         let sessions = self.group_share_max_share_sessions;
         if sessions < self.group_share_max_size {
             let problem = format!(

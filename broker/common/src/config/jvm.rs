@@ -51,6 +51,7 @@ pub fn ignored_option_notes(
         if options.is_empty() {
             continue;
         }
+
         let shown = match name {
             "JMX_PORT" => options.join(" "),
             _ => java_options::without_values(options.iter().copied()),

@@ -114,6 +114,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
     if name.is_empty() || !host.bytes().all(allowed) {
         return Err(malformed());
     }
+
     let is_number = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
     let port = port.parse().map_err(|_| {
         if is_number {
@@ -122,6 +123,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
             malformed()
         }
     })?;
+
     let name = name.to_uppercase();
     let protocol = *map.get(&name).ok_or_else(|| {
         format!(
@@ -133,9 +135,11 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
 
 fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
     const KEY: &str = "listener.security.protocol.map";
+
     let Some((text, _)) = settings.text(KEY) else {
         return Ok(default_protocol_map());
     };
+
     let mut map = ProtocolMap::new();
     for entry in text.split(',').map(trim).filter(|entry| !entry.is_empty()) {
         let (name, protocol) = entry.rsplit_once(':').ok_or_else(|| {
@@ -170,6 +174,7 @@ fn parse_list(
         }
         points.push(point);
     }
+
     if points.is_empty() {
         return Err(settings.invalid_value_error(key, "at least one listener must be given"));
     }
@@ -230,6 +235,7 @@ impl Listeners {
                 );
             }
         }
+
         let advertised = Self::read_advertised(settings, &map, &bound)?;
         let inter_broker = Self::read_inter_broker_name(settings, &advertised)?;
         Ok(Self { bound, advertised, inter_broker })
@@ -249,11 +255,13 @@ impl Listeners {
         } else {
             ("listeners", bound.to_vec())
         };
+
         for point in &points {
             if !bound.iter().any(|other| other.name == point.name) {
                 let problem = format!("{} is not among the names in listeners", point.name);
                 return Err(settings.invalid_value_error(key, problem));
             }
+
             if let Some(why) = unreachable_reason(&point.host) {
                 let problem = format!(
                     "clients cannot connect to {}, {why}: set advertised.listeners={}://ADDRESS:{} \
@@ -262,6 +270,7 @@ impl Listeners {
                 );
                 return Err(settings.invalid_value_error(key, problem));
             }
+
             let port_of_listener = bound.iter().any(|o| o.name == point.name && o.port == 0);
             if point.port == 0 && !port_of_listener {
                 return Err(settings
@@ -277,6 +286,7 @@ impl Listeners {
     ) -> Result<String, ConfigError> {
         const NAME: &str = "inter.broker.listener.name";
         const PROTOCOL: &str = "security.inter.broker.protocol";
+
         if let Some((name, _)) = settings.text(NAME) {
             if settings.is_set(PROTOCOL) {
                 return Err(settings.invalid_value_error(
@@ -284,6 +294,7 @@ impl Listeners {
                     format!("only one of {NAME} and {PROTOCOL} may be set"),
                 ));
             }
+
             let name = trim(name).to_uppercase();
             if !points.iter().any(|point| point.name == name) {
                 return Err(
@@ -292,10 +303,12 @@ impl Listeners {
             }
             return Ok(name);
         }
+
         let name = settings.text(PROTOCOL).map_or("PLAINTEXT", |(text, _)| text);
         if points.iter().any(|point| point.name == name) {
             return Ok(name.to_owned());
         }
+
         let problem =
             format!("no listener is named {name}: set {NAME} to the one that brokers use");
         let key = if settings.is_set(PROTOCOL) { PROTOCOL } else { "listeners" };

@@ -12,6 +12,7 @@ pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> 
     if dirs.is_empty() {
         return Err(settings.invalid_value_error(key, "at least one log directory must be given"));
     }
+
     for (at, dir) in dirs.iter().enumerate() {
         if dirs[..at].contains(dir) {
             return Err(settings.invalid_value_error(key, format!("{dir} is given twice")));
@@ -23,10 +24,12 @@ pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> 
 /// `host:port,host:port/chroot` without blanks around the commas.
 pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigError> {
     const KEY: &str = "zookeeper.connect";
+
     let Some((text, _)) = settings.text(KEY) else {
         let problem = "add a line such as zookeeper.connect=localhost:2181";
         return Err(settings.missing_key_error(KEY, problem));
     };
+
     let text = trim(text);
     let (servers, chroot) = match text.find('/') {
         Some(at) => text.split_at(at),
@@ -37,6 +40,7 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
     if servers.is_empty() {
         return Err(settings.invalid_value_error(KEY, "no server is named: write host:port"));
     }
+
     for server in &servers {
         let wrong = |c: char| !(c.is_alphanumeric() || ".-_:[]%".contains(c));
         if server.contains(wrong) {
@@ -49,6 +53,7 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
             return Err(settings.invalid_value_error(KEY, format!("{server} is not host:port")));
         }
     }
+
     let chroot = chroot.trim_end_matches('/');
     if chroot.contains("//") {
         return Err(

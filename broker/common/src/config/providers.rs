@@ -57,6 +57,7 @@ impl Providers {
                     return Err((key("class"), why.to_owned()));
                 }
             };
+
             let paths = get(&key("param.allowed.paths")).map(trim);
             let paths = paths.filter(|paths| !paths.is_empty());
             let pattern = get(&key("param.allowlist.pattern"));
@@ -90,6 +91,7 @@ impl Providers {
             }
             rest = after;
         }
+
         out.push_str(rest);
         Ok((out != value).then_some(out))
     }

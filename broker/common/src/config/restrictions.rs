@@ -16,6 +16,7 @@ impl KafkaConfig {
             mechanisms: Vec::new(),
             keys: ["ssl.enabled.protocols", "ssl.cipher.suites"],
         };
+
         // `check_listeners` reports the mistakes in these keys.
         for listener in &self.listeners {
             if listener.protocol.has_tls() {
@@ -27,6 +28,7 @@ impl KafkaConfig {
                 protection.mechanisms.extend(served.iter().map(|one| one.name()));
             }
         }
+
         protection.connects_with_tls |= protection.mechanisms.contains(&"OAUTHBEARER");
         protection
             .check(&|name| kafka_property(name).map(|(value, variable)| (value, variable.into())))

@@ -153,6 +153,7 @@ pub(super) fn check(
     if !listener.protocol.has_sasl() {
         return Ok(());
     }
+
     let name = &listener.name;
     let served = mechanisms(settings, name)?;
     for mechanism in served.iter().copied() {
@@ -160,6 +161,7 @@ pub(super) fn check(
         let Some((key, class)) = lookup(settings, name, mechanism, SERVER_HANDLER) else {
             continue;
         };
+
         // without a mechanism in the key, a class of OAUTHBEARER is not meant for the others
         let may_be_of_oauth = mechanism == Mechanism::OauthBearer
             || key != key_of_mechanism(name, mechanism, SERVER_HANDLER);
@@ -172,6 +174,7 @@ pub(super) fn check(
             return Err(settings.invalid_value_error(&key, problem));
         }
     }
+
     if is_for_brokers {
         let mechanism = inter_broker_mechanism(settings);
         if !mechanism.is_some_and(|mechanism| served.contains(&mechanism)) {
@@ -239,9 +242,11 @@ impl KafkaConfig {
                 known.or_insert_with(|| password.to_owned());
             }
         }
+
         for mechanism in mechanisms.iter().copied() {
             self.refuse_foreign_module(name, mechanism)?;
         }
+
         let has_oauth = mechanisms.contains(&Mechanism::OauthBearer);
         let oauth = has_oauth.then(|| self.oauth_validator(name)).transpose()?;
         let mut warnings = Vec::from_iter(oauth.as_ref().and_then(|one| oauth_warning(name, one)));
@@ -251,6 +256,7 @@ impl KafkaConfig {
                  set {key}"
             ));
         }
+
         let (key, listed) = listed_mechanisms(&self.settings, name);
         if listed.contains(&None) {
             warnings.push(format!(
@@ -259,6 +265,7 @@ impl KafkaConfig {
                 join_names(&mechanisms)
             ));
         }
+
         let has_kerberos = mechanisms.contains(&Mechanism::Gssapi);
         let kerberos = has_kerberos.then(|| self.read_kerberos(name)).transpose()?;
         let mut max_sessions = Vec::new();
@@ -275,6 +282,7 @@ impl KafkaConfig {
                 warnings.push(format!("{key} has no effect: this broker cannot load Java classes"));
             }
         }
+
         warnings.dedup();
         Ok(SaslSettings { mechanisms, plain_users: users, oauth, kerberos, max_sessions, warnings })
     }
@@ -319,6 +327,7 @@ impl KafkaConfig {
                 key: key_of_mechanism(listener, Mechanism::Gssapi, JAAS),
             });
         };
+
         account.check()?;
         Ok((account, rules))
     }
@@ -405,6 +414,7 @@ impl KafkaConfig {
                 LoginError::Unusable(why) => return why.into(),
                 LoginError::NoUser => {}
             }
+
             let (module, options) = Login::jaas_template(mechanism);
             let key = key_of_mechanism(name, mechanism, JAAS);
             let why = format!(

@@ -87,6 +87,7 @@ impl Settings {
             let value = providers.expand(&entry.value);
             value.map_err(|why| (entry.key.clone(), why))
         };
+
         let mut file = self.file.clone();
         let mut overrides = self.overrides.clone();
         let done = file.replace_values(expand).and_then(|()| overrides.replace_values(expand));
@@ -187,6 +188,7 @@ impl Settings {
             problem.push_str("; ");
             problem.push_str(&what);
         }
+
         ConfigError::Invalid {
             place: self.location_of(name),
             key: name.to_owned(),
@@ -214,6 +216,7 @@ impl Settings {
             let place = self.location_of(meant);
             problem = format!("{place} has {meant}, which is not a key of Kafka; {problem}");
         }
+
         ConfigError::Missing {
             place: self.file.source().to_string(),
             key: name.to_owned(),
@@ -232,6 +235,7 @@ impl Settings {
         {
             return Vec::new();
         }
+
         let shape = match name {
             "log.dir" | "log.dirs" => Shape::Folders,
             name if kind == Some(Kind::List) || LISTS.contains(&name) => Shape::Words,
@@ -257,13 +261,16 @@ impl Settings {
             if authorizer::STORED_KEYS.contains(name) && text(self, name) != text(before, name) {
                 lines.push(format!("{name} is read only at a start"));
             }
+
             let Some(key) = keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) else {
                 continue;
             };
+
             let now = text(self, name);
             if now == text(before, name) {
                 continue;
             }
+
             let now = now.as_deref().or(key.default).unwrap_or_default();
             if AT_START.contains(&key.name) || LISTENER_KEYS.contains(&key.name) {
                 lines.push(format!("{name}={now} applies from the next start on"));
@@ -292,6 +299,7 @@ impl Settings {
                 .into(),
             );
         }
+
         for name in self.names() {
             let place = self.location_of(name);
             let mut kind = ProblemKind::Setting;
@@ -341,6 +349,7 @@ impl Settings {
 
     fn warning_of_unknown(&self, name: &str) -> Option<(ProblemKind, String)> {
         use ProblemKind::{Setting, Typo};
+
         if name.starts_with(providers::KEY) {
             return None;
         }
@@ -348,6 +357,7 @@ impl Settings {
             let why = "ACLs are read through zookeeper.connect";
             return Some((Setting, format!("{name} has no effect: {why}")));
         }
+
         let hidden = self.file.get(name).and_then(|property| {
             let key = intended_key(property)?;
             keys::broker_key(&key).map(|key| invisible_key_warning(property, key.name))
@@ -397,6 +407,7 @@ impl Settings {
                 None => None,
             }
         });
+
         // no version of Kafka has these two in its table
         let of_authorizer = authorizer::KEYS
             .iter()

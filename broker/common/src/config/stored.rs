@@ -97,6 +97,7 @@ pub fn encrypt<'a>(
         Some(text) => text.parse().map_err(|_| EncryptError::NotNumber(key)),
         None => Ok(default),
     };
+
     let default = Parameters::default();
     let parameters = Parameters {
         cipher: text("password.encoder.cipher.algorithm").unwrap_or(default.cipher),
@@ -203,12 +204,14 @@ impl KafkaConfig {
             key: name.to_owned(),
             problem: why.to_owned(),
         };
+
         // `with_dynamic` leaves out what is invalid, and the file's listeners may admit more clients
         for name in LISTENER_KEYS {
             if configs.get(name) != settings.dynamic_broker().get(name) {
                 return Err(refuse(name, "this broker cannot serve these listeners"));
             }
         }
+
         let providers = Providers::new(|key| settings.text_in(Source::Static, key));
         let providers = providers.map_err(|(key, why)| settings.invalid_value_error(&key, why))?;
         let mut stored = Configs::new();
@@ -224,6 +227,7 @@ impl KafkaConfig {
                 warnings.push(format!("the stored {name} has no effect: {why}"));
                 continue;
             }
+
             let is_served = |listener: &str| {
                 let mut points = self.listeners.iter();
                 points.any(|point| point.name.to_lowercase() == listener)
@@ -231,6 +235,7 @@ impl KafkaConfig {
             if !is_protection(name) || !listener_of(name).is_none_or(is_served) {
                 continue;
             }
+
             let text = if is_password(name) {
                 settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
             } else {
@@ -239,12 +244,14 @@ impl KafkaConfig {
             let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
             stored.insert(name.clone(), expanded.unwrap_or(text));
         }
+
         for name in authorizer::STORED_KEYS {
             if let Some(text) = configs.get(name).or(default.get(name)) {
                 let expanded = providers.expand(text).map_err(|why| refuse(name, &why))?;
                 stored.insert(name.to_owned(), expanded.unwrap_or_else(|| text.clone()));
             }
         }
+
         self.settings.stored = stored;
         // Stored providers would let a request choose the files that the broker reads. Without them, a variable would
         // become a password or a user as it is written.
@@ -258,6 +265,7 @@ impl KafkaConfig {
                 "providers apply only in server.properties, so write their keys there",
             ));
         }
+
         self.access = AccessRules::read(settings)?;
         Ok(warnings)
     }

@@ -49,14 +49,17 @@ fn read(
         let text = settings.protection_text(&name).map(str::to_owned);
         text.filter(|_| !is_for_others)
     };
+
     let invalid = |key: &str, why: String| {
         settings.invalid_value_error(&effective_key_name(settings, &listener.name, key), why)
     };
     let mut tls = ssl::settings(text).map_err(|why| invalid(why.key(), why.to_string()))?;
+
     // In Apache's broker the client of ZooKeeper turns the check on for the whole Java machine.
     let is_on = |key| (settings.text(key)).is_some_and(|(text, _)| is_word(trim(text), "true"));
     tls.revocation.uses_distribution_points |=
         is_on("zookeeper.ssl.client.enable") && is_on("zookeeper.ssl.crl.enable");
+
     let rules = text(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
     let rules = PrincipalRules::parse(&rules).map_err(|why| invalid(RULES, why.to_string()))?;
     Ok((tls, rules))
@@ -75,15 +78,18 @@ pub(super) fn check_classes(settings: &Settings, listener: &EndPoint) -> Result<
         classes.push(("ssl.trustmanager.algorithm", &TRUST_MANAGERS));
         classes.push(("ssl.provider", &["SunJSSE"]));
     }
+
     if listener.protocol.has_tls() || listener.protocol.has_sasl() {
         classes.push(("security.providers", &[]));
     }
+
     for (key, harmless) in classes {
         let is_harmless = |text: &str| harmless.iter().any(|one| one.eq_ignore_ascii_case(text));
         if let Some((name, _)) = find(key).filter(|(_, text)| !is_harmless(text)) {
             return Err(settings.invalid_value_error(&name, CANNOT_LOAD));
         }
     }
+
     let has_rules = find(RULES).is_some_and(|(_, rules)| rules != "DEFAULT");
     match find(PRINCIPAL_BUILDER) {
         Some((name, FORMER_BUILDER)) if has_rules && listener.protocol.has_tls() => {
@@ -105,12 +111,14 @@ pub(super) fn check(
     if !listener.protocol.has_tls() {
         return Ok(());
     }
+
     let (tls, _) = read(settings, listener)?;
     let name = &listener.name;
     if tls.key_store.is_none() {
         let why = format!("listener {name} needs the private key and certificate of this broker");
         return Err(settings.missing_key_error("ssl.keystore.location", why));
     }
+
     let wanted_for = match tls.client_auth {
         _ if is_for_brokers => "brokers check each other's certificates with it",
         ClientAuth::None => return Ok(()),

@@ -68,6 +68,7 @@ pub(crate) fn broker_default(
     let Some(name) = set.or(topic.synonyms.last()) else {
         return Ok(topic.key.default.and_then(|text| topic.key.parse(text).ok()));
     };
+
     let value = match keys::broker_key(name) {
         Some(key) => settings.value(key)?,
         None => None,
@@ -118,6 +119,7 @@ impl Reader<'_> {
                 return Ok(value);
             }
         }
+
         match broker_default(self.settings, topic)? {
             Some(value) => Ok(value),
             None => Err(invalid("it has no default".into())),
@@ -170,6 +172,7 @@ impl TopicConfig {
         let Value::List(policies) = r.value("cleanup.policy")? else {
             return Err(settings.invalid_value_error("log.cleanup.policy", "it must be a list"));
         };
+
         let config = Self {
             cleanup_compact: policies.iter().any(|policy| policy == "compact"),
             cleanup_delete: policies.iter().any(|policy| policy == "delete"),
@@ -211,6 +214,7 @@ impl TopicConfig {
                 }
             }
         }
+
         for (name, value, least) in
             [("segment.ms", self.segment_ms, 1), ("segment.jitter.ms", self.segment_jitter_ms, 0)]
         {
@@ -221,6 +225,7 @@ impl TopicConfig {
                 return Err(settings.invalid_value_error(set.unwrap_or(&name), problem));
             }
         }
+
         // any negative age means no limit (KafkaConfig.getLogRetentionTimeMillis)
         self.retention_ms = self.retention_ms.max(-1);
         Ok(self)
@@ -251,6 +256,7 @@ impl TopicConfig {
                 return Err(TopicRefusal::Value(why));
             }
         }
+
         let lag = |name: &str| overrides.get(name).and_then(|text| trim(text).parse::<i64>().ok());
         if let (Some(min), Some(max)) = (lag("min.compaction.lag.ms"), lag("max.compaction.lag.ms"))
         {
@@ -260,6 +266,7 @@ impl TopicConfig {
                 )));
             }
         }
+
         if overrides.get("remote.storage.enable").is_some_and(|v| is_word(trim(v), "true")) {
             let why = "Tiered Storage functionality is disabled in the broker. \
                        Topic cannot be configured with remote log storage.";

@@ -55,6 +55,7 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, Property
         layer.set(key, value, 0);
         layer
     };
+
     let mut layers = Vec::new();
     match kafka_property(SWITCH).filter(|(value, _)| is_word(value, "true")) {
         Some((_, variable)) if is_enabled == Some(false) => {
@@ -64,14 +65,17 @@ pub fn read_layers(is_enabled: Option<bool>) -> Result<Vec<Properties>, Property
         None if is_enabled == Some(true) => {}
         None => return Ok(layers),
     }
+
     if let Some((_, variable)) = kafka_property(SUPPLIER) {
         return Err(PropertyError::Supplier { variable });
     }
+
     for (name, key) in KEYS {
         let property = format!("zookeeper.ssl.{name}");
         let Some((value, variable)) = kafka_property(&property) else {
             continue;
         };
+
         let value = match name {
             "crl" | "ocsp" => is_word(&value, "true").to_string(),
             "hostnameVerification" if is_word(&value, "true") => "HTTPS".to_owned(),

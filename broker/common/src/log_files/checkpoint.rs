@@ -22,9 +22,11 @@ pub fn parse_lines<T>(
         Some("0") => {}
         Some(version) => return Err(format!("line 1: unknown version {version:?}, expected 0")),
     }
+
     let Some(count) = lines.next() else {
         return Ok(Vec::new());
     };
+
     let count: usize =
         count.parse().map_err(|_| format!("line 2: {count:?} is not a number of entries"))?;
     let mut entries = Vec::new();
@@ -34,6 +36,7 @@ pub fn parse_lines<T>(
             parse(&fields).ok_or_else(|| format!("line {}: malformed entry {line:?}", i + 3))?,
         );
     }
+
     if entries.len() != count {
         return Err(format!("line 2 announces {count} entries, but there are {}", entries.len()));
     }

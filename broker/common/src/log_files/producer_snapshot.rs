@@ -45,6 +45,7 @@ impl ProducerEntry {
         out.extend_from_slice(&SNAPSHOT_VERSION.to_be_bytes());
         out.extend_from_slice(&[0; 4]);
         out.extend_from_slice(&(entries.len() as i32).to_be_bytes());
+
         for p in entries {
             let last = p.last_batch;
             out.extend_from_slice(&p.id.to_be_bytes());
@@ -56,6 +57,7 @@ impl ProducerEntry {
             out.extend_from_slice(&p.coordinator_epoch.to_be_bytes());
             out.extend_from_slice(&p.txn_first_offset.unwrap_or(-1).to_be_bytes());
         }
+
         let crc = proto::checksum::crc32c(&out[6..]);
         out[2..6].copy_from_slice(&crc.to_be_bytes());
         out
@@ -69,11 +71,13 @@ impl ProducerEntry {
         if version != SNAPSHOT_VERSION {
             return Err(format!("unknown version {version}"));
         }
+
         let stored = r.u32().map_err(damaged)?;
         let computed = proto::checksum::crc32c(r.rest());
         if stored != computed {
             return Err(format!("stored CRC {stored} is not the computed {computed}"));
         }
+
         let count = r.i32().map_err(damaged)?;
         let mut producers = Vec::new();
         for _ in 0..count {
@@ -87,6 +91,7 @@ impl ProducerEntry {
             let txn = r.i64().map_err(damaged)?;
             let batch =
                 BatchMeta { last_sequence, last_offset, offset_delta, timestamp: last_timestamp };
+
             producers.push(Self {
                 id,
                 epoch,

@@ -139,6 +139,7 @@ impl ResourceType {
     /// Operations that exist for the type (AclEntry.supportedOperations).
     pub fn operations(self) -> Operations {
         use Operation::*;
+
         Operations::of(match self {
             Self::Topic => {
                 &[Read, Write, Create, Describe, Delete, Alter, DescribeConfigs, AlterConfigs]
@@ -246,9 +247,11 @@ impl AclFilter {
         {
             return false;
         }
+
         let Some(name) = &self.name else {
             return true;
         };
+
         match (self.pattern_type, resource.pattern_type) {
             (PatternType::Match, PatternType::Prefixed) => name.starts_with(&*resource.name),
             (PatternType::Match, _) => {

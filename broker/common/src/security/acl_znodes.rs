@@ -57,10 +57,12 @@ pub fn decode_acls(data: &[u8]) -> Option<Vec<AclEntry>> {
     if data.is_empty() {
         return Some(Vec::new());
     }
+
     let json: Value = serde_json::from_slice(data).ok()?;
     if json.get("version")?.as_i64() != Some(1) {
         return None;
     }
+
     let entry = |value: &Value| {
         let text = |key: &str| value.get(key)?.as_str();
         Some(AclEntry {
@@ -70,6 +72,7 @@ pub fn decode_acls(data: &[u8]) -> Option<Vec<AclEntry>> {
             permission: Permission::by_name(text("permissionType")?),
         })
     };
+
     let entries = json.get("acls")?.as_array()?;
     let mut entries: Vec<AclEntry> = entries.iter().map(entry).collect::<Option<_>>()?;
     entries.sort();
@@ -111,11 +114,13 @@ pub fn decode_change(data: &[u8]) -> Option<Resource> {
             resource_type != ResourceType::Unknown && pattern_type != PatternType::Unknown;
         is_known.then(|| Resource::new(resource_type, pattern_type, name))
     };
+
     let text = std::str::from_utf8(data).ok()?;
     if !text.starts_with('{') {
         let (resource_type, name) = text.split_once(':')?;
         return resource(resource_type, PatternType::Literal, name);
     }
+
     let json: Value = serde_json::from_str(text).ok()?;
     let field = |key: &str| json.get(key)?.as_str();
     let pattern_type = PatternType::by_name(field("patternType")?);

@@ -77,15 +77,18 @@ impl Named {
         if *former == *entries {
             return;
         }
+
         let before = allowing_entries(former);
         let after = allowing_entries(&entries);
         let key = |entry: &AclEntry| (entry.clone(), pattern_type, name.clone());
         for &entry in before.difference(&after) {
             self.allowing.remove_mut(&key(entry));
         }
+
         for &entry in after.difference(&before) {
             self.allowing.insert_mut(key(entry));
         }
+
         let all = if pattern_type == PatternType::Prefixed {
             let count = self.prefix_lengths.entry(name.len()).or_default();
             *count = *count + usize::from(former.is_empty()) - usize::from(entries.is_empty());
@@ -96,6 +99,7 @@ impl Named {
         } else {
             &mut self.literal
         };
+
         if entries.is_empty() {
             all.remove_mut(name);
         } else {
@@ -140,6 +144,7 @@ impl Acls {
             if ![ResourceType::Any, resource_type].contains(&filter.resource_type) {
                 continue;
             }
+
             let patterns: Vec<Pattern<'_>> = match &filter.name {
                 Some(name) => named.matching_patterns(name).collect(),
                 None => named.patterns().collect(),
@@ -181,11 +186,13 @@ impl Authorizer {
         if self.super_users.contains(principal) {
             return Operations::EVERY;
         }
+
         let named = self.by_type(resource_type);
         let mut entries = named.into_iter().flat_map(|named| named.matching_acls(name)).peekable();
         if entries.peek().is_none() && self.allows_without_acl {
             return Operations::EVERY;
         }
+
         let mut allowed = Operations::default();
         let mut denied = Operations::default();
         for entry in entries.filter(|entry| entry.applies_to(principal, host)) {
@@ -229,6 +236,7 @@ impl Authorizer {
             operation: Operation::Any,
             permission: Permission::Deny,
         });
+
         let mut entries = found.into_iter().flat_map(|(resource, entries)| {
             entries.into_iter().map(move |entry| (resource.clone(), entry))
         });
@@ -252,6 +260,7 @@ impl Authorizer {
         let Some(named) = self.by_type(resource_type) else {
             return self.allows_without_acl;
         };
+
         let denies = |(_, _, entries): Pattern<'_>| {
             entries.iter().any(|entry| {
                 entry.permission == Permission::Deny
@@ -259,6 +268,7 @@ impl Authorizer {
                     && entry.applies_to(principal, host)
             })
         };
+
         let wildcard = named.pattern(PatternType::Literal, Resource::WILDCARD);
         if wildcard.is_some_and(denies) {
             return false;
@@ -266,6 +276,7 @@ impl Authorizer {
         if self.allows_without_acl {
             return true;
         }
+
         let is_free = |pattern_type: PatternType, name: &str| {
             let mut patterns = named.matching_patterns(name);
             match pattern_type {
@@ -274,6 +285,7 @@ impl Authorizer {
                 _ => name == Resource::WILDCARD || !patterns.any(denies),
             }
         };
+
         for principal in [principal.clone(), Principal::user("*")] {
             for host in [host, AclEntry::WILDCARD_HOST] {
                 for operation in [operation, Operation::All] {

@@ -105,6 +105,7 @@ impl TokenRules {
         if token.owner != *client && !token.renewers.contains(client) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
+
         let period = match change {
             TokenChange::Expire(..0) => return Ok(None),
             TokenChange::Renew(..0) => self.expiry_time_ms,
@@ -143,6 +144,7 @@ impl DelegationToken {
             "expiryTimestamp": self.expires_ms,
             "tokenId": self.id,
         });
+
         if self.requester != self.owner {
             json["version"] = 3.into();
             json["tokenRequester"] = text(&self.requester).into();
@@ -159,6 +161,7 @@ impl DelegationToken {
             3 => "tokenRequester",
             _ => return None,
         };
+
         let renewers = json["renewers"].as_array()?.iter();
         Some(Self {
             id: json["tokenId"].as_str()?.to_owned(),

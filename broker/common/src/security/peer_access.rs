@@ -51,15 +51,18 @@ impl PeerAccess {
             self.known.clear();
             self.names = 0;
         }
+
         let known = self.known.entry(resource_type).or_default();
         if let Some(operations) = known.get(name) {
             return *operations;
         }
+
         let operations =
             authorizer.allowed_operations(&self.principal, &self.host, resource_type, name);
         if name.len() > MAX_REMEMBERED_BYTES {
             return operations;
         }
+
         known.insert(name.into(), operations);
         self.names += 1;
         operations

@@ -30,10 +30,12 @@ impl RefusalLog {
         if self.logged_at.get(&cause).is_some_and(is_recent) {
             return false;
         }
+
         if self.logged_at.len() >= MAX_CAUSES && now_ms >= self.next_sweep_ms {
             self.next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
             self.logged_at.retain(|_, at| is_recent(at));
         }
+
         let has_room = self.logged_at.len() < MAX_CAUSES;
         if has_room {
             self.logged_at.insert(cause, now_ms);
@@ -65,10 +67,12 @@ pub fn grant_advice(
     if server.needs_config {
         tool.push_str(" --command-config admin.properties");
     }
+
     let is_odd = |text: &str| text.is_empty() || text.contains(is_unprintable);
     if is_odd(name) || is_odd(principal.as_str()) || name == Resource::WILDCARD {
         return "no ACL can be for this name alone".to_owned();
     }
+
     match authorizer.find_denying_acl((principal, host), operation, (resource_type, name)) {
         Some((resource, entry)) => {
             let AclEntry { principal, host, .. } = &entry;
@@ -108,6 +112,7 @@ fn resource_options(resource: &Resource) -> String {
         ResourceType::User => "--user-principal",
         ResourceType::Topic | ResourceType::Unknown | ResourceType::Any => "--topic",
     };
+
     let pattern = match resource.pattern_type {
         PatternType::Prefixed => " --resource-pattern-type prefixed",
         _ => "",

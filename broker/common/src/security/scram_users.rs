@@ -25,6 +25,7 @@ pub fn credential_from_text(text: &str) -> Option<ScramCredential> {
         let (key, value) = part.split_once('=')?;
         values.insert(key, value);
     }
+
     let [salt, stored_key, server_key, iterations] = KEYS.map(|key| values.get(key).copied());
     let bytes = |value: Option<&str>| STANDARD.decode(value?).ok();
     let credential = ScramCredential {
@@ -55,6 +56,7 @@ impl ScramUsers {
                 }
             }
         }
+
         if credentials.is_empty() {
             self.0.remove(user);
         } else {

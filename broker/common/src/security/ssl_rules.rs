@@ -78,6 +78,7 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), MappingRuleError> {
     if let Some(after) = text.strip_prefix("DEFAULT") {
         return Ok((Some(Rule::Default), after));
     }
+
     let parts = text.strip_prefix("RULE:").and_then(|rest| {
         let (pattern, rest) = split_at_slash(rest)?;
         let (replacement, rest) = split_at_slash(rest)?;
@@ -86,6 +87,7 @@ fn parse_rule(text: &str) -> Result<(Option<Rule>, &str), MappingRuleError> {
     let Some((pattern, replacement, after)) = parts else {
         return Err(MappingRuleError::Syntax { rule: text.to_owned() });
     };
+
     let (case, after) = match after.as_bytes().first() {
         Some(b'L') => (Case::Lower, &after[1..]),
         Some(b'U') => (Case::Upper, &after[1..]),
@@ -126,6 +128,7 @@ impl Rule {
         if !rule.whole.is_match(name) {
             return None;
         }
+
         let replaced = rule.pattern.replace_all(name, &rule.replacement);
         Some(match rule.case {
             Case::Kept => replaced,

@@ -109,6 +109,7 @@ impl ZkAccess {
         let data = json::encode_config(&config);
         let notification = config_change_op(entity);
         let create = [create_op(path.clone(), data.clone()), notification.clone()];
+
         loop {
             if let Some(version) = find_config_version(&client, &path, before, &config).await? {
                 let set =
@@ -124,11 +125,13 @@ impl ZkAccess {
                     done => return Ok(done.map(drop)?),
                 }
             }
+
             // before the first broker, there is no place for notifications either
             create_all(&client, paths::CONFIG_CHANGES, None).await?;
             if let Some((above, _)) = path.rsplit_once('/') {
                 create_all(&client, above, None).await?;
             }
+
             match retry(|| client.multi(&create)).await {
                 Err(Error::Multi { index: 0, code: ErrorCode::NodeExists }) => {}
                 done => return Ok(done.map(drop)?),
@@ -161,6 +164,7 @@ impl ZkAccess {
                 ),
                 None => (create_op(config_path.clone(), config.clone()), ErrorCode::NodeExists),
             };
+
             let topic = create_op(paths::topic(name), assignment.clone());
             match client.multi(&[config, topic]).await {
                 // another client is deleting or creating the same topic
@@ -341,6 +345,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
     let mut ends: Vec<usize> = path.match_indices('/').map(|(at, _)| at).skip(1).collect();
     ends.push(path.len());
     let acl = [OwnedAcl::OPEN];
+
     // from the bottom up until something is there, then down again
     let mut missing = ends.len();
     while missing > 0 {
@@ -359,6 +364,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
             Err(error) => return Err(error),
         }
     }
+
     for end in &ends[missing.min(ends.len())..] {
         let (part, data) = path_prefix_and_data(path, *end, data);
         match retry(|| client.create(part, data, &acl, CreateMode::Persistent)).await {

@@ -42,6 +42,7 @@ pub async fn create_folders(client: &ZkClient) -> Result<(), Error> {
             }
         }
     }
+
     for folder in [LITERAL_CHANGES, EXTENDED_CHANGES] {
         access::create_all(client, folder, None).await?;
     }
@@ -128,10 +129,12 @@ pub async fn update_acls(
         if entries == before {
             return Ok(entries);
         }
+
         let data = encode_acls(&entries);
         if data.len() + MAX_OVERHEAD_BYTES > MAX_REQUEST_BYTES {
             return Err(AclError::TooLong(path));
         }
+
         let written = match version {
             None => access::create_op(path.clone(), data),
             Some(version) if entries.is_empty() => Op::Delete { path: path.clone(), version },

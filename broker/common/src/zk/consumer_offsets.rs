@@ -25,11 +25,13 @@ pub async fn set(
         if chunk.is_empty() {
             return results;
         }
+
         let ops: Vec<Op> = chunk.iter().map(set_op).collect();
         if client.multi(&ops).await.is_ok() {
             results.extend(chunk.iter().map(|_| Ok(())));
             continue;
         }
+
         // one that is not there yet, or that cannot be: each for itself
         for (path, offset) in &chunk {
             results.push(set_or_create(client, path, &encode(*offset)).await);
@@ -47,9 +49,11 @@ async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(),
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {}
             done => return done.map(drop),
         }
+
         if let Some((parent, _)) = path.rsplit_once('/') {
             access::create_all(client, parent, None).await?;
         }
+
         let acl = [OwnedAcl::OPEN];
         match access::retry(|| client.create(path, Some(data), &acl, CreateMode::Persistent)).await
         {

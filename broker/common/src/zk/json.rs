@@ -106,6 +106,7 @@ impl BrokerInfo {
             .iter()
             .map(|p| (p.name.clone(), p.protocol.to_string().into()))
             .collect();
+
         let points: Vec<String> = self.end_points.iter().map(ToString::to_string).collect();
         let mut json = json!({
             "features": {},
@@ -117,6 +118,7 @@ impl BrokerInfo {
             "version": 5,
             "timestamp": self.timestamp_ms.to_string(),
         });
+
         if let Some(rack) = &self.rack {
             json["rack"] = rack.as_str().into();
         }
@@ -126,6 +128,7 @@ impl BrokerInfo {
         if self.reports_logs {
             json["reports_logs"] = true.into();
         }
+
         if let Some(lease) = self.lease {
             json["lease_ms"] = lease.ms.into();
             match lease.mark {
@@ -140,6 +143,7 @@ impl BrokerInfo {
     /// Every version from 1 on.
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a broker's registration";
+
         let json = parse(WHAT, data)?;
         let version = json.get("version").and_then(int).unwrap_or(0);
         let end_points = match version {
@@ -147,6 +151,7 @@ impl BrokerInfo {
             1 => Self::v1_end_points(&json),
             _ => Self::end_points(&json),
         };
+
         let timestamp = match json.get("timestamp") {
             Some(Value::String(text)) => text.parse().unwrap_or(-1),
             Some(Value::Number(n)) => n.as_i64().unwrap_or(-1),
@@ -157,6 +162,7 @@ impl BrokerInfo {
             Some("replaced") => LeaseMark::Replaced,
             _ => LeaseMark::Held,
         };
+
         let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
         let protocols = json.get("group_protocols").and_then(Value::as_array);
         let protocols = protocols.into_iter().flatten().filter_map(Value::as_str);
@@ -230,10 +236,12 @@ impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
             map.retain(|_, ids| ids.as_array().is_some_and(|ids| !ids.is_empty()));
             map
         };
+
         let mut json = json!({ "partitions": list(|a| &a.replicas) });
         if let Some(id) = self.id {
             json["topic_id"] = id.to_string().into();
         }
+
         json["adding_replicas"] = without_empty(list(|a| &a.adding)).into();
         json["removing_replicas"] = without_empty(list(|a| &a.removing)).into();
         json["version"] = 3.into();
@@ -257,12 +265,14 @@ impl TopicAssignment {
     /// Versions 1 to 3; an id that cannot be read is an error, an absent one is not.
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a topic's assignment";
+
         let json = parse(WHAT, data)?;
         let bad = || json_error(WHAT, data);
         let id = match json.get("topic_id").and_then(Value::as_str) {
             Some(text) => Some(text.parse().map_err(|_| bad())?),
             None => None,
         };
+
         let others = |key: &str, partition: &str| {
             json.get(key).and_then(|map| map.get(partition)).and_then(ints).unwrap_or_default()
         };
@@ -313,6 +323,7 @@ impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
             "leader_epoch": self.leader_epoch.get(),
             "isr": numbers(&self.isr),
         });
+
         if self.recovery != 0 {
             json["leader_recovery_state"] = self.recovery.into();
         }
@@ -347,6 +358,7 @@ impl LeaderAndIsr {
 
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a partition's state";
+
         let json = parse(WHAT, data)?;
         let number = |key: &str| json.get(key).and_then(int);
         let before = || {
@@ -356,6 +368,7 @@ impl LeaderAndIsr {
                 isr: before.get("isr").and_then(ints)?,
             })
         };
+
         let read = || {
             Some(Self {
                 leader: number("leader")?,
@@ -441,10 +454,12 @@ pub fn encode_config_change(entity_path: &str) -> Vec<u8> {
 /// is a topic's name and nothing else.
 pub fn decode_config_change(data: &[u8]) -> Result<String, JsonError> {
     const WHAT: &str = "a configuration change";
+
     let json = parse(WHAT, data)?;
     if let Some(topic) = json.as_str() {
         return Ok(format!("topics/{topic}"));
     }
+
     let text = |key: &str| json.get(key).and_then(Value::as_str);
     let entity = match json.get("version").and_then(int) {
         Some(1) => {

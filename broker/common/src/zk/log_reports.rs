@@ -104,6 +104,7 @@ impl LogReports {
                 json!({ "broker": id.get(), "log": name, "epoch": epoch.get(), "end": end })
             }
         });
+
         let logs: Vec<Value> = logs.collect();
         let mut json = json!({ "last_isr": BrokerId::numbers(&self.last_isr), "logs": logs });
         if self.is_held {
@@ -125,6 +126,7 @@ impl LogReports {
             };
             Some((BrokerId(int(log.get("broker")?)?), report))
         };
+
         let logs = json.get("logs").and_then(Value::as_array).into_iter().flatten();
         let last_isr = json.get("last_isr").and_then(ints).unwrap_or_default();
         Self {

@@ -91,6 +91,7 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionErr
     if config.lease_ms().is_none() {
         client.silence = None;
     }
+
     client.tls = tls_connector(config)?.map(Arc::new);
     log_in(&mut client)?;
     let settings = &config.settings;
@@ -152,9 +153,11 @@ fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError
             .map_err(|error| ProtectionError::UnreadableFile { file: file.to_owned(), error })?;
         layers.push(Properties::parse(file, &text)?);
     }
+
     if layers.is_empty() {
         return Ok(None);
     }
+
     let file = file.unwrap_or("-Dzookeeper.client.secure=true");
     let settings = read_tls(|key| {
         let mut values = layers.iter().rev().filter_map(|layer| layer.value(key));
@@ -174,6 +177,7 @@ pub async fn open_secrets(config: &KafkaConfig, client: &ZkClient) -> Option<Str
     if !config.zookeeper_set_acl {
         return None;
     }
+
     let mut open = Vec::new();
     for secret in SECRETS {
         let acl = client.get_acl(secret).await;
@@ -182,6 +186,7 @@ pub async fn open_secrets(config: &KafkaConfig, client: &ZkClient) -> Option<Str
             open.push(secret);
         }
     }
+
     (!open.is_empty()).then(|| {
         format!(
             "{}: zookeeper.set.acl=true does not change existing znodes: each client of ZooKeeper may still change {}. \
@@ -199,6 +204,7 @@ fn read_tls(get: impl Fn(&'static str) -> Option<String>) -> Result<Settings, Ke
     if is_on(OCSP) {
         return Err(KeyError::Ocsp);
     }
+
     let text = |key: &str| {
         let protocol = get("zookeeper.ssl.protocol");
         let only =
@@ -214,6 +220,7 @@ fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, ProtectionEr
     if !config.zookeeper_ssl_client_enable {
         return Ok(None);
     }
+
     let settings = &config.settings;
     let tls = read_tls(|key| settings.text(key).map(|(text, _)| text.to_owned()))
         .map_err(|why| settings.invalid_value_error(why.key(), why.to_string()))?;
@@ -222,6 +229,7 @@ fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, ProtectionEr
         let missing = settings.missing_key_error("zookeeper.ssl.truststore.location", why);
         return Err(missing.into());
     }
+
     let written = |key: &str| {
         let name = own_name(key)?;
         (!trim(settings.text(name)?.0).is_empty()).then(|| name.to_owned())

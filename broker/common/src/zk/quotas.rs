@@ -92,20 +92,24 @@ impl ZkAccess {
         if !config.is_empty() {
             return self.set_config(entity, before, config).await;
         }
+
         let client = self.client()?;
         loop {
             let Some(gone) = find_empty_znodes(&client, entity).await? else {
                 return self.set_config(entity, before, config).await;
             };
+
             // The versions were read before this check, so a later change fails the deletion.
             let path = format!("/config/{entity}");
             let version = access::find_config_version(&client, &path, before, config).await?;
             if gone.is_empty() && version.is_some_and(|version| version >= 0) {
                 continue;
             }
+
             let delete = |(path, version)| Op::Delete { path, version };
             let mut steps: Vec<Op> = gone.into_iter().map(delete).collect();
             steps.push(access::config_change_op(entity));
+
             match retry(|| client.multi(&steps)).await {
                 // another client has changed something there meanwhile, or no broker has run yet
                 Err(Error::Multi {
@@ -132,12 +136,14 @@ async fn find_empty_znodes(
         let Some((data, stat)) = access::get(client, &path, false).await? else {
             break;
         };
+
         let below = access::children(client, &path, false).await?;
         match is_own {
             true if !below.is_empty() => return Ok(None),
             false if below.len() > 1 || !json::decode_config(&data).is_empty() => break,
             _ => {}
         }
+
         let above = path.rsplit_once('/').map(|(above, _)| above.to_owned());
         gone.push((path, stat.version));
         path = above.unwrap_or_default();

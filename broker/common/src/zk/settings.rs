@@ -48,6 +48,7 @@ pub async fn read(client: &ZkClient, entity: &str) -> Result<Stored, Error> {
             return Ok(Err(Unknown::Missing));
         }
     }
+
     match node {
         Ok(Some((data, _))) => Ok(json::try_decode_config(&data).ok_or(Unknown::Malformed)),
         Ok(None) => Ok(Ok(Config::new())),
@@ -69,6 +70,7 @@ pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
         name => format!("--entity-name {name}"),
     };
     let key = retention_key(entity);
+
     let limit = match kind {
         "topics" => {
             "If a broker has log.dir.limit, first add the topic to its log.dir.limit.exempt.topics"
@@ -103,12 +105,14 @@ pub(super) async fn check_replacement<'a>(
     let Err(why @ (Unknown::Malformed | Unknown::Missing)) = read(client, entity).await? else {
         return Ok(Ok(Cow::Borrowed(config)));
     };
+
     let Some(retention_ms) = config.get(retention_key(entity)) else {
         let remedy = remedy(entity, why).unwrap_or_default();
         return Ok(Err(format!(
             "/config/{entity} {why}, so this change would replace unknown settings by defaults that delete records. {remedy}"
         )));
     };
+
     let safe: &[(&str, &str)] = match entity.strip_prefix("topics/") {
         Some(topic) if is_internal(topic) => &[("cleanup.policy", "compact")],
         // the broker's default may be compaction, and `delete` removes nothing only without limits
@@ -118,6 +122,7 @@ pub(super) async fn check_replacement<'a>(
         Some(_) => &[("retention.bytes", "-1")],
         None => &[("log.retention.bytes", "-1"), ("log.dir.limit.exempt.topics", "*")],
     };
+
     let mut config = config.clone();
     for (key, value) in safe {
         config.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());

@@ -96,6 +96,7 @@ impl Batch {
                 out.push(Effect::Send(*broker, ControlRequest::LeaderAndIsr(request)));
             }
         }
+
         let to: Vec<_> = self.metadata_to.iter().filter_map(|id| context.brokers.get(id)).collect();
         if !to.is_empty() {
             let mut request = update_metadata_request(sender, context, &self.metadata_of, deleting);
@@ -104,6 +105,7 @@ impl Batch {
                 out.push(Effect::Send(broker.id, ControlRequest::UpdateMetadata(request.clone())));
             }
         }
+
         for (broker, partitions) in &self.stop {
             if let Some(live) = context.brokers.get(broker) {
                 let request = stop_replica_request(sender, context, live, partitions, deleting);
@@ -161,6 +163,7 @@ fn leader_and_isr_request(
         };
         Some((tp.clone(), state))
     });
+
     let mut leaders = BTreeSet::new();
     let topic_states = group_by_topic(
         known.inspect(|(_, state)| {
@@ -173,6 +176,7 @@ fn leader_and_isr_request(
         },
         |topic, _, state| topic.partition_states.push(state),
     );
+
     let live_leaders = leaders.iter().filter_map(|id| context.brokers.get(id));
     LeaderAndIsrRequest {
         controller_id: sender.id.get(),
@@ -212,6 +216,7 @@ fn update_metadata_request(
             .filter(|id| !context.is_online(*id, partition))
             .map(BrokerId::get)
             .collect();
+
         let (leader, leader_epoch) = if deleted {
             (LEADER_DURING_DELETE, LeaderEpoch::DURING_DELETE)
         } else {
@@ -231,6 +236,7 @@ fn update_metadata_request(
         };
         Some((tp.clone(), state))
     });
+
     UpdateMetadataRequest {
         controller_id: sender.id.get(),
         controller_epoch: sender.epoch.get(),
@@ -256,6 +262,7 @@ fn metadata_broker(broker: &LiveBroker) -> UpdateMetadataBroker {
         security_protocol: point.protocol.id(),
         ..Default::default()
     });
+
     UpdateMetadataBroker {
         id: broker.id.get(),
         endpoints: points.collect(),
@@ -286,6 +293,7 @@ fn stop_replica_request(
         };
         (tp.clone(), state)
     });
+
     StopReplicaRequest {
         controller_id: sender.id.get(),
         controller_epoch: sender.epoch.get(),

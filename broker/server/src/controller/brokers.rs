@@ -36,6 +36,7 @@ impl Controller {
                 None => gone.push(*id),
             }
         }
+
         let come: Vec<LiveBroker> = now
             .values()
             .filter(|new| {
@@ -43,21 +44,25 @@ impl Controller {
             })
             .cloned()
             .collect();
+
         // A replaced leader that has registered again keeps its partitions while the loss of others is handled.
         let returning = come.iter().map(|broker| broker.id);
         let returning: Vec<BrokerId> = returning.filter(|id| was_replaced.contains(id)).collect();
         self.context.replaced.extend(&returning);
         self.on_brokers_left(&gone, &come, out);
         self.context.replaced.retain(|id| !returning.contains(id));
+
         for (id, broker) in &now {
             if let Some(old) = self.context.brokers.get_mut(id) {
                 old.info = broker.info.clone();
             }
         }
+
         self.on_brokers_joined(come, out);
         for id in &was_replaced - &self.context.replaced {
             self.on_replacement_ended(id, out);
         }
+
         if !updated.is_empty() {
             self.batch.add_update_metadata(self.context.brokers.keys().copied(), []);
             // what was on its way to the former address may be lost
@@ -96,6 +101,7 @@ impl Controller {
             } else {
                 Absence::SessionEnded
             };
+
             self.changes.record_broker_left(*id, absence);
             self.context.brokers.remove(id);
             self.context.shutting_down.remove(id);
@@ -103,6 +109,7 @@ impl Controller {
             self.context.forget_offline(*id);
             out.push(Effect::RemoveBroker(*id));
         }
+
         for id in gone {
             // one that is back at once keeps what it leads: its new registration shows that it
             // can, and no other broker has led in between
@@ -120,6 +127,7 @@ impl Controller {
                 }
             }
         }
+
         if !gone.is_empty() {
             // the replicas there are offline, whether or not anything else changes
             let affected = gone.iter().flat_map(|id| self.context.partitions_on_broker(*id));
@@ -133,6 +141,7 @@ impl Controller {
         if come.is_empty() {
             return;
         }
+
         let existing: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
         let new: Vec<BrokerId> = come.iter().map(|broker| broker.id).collect();
         for broker in come {
@@ -140,17 +149,20 @@ impl Controller {
             out.push(Effect::AddBroker(broker.clone()));
             self.context.brokers.insert(broker.id, broker);
         }
+
         // The others learn of it, it learns of everything: no broker follows a leader that it does not know to live.
         let affected = new.iter().flat_map(|id| self.context.partitions_on_broker(*id));
         let affected: Vec<_> = affected.collect();
         self.batch.add_update_metadata(existing, affected);
         self.flush(out);
         self.send_everything(&new, out);
+
         for id in &new {
             for tp in self.context.partitions_on_broker(*id) {
                 self.reconcile_partition(&tp, out);
             }
         }
+
         self.resume_deletions(out);
         self.grow_internal_topics();
     }
@@ -172,6 +184,7 @@ impl Controller {
         let led: Vec<TopicPartition> = led.map(|(tp, _)| tp).collect();
         self.batch.add_update_metadata(brokers.iter().copied(), led);
         self.flush(out);
+
         for id in brokers {
             for tp in self.context.partitions_on_broker(*id) {
                 // one that led and lost power is not to begin again where others are about to take over
@@ -216,9 +229,11 @@ impl Controller {
                 _ => {}
             }
         }
+
         for tp in lost.iter().chain(&back) {
             self.reconcile_partition(tp, out);
         }
+
         if !lost.is_empty() {
             let all = self.context.brokers.keys().copied();
             self.batch.add_update_metadata(all, lost);

@@ -150,6 +150,7 @@ impl Controller {
         if next.leader_epoch == now.leader_epoch || [now.leader, next.leader].contains(&NO_LEADER) {
             return;
         }
+
         let has_left = |id: &&BrokerId| {
             !next.isr.contains(id) && self.absence_reason(**id, partition).is_none()
         };
@@ -163,6 +164,7 @@ impl Controller {
                 is_unclean: false,
             }));
         }
+
         for change in changes {
             let partitions = self.changes.done.entry(change).or_default();
             partitions.add(&tp.topic, tp.partition);
@@ -176,6 +178,7 @@ impl Controller {
         let Some((partition, now)) = known else {
             return;
         };
+
         let left = now.isr.iter().filter(|id| !next.isr.contains(id));
         let left =
             left.filter_map(|id| Some(Change::LeftIsr(*id, self.absence_reason(*id, partition)?)));
@@ -194,6 +197,7 @@ impl Controller {
                 is_unclean: next.leader != NO_LEADER && !now.isr.contains(&next.leader),
             });
         }
+
         if !changes.is_empty() {
             self.changes.proposed.insert(tp.clone(), changes);
         }
@@ -254,6 +258,7 @@ impl Change {
                             .to_owned()
                     }
                 };
+
                 let mut sentence = match (from, to) {
                     (_, NO_LEADER) => format!(
                         "No broker leads {partitions}: {why}, and no other replica in the ISR is available."
@@ -265,6 +270,7 @@ impl Change {
                         "Broker {to} took the leadership of {partitions} from broker {from}: {why}."
                     ),
                 };
+
                 if is_unclean {
                     sentence += &format!(
                         " The election was unclean: broker {to} was not in the ISR, so acknowledged records may be lost."

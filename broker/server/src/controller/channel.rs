@@ -139,6 +139,7 @@ pub(crate) fn leader_and_isr_results(
         let tp = TopicPartition::new(&one.topic_name, one.partition_index);
         results.push((tp, one.error_code));
     }
+
     let names: HashMap<_, _> =
         request.topic_states.iter().map(|topic| (topic.topic_id, &topic.topic_name)).collect();
     for topic in answer.topics {

@@ -117,6 +117,7 @@ impl Controller {
             let Some(topic) = self.context.topics.get(name) else {
                 continue;
             };
+
             let mut left = false;
             let mut away = BTreeSet::new();
             for (index, partition) in &topic.partitions {
@@ -135,6 +136,7 @@ impl Controller {
                     }
                 }
             }
+
             if !away.is_subset(&deletion.awaited) {
                 let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
                 warn!(
@@ -144,10 +146,12 @@ impl Controller {
                     ids.join(", ")
                 );
             }
+
             if !away.is_empty() && away != deletion.awaited {
                 let step = DeletionStep::Waits(away.iter().copied().collect());
                 self.changes.record_deletion_step(name, step);
             }
+
             deletion.awaited = away;
             if !left && !deletion.removing {
                 deletion.removing = true;

@@ -111,6 +111,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         this.apply_and_record(effects).await?;
         this.on_watch_fired(paths::ISR_CHANGES).await?;
         this.on_watch_fired(paths::LOG_DIR_EVENTS).await?;
+
         let meters = &this.metrics.controller;
         meters.end_task(ControllerTask::ControllerChange, begun.elapsed());
         let Writer { id, epoch, .. } = &this.writer;
@@ -215,6 +216,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         if let Err(code) = current {
             return Ok(Err(code));
         }
+
         let judged = self
             .run_task(ControllerTask::IsrChange, |controller, out| {
                 controller.on_isr_proposed(leader, &proposals, out)
@@ -272,6 +274,7 @@ impl<W: BrokerTransport> ActiveController<W> {
                 elected
             })
             .await?;
+
         for (tp, result) in partitions.iter().zip(&mut elected) {
             let leads = self.controller.leader_of(tp);
             if result.as_ref().is_ok_and(|leader| leads != Some(*leader)) {
@@ -314,9 +317,11 @@ impl<W: BrokerTransport> ActiveController<W> {
                     other => events.extend(self.apply_effect(other).await?),
                 }
             }
+
             if !writes.is_empty() {
                 events.push(Event::Written(self.writer.write(writes).await?));
             }
+
             for event in events {
                 self.controller.on_event(event, &mut effects);
             }
@@ -397,6 +402,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         if brokers.is_empty() {
             return Ok(());
         }
+
         info!(
             "[Controller id={}] Handling log directory failure for brokers {brokers:?}, or a full disk of one of their partitions",
             self.writer.id

@@ -59,6 +59,7 @@ impl Controller {
             let code = ErrorCode::INVALID_TOPIC_EXCEPTION;
             return refuse(code, "The topic is being deleted");
         }
+
         let replicas = &partition.assignment.replicas;
         let now = partition.leadership.as_ref().map(|now| &now.state);
         let is_needed = match kind {
@@ -69,6 +70,7 @@ impl Controller {
             let code = ErrorCode::ELECTION_NOT_NEEDED;
             return refuse(code, "Leader election not needed for topic partition.");
         }
+
         let live = |id| self.context.is_online(id, partition);
         let chosen = now.filter(|_| !partition.writing).and_then(|now| match kind {
             Election::Preferred => election::elect_preferred(replicas, now, live),
@@ -77,6 +79,7 @@ impl Controller {
                 election::elect_for_offline(replicas, now, live, unclean)
             }
         });
+
         let (code, strategy) = match kind {
             Election::Preferred => (
                 ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
@@ -87,6 +90,7 @@ impl Controller {
                 "OfflinePartitionLeaderElectionStrategy(true)",
             ),
         };
+
         chosen.ok_or_else(|| {
             let why =
                 format!("Failed to elect leader for partition {tp} under strategy {strategy}");
@@ -126,6 +130,7 @@ impl Controller {
                 elsewhere.push(tp);
             }
         }
+
         for (broker, (total, elsewhere)) in by_broker {
             let imbalanced = elsewhere.len() * 100 > total * self.rules.imbalance_percentage;
             if imbalanced && self.context.is_live(broker) {

@@ -41,6 +41,7 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
         let has_missed_epoch = offer.is_of_leader() && now.leader_epoch > offer.epoch();
         return if has_missed_epoch { Decision::Resend } else { Decision::Keep };
     }
+
     let isr: Vec<BrokerId> = now.isr.iter().copied().filter(|one| *one != id).collect();
     let may_lead = |one: &BrokerId| isr.contains(one) && live.contains(one);
     let leader = match offer {
@@ -65,9 +66,11 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
             Some(now.leader).filter(may_lead)
         }
     };
+
     let Some(leader) = leader.filter(|_| now.isr.contains(&id)) else {
         return Decision::Keep;
     };
+
     let leader_epoch = now.leader_epoch.next();
     // The last member may have lost power already. This replica then has more (`log_election`).
     let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });

@@ -27,6 +27,7 @@ impl Controller {
         let Some((partition, write)) = self.context.partition(tp).zip(write) else {
             return;
         };
+
         match (write, &partition.leadership) {
             (Write::CreateState(_, first), None) => {
                 debug_assert!(!partition.writing, "{tp} has one decision at a time");
@@ -37,12 +38,14 @@ impl Controller {
                 let now = &known.state;
                 debug_assert_eq!(*version, known.version, "the write of {tp} is conditional");
                 debug_assert_eq!(next.controller_epoch, self.rules.epoch);
+
                 if next.leader_epoch == now.leader_epoch {
                     debug_assert_eq!(next.leader, now.leader, "{tp} has one leader in an epoch");
                 } else {
                     debug_assert_eq!(next.leader_epoch, now.leader_epoch.next());
                     debug_assert!(!partition.writing, "{tp} has one decision at a time");
                 }
+
                 if next.leader != now.leader && next.leader != NO_LEADER {
                     self.check_election(partition, now, next);
                 }
@@ -56,6 +59,7 @@ impl Controller {
         if mutants::is_active(Mutant::LeadOutsideIsr) {
             return;
         }
+
         let is_online = |id| self.context.is_online(id, partition);
         debug_assert!(is_online(next.leader) && next.isr.contains(&next.leader));
         if now.isr.contains(&next.leader) {

@@ -43,6 +43,7 @@ impl Controller {
                     info!("ISR {:?} of {tp} is refused to broker {leader}: {code:?}", proposal.isr)
                 }
             }
+
             judged.push(match verdict {
                 Err(ErrorCode::INELIGIBLE_REPLICA) if proposal.keeps_refused => {
                     self.raise_leader_epoch(tp, out);
@@ -51,6 +52,7 @@ impl Controller {
                 verdict => verdict.map(drop),
             });
         }
+
         self.end_event(out);
         judged
     }
@@ -99,6 +101,7 @@ impl Controller {
         if proposal.leader_epoch < epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
+
         let state = LeaderAndIsr {
             leader,
             leader_epoch: epoch,
@@ -108,6 +111,7 @@ impl Controller {
             before: None,
             reports: Default::default(),
         };
+
         let holds = (leader, &state.isr, state.recovery)
             == (now.state.leader, &now.state.isr, now.state.recovery);
         // A retry after a lost answer has the former version, so this check precedes that of the version.
@@ -117,6 +121,7 @@ impl Controller {
         if proposal.version < now.version {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
+
         // Only an unclean election begins a recovery, and the leader is alone in the ISR until it ends.
         let recovers = state.recovery == RECOVERING;
         let replicas = &partition.assignment.replicas;
@@ -127,9 +132,11 @@ impl Controller {
         {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         // A leader that is shutting down lets followers in all the same, for one of them is to take over (Java refuses
         // it, and the shutdown ends without a successor).
         let may_join = |id: &BrokerId| *id == leader || self.context.is_online(*id, partition);
+
         // one that was away in between may lack what it had (KIP-903)
         let is_current = |(id, epoch): (&BrokerId, &BrokerEpoch)| {
             let broker = self.context.brokers.get(id);
@@ -140,6 +147,7 @@ impl Controller {
         if !(stopping || state.isr.iter().all(may_join)) || !with_epochs.all(is_current) {
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }
+
         let write = Write::SetState(proposal.tp.clone(), state, now.version);
         Ok(Verdict::Due(write))
     }

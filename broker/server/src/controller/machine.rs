@@ -70,10 +70,12 @@ impl Controller {
             unclean_elections: 0,
             changes: Changes::default(),
         };
+
         for broker in this.context.set_registrations(loaded.brokers) {
             out.push(Effect::AddBroker(broker.clone()));
             this.context.brokers.insert(broker.id, broker);
         }
+
         // brokers first learn which brokers are live, so that they can answer metadata requests
         this.batch.add_update_metadata(this.context.brokers.keys().copied(), []);
         this.flush(out);
@@ -86,11 +88,13 @@ impl Controller {
             }
             this.adopt_topic(&name, assignment, version);
         }
+
         for (tp, state, version) in loaded.states {
             if let Some(partition) = this.context.partition_mut(&tp) {
                 partition.leadership = Some(Leadership { state, version });
             }
         }
+
         // no broker may start a replica of a topic that is being deleted
         this.delete_requested(loaded.deletions, out);
         let all = this.context.all_partitions().map(|(tp, _)| tp);
@@ -98,6 +102,7 @@ impl Controller {
         for tp in &all {
             this.announce_leader(tp, false);
         }
+
         this.flush(out);
         for tp in &all {
             // the last controller may have died before it sent the leader the replicas that are to come or go
@@ -106,9 +111,11 @@ impl Controller {
             }
             this.reconcile_partition(tp, out);
         }
+
         if let Some(partitions) = loaded.preferred_election {
             this.on_preferred_election(&partitions, out);
         }
+
         this.on_reassignment_request(loaded.reassignments);
         this.grow_internal_topics();
         this.end_event(out);
@@ -225,6 +232,7 @@ impl Controller {
         for name in gone {
             self.on_topic_removed(&name);
         }
+
         if !new.is_empty() {
             out.push(Effect::ReadTopics(new));
         }
@@ -247,14 +255,17 @@ impl Controller {
         if self.deletions.contains(name) {
             return;
         }
+
         let known = self.context.topics.get(name);
         let made_anew = known.is_some_and(|topic| {
             assignment.id.is_some() && topic.id.is_some() && assignment.id != topic.id
         });
+
         // Another id means that the topic was deleted and created again between two reads.
         if made_anew {
             self.context.topics.remove(name);
         }
+
         let new = self.adopt_topic(name, assignment, version);
         for tp in new {
             self.reconcile_partition(&tp, out);
@@ -275,10 +286,12 @@ impl Controller {
         let id = known.unwrap_or_else(|| (self.rules.topic_id)(name, &znode, false));
         topic.id = Some(id);
         topic.version = version;
+
         let mut known = topic.partitions.keys();
         if znode.id != Some(id) || !known.all(|index| znode.partitions.contains_key(index)) {
             self.rewrites.entry(key.clone()).or_default();
         }
+
         let mut new = Vec::new();
         for (index, assignment) in znode.partitions {
             topic.partitions.entry(index).or_insert_with(|| {
@@ -295,10 +308,12 @@ impl Controller {
         if self.deletions.contains(&tp.topic) || !idle {
             return;
         }
+
         self.complete_reassignment(tp);
         let Some(partition) = self.context.partition(tp) else {
             return;
         };
+
         let write = match &partition.leadership {
             None => {
                 let live = |id| self.context.is_online(id, partition);
@@ -354,6 +369,7 @@ impl Controller {
         if (leader, &isr) == (now.state.leader, &now.state.isr) && !partition.unsent {
             return None;
         }
+
         let is_clean = leader == NO_LEADER || now.state.isr.contains(&leader);
         let before = self.previous_isr(partition, &now.state, &isr);
         let state = LeaderAndIsr {
@@ -411,6 +427,7 @@ impl Controller {
                 (state.leader != NO_LEADER && !stays).then(|| (NO_LEADER, state.isr.clone()))
             });
         }
+
         let leaves = !replicas.contains(&state.leader);
         // The leader is reachable, but shuts down or has lost its replica in a reassignment.
         if !live(state.leader) && (leaves || replicas.len() > 1) {
@@ -420,6 +437,7 @@ impl Controller {
                 return moved;
             }
         }
+
         // A leader without a successor stays in the ISR while it shuts down.
         let isr = state.isr.iter().copied().filter(|id| live(*id) || *id == state.leader).collect();
         Some((state.leader, isr))
@@ -433,12 +451,14 @@ impl Controller {
         let Some(now) = &partition.leadership else {
             return;
         };
+
         let Assignment { mut replicas, adding, .. } = partition.assignment.clone();
         if partition.skips_stopping {
             replicas.retain(|id| {
                 now.state.isr.contains(id) || !self.context.shutting_down.contains(id)
             });
         }
+
         self.batch.add_leader_and_isr(&replicas, tp, is_new, &self.context);
         if partition.unsent {
             for broker in adding {
@@ -454,6 +474,7 @@ impl Controller {
             let is_done = matches!(outcome, WriteResult::Done(_));
             self.changes.finish_write(tp, is_done || is_found);
         }
+
         match (write, outcome) {
             (Write::CreateState(tp, state), WriteResult::Done(version)) => {
                 self.apply_leadership(&tp, state, PartitionEpoch(version), true, out);
@@ -515,12 +536,14 @@ impl Controller {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
+
         partition.writing = false;
         // a leader that has changed its ISR itself knows that it leads
         let known = partition.leadership.as_ref();
         let leads_on = known.is_some_and(|known| known.state.leader_epoch == state.leader_epoch);
         let is_led = state.leader != NO_LEADER;
         partition.leadership = Some(Leadership { state, version });
+
         if leads_on {
             let all = self.context.brokers.keys().copied();
             self.batch.add_update_metadata(all, [tp.clone()]);

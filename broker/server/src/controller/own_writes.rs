@@ -142,10 +142,12 @@ pub(super) async fn request_assignments(
         let left = BTreeSet::from_iter(children(client, paths::ISR_CHANGES, false).await?);
         unread.retain(|name| left.contains(name));
     }
+
     let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for tp in changed {
         partitions.entry(&tp.topic).or_default().push(tp.partition);
     }
+
     let topics = partitions.keys().map(|topic| paths::topic(topic));
     let topics = get_all(client, topics.collect(), false).await?;
     let mut brokers = BTreeSet::new();
@@ -156,11 +158,13 @@ pub(super) async fn request_assignments(
         let assigned = indexes.iter().filter_map(|at| topic.partitions.get(at));
         brokers.extend(assigned.flat_map(|one| one.replicas.iter().copied()));
     }
+
     let events = brokers.into_iter().map(|broker| {
         let event = json::encode_log_dir_event(broker);
         notification(paths::LOG_DIR_EVENTS, "log_dir_event_", event)
     });
     let events: Vec<Op> = events.collect();
+
     // one more than is needed does no harm
     retry(|| client.multi(&events)).await.map(drop)
 }

@@ -53,6 +53,7 @@ impl Controller {
             }
             answers.push(answer);
         }
+
         self.end_event(out);
         answers
     }
@@ -81,6 +82,7 @@ impl Controller {
                 warn!("{tp} is not reassigned to {target:?}: {code}");
             }
         }
+
         let is_stale = is_there && wanted.is_empty();
         self.requested = PendingPlan {
             partitions: wanted,
@@ -101,6 +103,7 @@ impl Controller {
             let why = "The partition does not exist.".to_owned();
             Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
         };
+
         let idle = || {
             let why = "No partition reassignment is in progress.".to_owned();
             Refusal::new(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, why)
@@ -117,9 +120,11 @@ impl Controller {
             None if now.is_being_reassigned() => now.reassigned_to(&now.original_replicas()),
             None => return Err(idle()),
         };
+
         if next == *now && now.is_being_reassigned() {
             return Ok(()); // a new controller finds what the last one had begun
         }
+
         info!("reassignment of {tp} from {now:?} to {next:?}");
         let topic = self.rewrites.entry(tp.topic.clone()).or_default();
         topic.insert(tp.partition, next);
@@ -157,6 +162,7 @@ impl Controller {
         let Some(topic) = self.context.topics.get_mut(&key) else {
             return;
         };
+
         topic.version = version;
         let mut changes = Vec::new();
         for (index, written) in znode.partitions {
@@ -166,6 +172,7 @@ impl Controller {
                 changes.push((index, written));
             }
         }
+
         for (partition, assignment) in changes {
             let tp = TopicPartition { topic: key.clone(), partition };
             self.on_assignment_written(&tp, assignment, out);
@@ -177,10 +184,12 @@ impl Controller {
         let Some((key, topic)) = self.context.topics.get_key_value(name) else {
             return;
         };
+
         // The topic was created again, and the reassignment was meant for the former one.
         if topic.id != wanted.id {
             return;
         }
+
         let is_change = |(index, assignment): &(i32, Assignment)| {
             let partition = topic.partitions.get(index);
             partition.is_some_and(|partition| partition.next.as_ref() == Some(assignment))
@@ -201,9 +210,11 @@ impl Controller {
         if partition.assignment == next || partition.former.as_ref() == Some(&next) {
             return;
         }
+
         partition.former = None;
         partition.replace_assignment(next);
         self.reconcile_partition(tp, out);
+
         // without a leader there is no new epoch with which brokers would learn of it
         let partition = self.context.partition(tp);
         if partition.is_some_and(|p| p.unsent && !p.writing && p.former.is_none()) {
@@ -220,11 +231,13 @@ impl Controller {
         let Some(now) = partition.leadership.as_ref() else {
             return;
         };
+
         let target = partition.assignment.target_replicas();
         let caught_up = target.iter().all(|id| now.state.isr.contains(id));
         if !partition.assignment.is_being_reassigned() || !caught_up {
             return;
         }
+
         info!("target replicas {target:?} of {tp} have all caught up with the leader");
         let next = Assignment { replicas: target, ..Assignment::default() };
         partition.former = Some(partition.assignment.clone());
@@ -237,12 +250,14 @@ impl Controller {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
+
         partition.unsent = false;
         partition.skips_stopping = false;
         let leaving = std::mem::take(&mut partition.leaving);
         if partition.former.take().is_some() {
             self.rewrites.entry(tp.topic.clone()).or_default();
         }
+
         for broker in leaving {
             self.batch.add_stop_replica(broker, tp, true);
         }
@@ -255,17 +270,20 @@ impl Controller {
             let Some(topic) = topic.filter(|_| !self.deletions.contains(&name)) else {
                 continue;
             };
+
             for (index, next) in &changes {
                 if let Some(partition) = topic.partitions.get_mut(index) {
                     partition.next = Some(next.clone());
                 }
             }
+
             let mut partitions: BTreeMap<i32, Assignment> = topic
                 .partitions
                 .iter()
                 .map(|(index, partition)| (*index, partition.stored_assignment().clone()))
                 .collect();
             partitions.extend(changes);
+
             let znode = TopicAssignment { id: topic.id, partitions };
             let write = Write::SetTopic(name.to_string(), znode, topic.version);
             out.push(Effect::Write(write));
@@ -280,6 +298,7 @@ impl Controller {
             let partition = context.partition(tp);
             partition.is_some_and(|p| p.stored_assignment().is_being_reassigned() || p.unsent)
         });
+
         let is_stale = std::mem::take(&mut self.requested.is_stale);
         if is_stale || self.requested.partitions.len() != before {
             let left = self.requested.partitions.clone();
@@ -301,6 +320,7 @@ impl Controller {
             let Some((key, topic)) = topic.filter(|_| (2..=live.len()).contains(factor)) else {
                 continue;
             };
+
             let few = topic.partitions.iter().filter_map(|(index, partition)| {
                 let now = partition.stored_assignment();
                 let can_grow = now.replicas.len() < *factor
@@ -310,10 +330,12 @@ impl Controller {
                 let all = || extend_replicas(&now.replicas, &live, *index, *factor);
                 can_grow.then(|| (*index, now.reassigned_to(&all())))
             });
+
             let changes: BTreeMap<i32, Assignment> = few.collect();
             if changes.is_empty() {
                 continue;
             }
+
             info!(
                 "{} partitions of {name} have fewer than {factor} replicas, and get them now that there are {} brokers",
                 changes.len(),
@@ -360,23 +382,28 @@ fn check(
     let Some(target) = target else {
         return Ok(());
     };
+
     let list = |ids: &[BrokerId]| format_collection("ArrayBuffer", ids);
     let refuse = |why: String| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     if target.is_empty() {
         return refuse("Empty replica list specified in partition reassignment.".to_owned());
     }
+
     let mut unique = target.to_vec();
     unique.sort_unstable();
     unique.dedup();
+
     if unique.len() != target.len() {
         return refuse(format!(
             "Duplicate replica ids in partition reassignment replica list: {}",
             list(target)
         ));
     }
+
     if unique[0].known().is_none() {
         return refuse(format!("Invalid broker id in replica list: {}", list(target)));
     }
+
     let now = context.partition(tp).map(|p| p.stored_assignment().clone());
     let adding = now.unwrap_or_default().reassigned_to(target).adding;
     if adding.iter().any(|id| !context.is_live(*id)) {

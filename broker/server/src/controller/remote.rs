@@ -65,6 +65,7 @@ impl Dialer {
         if is_early || self.failed > 0 {
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
+
         let options = Options {
             client_id: "controller".into(),
             connect_timeout: self.timeouts.connect_timeout_after(self.failed),
@@ -73,6 +74,7 @@ impl Dialer {
             security: self.security.clone(),
             ..Options::default()
         };
+
         let connected = Connection::connect(&self.host, self.port, options).await;
         match &connected {
             Ok(_) => {
@@ -119,6 +121,7 @@ impl Remote {
                         () = connection.wait_until_closed() => break,
                     },
                 };
+
                 match self.send(&connection, &request).await {
                     Ok(event) => {
                         warned = false;
@@ -217,6 +220,7 @@ fn leader_and_isr_in(version: i16, request: &LeaderAndIsrRequest) -> LeaderAndIs
             request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states);
         partitions.for_each(|state| state.leader_recovery_state = 0);
     }
+
     if version < 2 {
         let topics = std::mem::take(&mut request.topic_states);
         request.ungrouped_partition_states =
@@ -233,6 +237,7 @@ fn update_metadata_in(version: i16, request: &UpdateMetadataRequest) -> UpdateMe
         request.ungrouped_partition_states =
             topics.into_iter().flat_map(|topic| topic.partition_states).collect();
     }
+
     if version == 0 {
         for broker in &mut request.live_brokers {
             if let Some(point) = broker.endpoints.iter().find(|point| point.security_protocol == 0)
@@ -250,6 +255,7 @@ fn stop_replica_in(version: i16, request: &StopReplicaRequest) -> Vec<StopReplic
     if version >= 3 {
         return vec![request.clone()];
     }
+
     let mut parts = Vec::new();
     for delete in [false, true] {
         let mut part = StopReplicaRequest {
@@ -277,6 +283,7 @@ fn stop_replica_in(version: i16, request: &StopReplicaRequest) -> Vec<StopReplic
                 });
             }
         }
+
         if !part.topics.is_empty() || !part.ungrouped_partitions.is_empty() {
             parts.push(part);
         }

@@ -42,6 +42,7 @@ impl Writer {
             |write: &Write| matches!(write, Write::CreateState(..) | Write::SetState(..));
         let (states, others): (Vec<_>, Vec<_>) = writes.into_iter().partition(is_state);
         self.create_parents(&states).await?;
+
         let writes = split_into_batches(states).into_iter();
         let writes = writes.map(|batch| self.write_states(batch));
         let written = try_join_bounded(writes.collect()).await?;
@@ -132,12 +133,14 @@ impl Writer {
         let (Write::CreateState(tp, state) | Write::SetState(tp, state, _)) = write else {
             return Ok(WriteResult::Failed("not a state".into()));
         };
+
         let mut ops = ops_of(write);
         if matches!(write, Write::CreateState(..)) {
             let above = paths::partition(&tp.topic, tp.partition);
             self.create_all(&above).await?;
             ops.drain(..ops.len() - 1);
         }
+
         let outcome = match self.run_fenced_multi(ops).await? {
             Ok(()) => WriteResult::Done(version_after(write)),
             Err(code) if is_refusal(code) => WriteResult::Failed(format!("{code:?}")),
@@ -174,6 +177,7 @@ impl Writer {
         if let Write::DeleteTopic(name) = write {
             return self.delete_topic(name).await;
         }
+
         match (self.run_fenced_multi(ops_of(write)).await?, write) {
             (Ok(()), _) => Ok(WriteResult::Done(version_after(write))),
             (Err(ZkCode::ConnectionLoss), _) => {
@@ -229,6 +233,7 @@ impl Writer {
             if self.run_fenced_multi(ops.collect()).await?.is_ok() {
                 continue;
             }
+
             for path in chunk {
                 let ops = vec![is_marked(), delete_op(path.clone())];
                 match self.run_fenced_multi(ops).await? {
@@ -237,6 +242,7 @@ impl Writer {
                 }
             }
         }
+
         // in one transaction, because a client may create the topic again as soon as it is gone
         while self.exists(&mark).await? {
             let mut last = vec![delete_op(mark.clone())];
@@ -245,6 +251,7 @@ impl Writer {
                     last.push(delete_op(path));
                 }
             }
+
             match self.run_fenced_multi(last).await? {
                 Ok(()) => {
                     info!(
@@ -300,6 +307,7 @@ impl Writer {
                 self.epoch_version
             },
         };
+
         ops.insert(0, fence);
         // a server hangs up on what is too long for it
         let mut may_be_too_long = is_long(&ops).then_some(3);

@@ -26,6 +26,7 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
     });
     let states = read_states(client, partitions.collect()).await?;
     let brokers = read_brokers(client).await?;
+
     Ok(Loaded {
         brokers,
         states,

@@ -56,6 +56,7 @@ pub fn decode<M: Machine>(
             Ok(found) => stored.extend(found),
             Err(e) => warn_of_damage(M::TOPIC, partition, end, &e),
         }
+
         if (end..offsets.end).contains(&last) {
             end = last + 1;
         }
@@ -76,15 +77,18 @@ fn records_of<M: Machine>(
         if record.offset < from {
             continue;
         }
+
         if header.is_control() {
             if let Some(marker) = EndTxnMarker::from_record(&record)? {
                 stored.push(Stored::Marker(header.producer_id, marker.commit));
             }
             continue;
         }
+
         let Some(key) = record.key.map(Bytes::copy_from_slice) else {
             continue;
         };
+
         let value = record.value.map(Bytes::copy_from_slice);
         match M::decode(&key, value.as_ref()) {
             Ok(Some(decoded)) => stored.push(Stored::Record(decoded, record.offset, producer)),
@@ -126,6 +130,7 @@ pub fn encode<M: Machine>(
             ));
         }
     };
+
     let mut builder = BatchBuilder::new(options);
     let mut size = 0;
     for record in records {

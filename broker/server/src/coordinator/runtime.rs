@@ -88,6 +88,7 @@ impl<M: Machine> Coordinator<M> {
             appends: VecDeque::new(),
             is_appending: false,
         };
+
         let coordinator = Arc::new(Self {
             state: Mutex::new(state),
             log,
@@ -161,15 +162,18 @@ impl<M: Machine> Coordinator<M> {
                 Effect::Other(other) => (self.others)(other),
             }
         }
+
         let earlier = state.machine.next_deadline_ms().is_some_and(|due| due < state.wakes_at_ms);
         let begins = !state.appends.is_empty() && !state.is_appending;
         state.is_appending |= begins;
         drop(state);
+
         // This thread may write the answer to its socket, and other requests must not wait for that.
         for (waiting, reply) in replies {
             // The connection may be gone.
             let _ = waiting.send(reply);
         }
+
         if earlier {
             self.changed.notify_one();
         }
@@ -187,6 +191,7 @@ impl<M: Machine> Coordinator<M> {
                 state.is_appending = false;
                 return;
             };
+
             drop(state);
             let coordinator = self.clone();
             let done: Done = Box::new(move |result| {
@@ -211,10 +216,12 @@ fn now_since(started: Instant) -> Now {
 async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
     /// The longest sleep between two looks whether the broker still lives.
     const MAX_SLEEP: Duration = Duration::from_secs(5);
+
     loop {
         let Some(strong) = coordinator.upgrade() else {
             return;
         };
+
         let now = strong.now();
         let wait = {
             let mut state = strong.lock();
@@ -225,6 +232,7 @@ async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
             strong.with_machine(|machine, now| machine.tick(now));
             continue;
         }
+
         tokio::select! {
             () = tokio::time::sleep(wait.min(MAX_SLEEP)) => {}
             () = strong.changed.notified() => {}

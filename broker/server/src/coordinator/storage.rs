@@ -75,6 +75,7 @@ impl<M: Machine> Loader<M> {
                         }
                         is_wanted
                     });
+
                     if was_wanted {
                         error!(
                             "Error loading {} from {}-{partition}: {e}; what belongs there has no coordinator",
@@ -107,6 +108,7 @@ pub async fn follow_partition_count<M: Machine>(
         if found == current {
             return; // the broker is gone
         }
+
         current = found;
         coordinator.with_machine(|machine, _| machine.set_partition_count(current));
     }
@@ -150,6 +152,7 @@ async fn load<M: Machine>(
                     | RepairState::WaitsForRoom
                     | RepairState::Failed => repair_wait >= MAX_REPAIR_WAIT,
                 };
+
                 if is_stalled {
                     warn_of_damage(
                         M::TOPIC,
@@ -171,15 +174,18 @@ async fn load<M: Machine>(
             }
             plan => plan?,
         };
+
         let Some(file) = plan.file else {
             break; // nothing but what compaction took away
         };
+
         let position = plan.position;
         let len = plan.len;
         if len > largest {
             warn!("{name} has a batch of {len} bytes, more than {}={buffer}", M::LOAD_BUFFER);
             largest = len;
         }
+
         let read = tokio::task::spawn_blocking(move || {
             let mut bytes = vec![0; len];
             file.read_exact_at(&mut bytes, position)?;
@@ -192,6 +198,7 @@ async fn load<M: Machine>(
             return Ok(()); // a later epoch loads for itself
         }
     }
+
     if M::ACTS_ON_RECORDS {
         wait_until_replicated(shards, &name, offsets.log_end).await?;
     }
@@ -215,6 +222,7 @@ async fn wait_until_replicated(
         if replicated >= end {
             return Ok(());
         }
+
         // answered when there is more
         let wait = ReadWait { min_bytes: 1, max_wait: Duration::from_secs(1) };
         let next = read_item(partition, committed, 1, Isolation::HighWatermark);

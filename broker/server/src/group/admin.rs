@@ -27,6 +27,7 @@ impl GroupCoordinator {
         if group.has_members() {
             return self.ctx.reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
         }
+
         let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
         let mut records = group.remove_offsets(&all);
         records.extend(group.dissolve(&mut self.ctx));
@@ -64,6 +65,7 @@ impl GroupCoordinator {
                             }
                         })
                         .collect();
+
                     let free: Vec<TopicPartition> =
                         partitions.iter().filter(|at| !subscribed(at)).cloned().collect();
                     let mut records = group.remove_offsets(&free);
@@ -72,6 +74,7 @@ impl GroupCoordinator {
                         records.extend(group.dissolve(&mut self.ctx));
                         self.groups.remove(group_id);
                     }
+
                     self.write_tombstones(partition, records, token);
                     return results;
                 }
@@ -129,6 +132,7 @@ impl GroupCoordinator {
             protocol: "".into(),
             members: Vec::new(),
         };
+
         match self.check_group(group_id, true) {
             Err(error) => nothing(error, ""),
             Ok(_) => match self.groups.get(group_id) {

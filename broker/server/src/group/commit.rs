@@ -25,6 +25,7 @@ impl Group {
         if let Err(error) = admitted {
             return ctx.reply(token, Reply::Commit(vec![error; count]));
         }
+
         let limit = ctx.config.offset_metadata_max_bytes;
         let deleted =
             self.modern().map(|group| group.commits_of_deleted_topics(&request, &ctx.topics));
@@ -38,6 +39,7 @@ impl Group {
                 false => ErrorCode::NONE,
             })
             .collect();
+
         // of a partition that is named again the last one counts, and is the only one that is stored
         let offsets: IndexMap<_, _> = request
             .offsets
@@ -46,9 +48,11 @@ impl Group {
             .filter(|(_, error)| **error == ErrorCode::NONE)
             .map(|(offset, _)| offset)
             .collect();
+
         if offsets.is_empty() {
             return ctx.reply(token, Reply::Commit(results));
         }
+
         let records = offsets
             .iter()
             .map(|(at, value)| Record::Offset {
@@ -57,9 +61,11 @@ impl Group {
                 value: Some(value.clone()),
             })
             .collect();
+
         if mutants::is_active(Mutant::CommitAtOnce) {
             ctx.reply(token, Reply::Commit(results.clone()));
         }
+
         let group = self.id.clone();
         let (content, then) = match request.producer {
             None => (Content::Records(records), Appended::Group(group)),
@@ -69,6 +75,7 @@ impl Group {
                 (Content::InTransaction(producer, records), then)
             }
         };
+
         let append = ctx.out.append(self.partition, content, then);
         self.offsets.pending.insert(
             append,
@@ -91,6 +98,7 @@ impl Group {
         let Some(commit) = self.offsets.pending.remove(&append) else {
             return false;
         };
+
         let mut results = commit.results;
         match result {
             Ok(log_offset) => match commit.producer_id {
@@ -113,6 +121,7 @@ impl Group {
                 results.iter_mut().filter(|r| **r == ErrorCode::NONE).for_each(|r| *r = error);
             }
         }
+
         ctx.reply(commit.token, Reply::Commit(results));
         true
     }
@@ -142,6 +151,7 @@ impl Group {
                 error: ErrorCode::NONE,
             }
         };
+
         match partitions {
             Some(partitions) => partitions.iter().map(one).collect(),
             None => {
@@ -166,6 +176,7 @@ impl Group {
             Retention::SinceEmpty(since_ms) => (since_ms, false),
             Retention::UnlessSubscribed => (None, true),
         };
+
         let retention = ctx.config.offsets_retention_ms;
         let expired = |value: &CommittedOffset| match value.expire_timestamp {
             Some(at) => {
@@ -176,6 +187,7 @@ impl Group {
                 is_old(value.commit_timestamp) && since_empty.is_none_or(is_old)
             }
         };
+
         self.offsets
             .committed
             .iter()

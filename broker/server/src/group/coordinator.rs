@@ -102,12 +102,14 @@ impl GroupCoordinator {
             Ok(partition) => partition,
             Err(error) => return self.ctx.reply_join(token, &request.member_id, error),
         };
+
         let limits = &self.ctx.config;
         let allowed = limits.group_min_session_timeout_ms..=limits.group_max_session_timeout_ms;
         if !allowed.contains(&request.session_timeout_ms) {
             let error = ErrorCode::INVALID_SESSION_TIMEOUT;
             return self.ctx.reply_join(token, &request.member_id, error);
         }
+
         let is_reserved =
             |name: &str| name.starts_with(CONSUMER_PROTOCOL_PREFIX) || name == SHARE_PROTOCOL;
         if request.protocols.iter().any(|(name, _)| is_reserved(name)) {
@@ -115,10 +117,12 @@ impl GroupCoordinator {
             let error = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
             return self.ctx.reply_join(token, &request.member_id, error);
         }
+
         if !self.has_room_for(&request) {
             let error = ErrorCode::GROUP_MAX_SIZE_REACHED;
             return self.ctx.reply_join(token, &request.member_id, error);
         }
+
         let id: Arc<str> = request.group_id.as_str().into();
         if !self.groups.contains_key(&id) {
             if !request.member_id.is_empty() {
@@ -127,6 +131,7 @@ impl GroupCoordinator {
             }
             self.groups.insert(id.clone(), Group::new(id.clone(), partition, now.wall_ms));
         }
+
         if let Some(group) = self.groups.get_mut(&id) {
             group.join(token, request, &mut self.ctx);
         }
@@ -193,6 +198,7 @@ impl GroupCoordinator {
                     let group = Group::new(id.clone(), partition, now.wall_ms);
                     self.groups.insert(id.clone(), group);
                 }
+
                 match self.groups.get_mut(&id) {
                     Some(group) => {
                         group.commit(token, request, &mut self.ctx);
@@ -253,6 +259,7 @@ impl GroupCoordinator {
             let reply = Reply::Ended(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             return self.ctx.reply(token, reply);
         }
+
         // what is decided from now on comes behind it
         self.open.remove(&(partition, producer.id));
         self.ends.add(partition, producer.id);
@@ -270,6 +277,7 @@ impl GroupCoordinator {
         let Some(names) = self.in_transactions.get_mut(&producer_id) else {
             return;
         };
+
         names.retain(|name| match self.groups.get_mut(name) {
             Some(group) if group.partition == partition => {
                 group.offsets.end_transaction(producer_id, commit);
@@ -313,6 +321,7 @@ impl GroupCoordinator {
         let Some(group) = self.groups.get_mut(group_id) else {
             return Ok(vec![ErrorCode::UNKNOWN_MEMBER_ID; members.len()]);
         };
+
         let ctx = &mut self.ctx;
         Ok(members
             .iter()
@@ -333,6 +342,7 @@ impl GroupCoordinator {
         if self.groups.len() > MAX_CHECKED_ITEMS {
             return;
         }
+
         for (id, group) in &self.groups {
             debug_assert!(
                 self.partitions.check(group.partition).is_ok(),
@@ -387,6 +397,7 @@ impl GroupCoordinator {
         self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
         let retention_ms = self.ctx.config.offsets_retention_ms;
         self.deletions.forget_before(self.ctx.now.wall_ms.saturating_sub(retention_ms));
+
         let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
         self.forget_offsets(|group, ctx| {
             let expired = group.expired_offsets(ctx, &clock);
@@ -490,6 +501,7 @@ impl Machine for GroupCoordinator {
                 let Some(group) = self.groups.get_mut(&group_id) else {
                     return;
                 };
+
                 if !group.commit_stored(id, result, &mut self.ctx) {
                     match &mut group.membership {
                         Membership::Classic(group) => group.on_metadata_stored(
@@ -531,6 +543,7 @@ impl Machine for GroupCoordinator {
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
         };
+
         let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
         for mut group in loading.into_groups(partition, now.wall_ms) {
             let mut gone = group.offsets.committed_among(&deleted);
@@ -539,6 +552,7 @@ impl Machine for GroupCoordinator {
             if !tombstones.is_empty() {
                 self.ctx.append(partition, tombstones, Appended::Tombstones);
             }
+
             group.on_loaded(&mut self.ctx);
             group.start_new_partitions(&ClusterImage::default(), &mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {

@@ -42,6 +42,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         migration_policy: config.migration_policy(),
         ..Config::default()
     };
+
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
     let clock = shards.clock().clone();
     let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit, metrics);
@@ -52,6 +53,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         Box::new(log),
         Box::new(log_notice),
     );
+
     let count = config.offsets_topic_num_partitions;
     groups.with_machine(|coordinator, _| {
         coordinator.set_partition_count(count);

@@ -102,6 +102,7 @@ impl Loading {
                 (id.clone(), Group::restore(id, partition, stored, &changes))
             })
             .collect();
+
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
             fill(groups.entry(id.clone()).or_insert_with(|| Group::new(id, partition, wall_ms)));
         };
@@ -114,6 +115,7 @@ impl Loading {
                 group.offsets.committed = offsets.take().unwrap_or_default();
             });
         }
+
         for (producer, records) in self.transactions {
             for (id, at, entry) in records {
                 let Some(entry) = entry else { continue };

@@ -26,6 +26,7 @@ impl GroupCoordinator {
             let active_ms = if group.member_count() > 0 { Some(i64::MAX) } else { commits.max() };
             (Reverse(active_ms), group.id.clone())
         });
+
         let mut room = max_offsets;
         let one = |group: &super::state::Group| {
             // A share group has -1 in partitions whose start is not chosen yet.

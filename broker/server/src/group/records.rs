@@ -107,6 +107,7 @@ fn encode_group(value: &StoredGroup) -> Result<Bytes, EncodeError> {
         assignment: m.assignment.clone(),
         ..MemberMetadata::default()
     };
+
     let stored = GroupMetadataValue {
         protocol_type: to_wire_str(&value.protocol_type),
         generation: value.generation,
@@ -135,6 +136,7 @@ fn decode_group(bytes: &Bytes) -> Result<StoredGroup, StoredError> {
         subscription: Bytes::copy_from_slice(&m.subscription),
         assignment: Bytes::copy_from_slice(&m.assignment),
     };
+
     Ok(StoredGroup {
         protocol_type: to_shared_str(&stored.protocol_type),
         generation: stored.generation,

@@ -125,6 +125,7 @@ impl Group {
         let Some(members) = self.modern().filter(|group| group.kind() == GroupKind::Share) else {
             return;
         };
+
         let is_created = |name: &&Arc<str>| {
             before.generation > 0
                 && before.topic(name).is_none()
@@ -143,6 +144,7 @@ impl Group {
                 added.extend(missing);
             }
         }
+
         let records = self.create_share_states(&added, &ShareState::starting_at(0), ctx);
         if !records.is_empty() {
             self.append_share_states(records, None, ctx);
@@ -183,19 +185,23 @@ impl Group {
         if metadata.len() > MAX_METADATA_BYTES || !stored.state.is_valid() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         // The leader epoch of an offset stays unknown: a classic consumer would take it for that of the previous record.
         let value = CommittedOffset {
             metadata: metadata.into(),
             commit_timestamp: wall_ms,
             ..CommittedOffset::from_offset(stored.state.start_offset)
         };
+
         // commits from before the group's change of kind precede this record in the log
         for commit in self.offsets.pending.values_mut() {
             commit.offsets.shift_remove(at);
         }
+
         for transaction in self.offsets.transactional.values_mut() {
             transaction.remove(at);
         }
+
         let entry = Entry { value: value.clone(), log_offset: -1 };
         self.offsets.committed.insert(at.clone(), entry);
         Ok(Record::Offset { group: self.id.clone(), at: at.clone(), value: Some(value) })
@@ -236,6 +242,7 @@ impl GroupCoordinator {
                 return results;
             }
         }
+
         self.ctx.reply(token, Reply::ShareStates(code));
         results
     }
@@ -262,6 +269,7 @@ impl GroupCoordinator {
                     }
                     Lookup::Missing(start) => (first_state_epoch(ctx), start),
                 };
+
                 let stored = StoredShareState {
                     topic_id: led.topic_id,
                     leader_epoch: led.leader_epoch,
@@ -297,6 +305,7 @@ impl GroupCoordinator {
                 if last.state_epoch != new.state_epoch {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
+
                 let stored =
                     StoredShareState { leader_epoch: led.leader_epoch, state: new.state, ..last };
                 records.push(group.set_share_state(&led.at, &stored, now.wall_ms)?);
@@ -319,6 +328,7 @@ impl GroupCoordinator {
         if let Ok(partition) = self.check_group(group_id, false) {
             self.create_share_group(group_id, partition);
         }
+
         let checked = self.check_empty_share_group(group_id);
         self.change_share_group::<()>(token, group_id, checked, |group, ctx, records| {
             let state_epoch = first_state_epoch(ctx);

@@ -106,6 +106,7 @@ impl Call {
         let Some(control) = &self.broker.access else {
             return denied;
         };
+
         // partitions of a topic follow each other
         let mut previous: Option<(&Str, bool)> = None;
         for name in names {
@@ -118,6 +119,7 @@ impl Call {
                 *denied.0.entry(name.clone()).or_default() += 1;
             }
         }
+
         for (name, references) in denied.0.iter().take(MAX_LOGGED_NAMES) {
             self.log_refusal(control, operation, (resource_type, name), *references);
         }
@@ -204,11 +206,13 @@ impl Call {
         if !control.is_dry_run {
             info!("{line}");
         }
+
         let access = self.peer.access();
         let client = (access.principal(), access.host());
         if !control.should_log((client, operation, resource), self.broker.uptime_ms()) {
             return;
         }
+
         let image = self.broker.metadata.load();
         let own = image.nodes.get(&self.broker.id);
         let point = own.and_then(|node| node.end_point(&self.peer.listener));

@@ -64,6 +64,7 @@ fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> Describ
         permission_type: entry.permission.code(),
         ..AclDescription::default()
     });
+
     DescribeAclsResource {
         resource_type: resource.resource_type.code(),
         resource_name: (&*resource.name).into(),
@@ -107,6 +108,7 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
             ..CreateAclsResponse::default()
         });
     }
+
     Handled::pending(async move {
         let mut results: Vec<Result<(), Refusal>> = Vec::with_capacity(request.creations.len());
         let mut added: BTreeMap<Resource, Vec<(usize, AclEntry)>> = BTreeMap::new();
@@ -163,6 +165,7 @@ fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refusa
         operation: Operation::by_code(creation.operation),
         permission: Permission::by_code(creation.permission_type),
     };
+
     let is_specific = !matches!(resource.resource_type, ResourceType::Unknown | ResourceType::Any)
         && matches!(resource.pattern_type, PatternType::Literal | PatternType::Prefixed)
         && !matches!(entry.operation, Operation::Unknown | Operation::Any)
@@ -316,6 +319,7 @@ async fn candidate_resources<'a>(
         let changed = control.pending_changes(&client).await;
         pending = changed.map_err(|e| zk_refusal(&e.into()))?;
     }
+
     // loaded last, so that it has each change that is no longer pending
     let authorizer = control.authorizer();
     let mut candidates: BTreeMap<Resource, Vec<&IndexedFilter>> = BTreeMap::new();

@@ -40,6 +40,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             ..AddPartitionsToTxnResponse::default()
         });
     }
+
     if call.api_version < OF_BROKERS {
         request.transactions = vec![AddPartitionsToTxnTransaction {
             transactional_id: request.v3_and_below_transactional_id,
@@ -49,6 +50,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             ..AddPartitionsToTxnTransaction::default()
         }];
     }
+
     // in the order of the connection's requests
     let asked: Vec<_> =
         request.transactions.into_iter().map(|one| (submit_partitions(&call, &one), one)).collect();
@@ -66,6 +68,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
                 }
             }
             .into_iter();
+
             let topics = transaction.topics.iter().map(|topic| {
                 let results = topic.partitions.iter().map(|&partition_index| {
                     let code = codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR);
@@ -75,12 +78,14 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
                         ..AddPartitionsToTxnPartitionResult::default()
                     }
                 });
+
                 AddPartitionsToTxnTopicResult {
                     name: topic.name.clone(),
                     results_by_partition: results.collect(),
                     ..AddPartitionsToTxnTopicResult::default()
                 }
             });
+
             let topics = topics.collect();
             if call.api_version < OF_BROKERS {
                 response.results_by_topic_v3_and_below = topics;
@@ -109,6 +114,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
             .iter()
             .map(move |&partition| TopicPartition { topic: name.clone(), partition })
     });
+
     let partitions: Vec<TopicPartition> = all.collect();
     let is_of_client = call.api_version < OF_BROKERS;
     let id = &request.transactional_id;
@@ -116,6 +122,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         return Asked::Known(vec![code; partitions.len()]);
     }
+
     // clients write to no internal topic themselves
     let is_closed = |topic: &str| is_of_client && is_internal(topic);
     let names = request.topics.iter().map(|topic| &topic.name);
@@ -129,6 +136,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
             check_allowed(&denied, &image, &at.topic, at.partition)
         }
     };
+
     if !partitions.iter().all(|at| check(at).is_ok()) {
         let code = |at| check(at).err().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED);
         return Asked::Known(partitions.iter().map(code).collect());
@@ -136,6 +144,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
     let Some(coordinator) = txn_coordinator(call) else {
         return Asked::Known(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; partitions.len()]);
     };
+
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     if request.verify_only {
@@ -143,6 +152,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
             .with_machine(|machine, _| machine.verify_partitions(&id, producer, &partitions));
         return Asked::Known(codes.unwrap_or_else(|code| vec![code; partitions.len()]));
     }
+
     Asked::Waits(coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, partitions);
     }))
@@ -171,6 +181,7 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
         let code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
         return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));
     }
+
     let partition = group_coordinator(&call).and_then(|groups| {
         let group = request.group_id.as_str();
         groups.with_machine(|machine, _| machine.partition_for(group))
@@ -178,6 +189,7 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
     let (Some(coordinator), Some(partition)) = (txn_coordinator(&call), partition) else {
         return call.answer_now(&add_offsets_response(&call, None));
     };
+
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let offsets = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];

@@ -101,6 +101,7 @@ fn parse_full_change(resource: &whole::AlterConfigsResource, validate_only: bool
             Step { name: &config.name, operation: Operation::Set, value: config.value.as_deref() };
         steps.insert(step.name, step);
     }
+
     Change {
         kind: resource.resource_type,
         name: &resource.resource_name,
@@ -126,6 +127,7 @@ pub(super) fn handle_incremental(
             let notes: Vec<String> = accepted.flat_map(|(one, _)| effect_notes(one)).collect();
             response.unknown_tags = Extension::ConfigNotes.to_tags(&notes);
         }
+
         for (resource, done) in request.resources.iter().zip(done) {
             let (error_code, error_message) = code_and_message(done);
             response.responses.push(steps::AlterConfigsResourceResponse {
@@ -166,6 +168,7 @@ fn parse_incremental_change(
             value: config.value.as_deref(),
         });
     }
+
     Change {
         kind: resource.resource_type,
         name: &resource.resource_name,
@@ -202,12 +205,14 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     if !change.steps.iter().all(|step| names.insert(step.name)) {
         return Err(invalid_request("Error due to duplicate config keys"));
     }
+
     let needs = |step: &&Step| step.operation != Operation::Delete && step.value.is_none();
     let null: Vec<&str> = change.steps.iter().filter(needs).map(|s| s.name).collect();
     if !null.is_empty() {
         let why = format!("Null value not supported for : {}", null.join(", "));
         return Err(invalid_request(why));
     }
+
     let operation = security::Operation::AlterConfigs;
     check_allowed(call, operation, (change.kind, change.name))?;
     let Replacement { entity, before, configs } = match change.kind {
@@ -217,9 +222,11 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
         other if group_configs::is_group(call, other) => return change_group(call, change).await,
         other => return Err(invalid_request(format!("Unknown resource type {other}"))),
     };
+
     if change.validate_only {
         return Ok(());
     }
+
     let set = call.broker.zk.set_config(&entity, before.as_ref(), &configs).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
@@ -236,6 +243,7 @@ async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacemen
     if change.name.is_empty() {
         return Err(invalid_request("Default topic resources are not allowed."));
     }
+
     let known = call.broker.metadata.load().topic(change.name).is_some();
     let entity = format!("topics/{}", change.name);
     let before = if known { read_basis(call, change, &entity).await? } else { None };
@@ -246,6 +254,7 @@ async fn new_topic_config(call: &Call, change: &Change<'_>) -> Result<Replacemen
         let why = format!("The topic '{}' does not exist.", change.name);
         return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     }
+
     TopicConfig::validate(&configs).map_err(|refusal| {
         let why = match refusal {
             TopicRefusal::Whole(why) => why,
@@ -267,6 +276,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
             name
         }
     };
+
     let entity = format!("brokers/{entity}");
     let before = read_basis(call, change, &entity).await?;
     let mut configs = before.clone().unwrap_or_default();
@@ -274,6 +284,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
     apply(&change.steps, &mut configs, keys::broker_key)?;
     check_dynamic(call, change.name.is_empty(), &configs)?;
     reload_stores(call, change).await?;
+
     let config = call.broker.config();
     for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
         if let Some(text) = configs.get_mut(step.name) {
@@ -314,6 +325,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
             "Unknown resource type 8. AlterConfigs does not change loggers: use IncrementalAlterConfigs.",
         ));
     }
+
     check_node(call, change.name).map_err(|refused| match change.name.parse::<i32>() {
         // Apache's text has the id of this broker twice.
         Ok(asked) => invalid_request(format!(
@@ -322,12 +334,14 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
         )),
         Err(_) => refused,
     })?;
+
     let known = loggers::logger_levels(&proto_runtime::logging::levels());
     let not_allowed = |what: &str| {
         Err(invalid_request(format!(
             "{what} is not allowed for the BROKER_LOGGER resource. A logger has one level: use SET or DELETE."
         )))
     };
+
     let mut levels = Vec::with_capacity(change.steps.len());
     for step in &change.steps {
         let name = step.name;
@@ -337,6 +351,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
         {
             return wrong(format!("Logger {name} does not exist!"));
         }
+
         levels.push(match step.operation {
             Operation::Set => match loggers::parse_level(value) {
                 Some(level) => Some(level),
@@ -356,6 +371,7 @@ fn change_loggers(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
             Operation::Unknown(number) => return not_allowed(&format!("Unknown operation type {number}")),
         });
     }
+
     if !change.validate_only {
         for (step, level) in change.steps.iter().zip(levels) {
             loggers::set(step.name, level);
@@ -428,12 +444,14 @@ fn apply_list_operation(
         let why = format!("Unknown config name: {}", step.name);
         return Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
     };
+
     if key.kind != Kind::List {
         let what = if adds { "append" } else { "subtract" };
         let name = step.name;
         let why = format!("Config value {what} is not allowed for config key: {name}");
         return Err(Refusal::new(ErrorCode::INVALID_CONFIG, why));
     }
+
     let now = now.map(String::as_str).or(key.default).unwrap_or_default();
     let mut list: Vec<&str> = now.split(',').filter(|item| !item.is_empty()).collect();
     let items: Vec<&str> = value.split(',').collect();
@@ -458,6 +476,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         let names = configs.keys().filter(|name| keys::broker_key(name).is_some_and(wrong));
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
     };
+
     // as Scala prints what it found
     let set = |names: String| if names.is_empty() { names } else { format!("Set({names})") };
     let refuse = |why: &str, names: String| {
@@ -465,11 +484,13 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
     };
     let fixed = |key: &Key| matches!(key.update, Update::ReadOnly | Update::Topic);
     refuse("Cannot update these configs dynamically", set(names(&fixed)))?;
+
     let of_listeners = |key: &Key| stored::needs_listener(key.name);
     refuse(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         set(names(&of_listeners)).replace("Set(", "HashSet("),
     )?;
+
     for (name, text) in configs {
         let bare = base_key(name);
         if let Some(why) = keys::broker_key(bare).and_then(|key| key.invalid_value_message(text)) {
@@ -484,6 +505,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
             }));
         }
     }
+
     if default {
         let of_one_broker = |name: &&String| match base_key(name) {
             bare if bare == name.as_str() => {
@@ -497,6 +519,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
             set(names.join(", ")),
         )?;
     }
+
     check_served(settings, default, configs)?;
     let next = if default {
         settings.with_dynamic(configs.clone(), settings.dynamic_broker().clone())
@@ -504,6 +527,7 @@ fn check_dynamic(call: &Call, default: bool, configs: &Configs) -> Result<(), Re
         settings.with_dynamic(settings.dynamic_default().clone(), configs.clone())
     };
     check_pools(settings, &next)?;
+
     let next = KafkaConfig::new(next).map_err(|e| invalid_request(e.to_string()))?;
     for point in &config.listeners {
         let mut same = next.listeners.iter().filter(|new| new.name == point.name);
@@ -552,11 +576,13 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
             deleted.map_err(|why| invalid_request(why.to_string()))?;
         }
     }
+
     for (name, value) in configs {
         // what a Java broker has left there may stay
         if before.get(name) == Some(value) {
             continue;
         }
+
         let key = keys::broker_key(base_key(name));
         if stored::is_password(name)
             || key.is_some_and(|key| key.status == Status::Protection && !key.is_tuning_number())
@@ -565,6 +591,7 @@ fn check_served(settings: &Settings, default: bool, configs: &Configs) -> Result
             let changed = settings.check_protection_change(name, Some(value));
             changed.map_err(|why| invalid_request(why.to_string()))?;
         }
+
         let Some(key) = key else {
             continue;
         };
@@ -589,6 +616,7 @@ fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refusal> {
         "background.threads",
     ];
     const CLEANER: &str = "log.cleaner.threads";
+
     for name in POOLS.into_iter().chain([CLEANER]) {
         let number = |settings: &Settings| {
             let value = settings.value(keys::broker_key(name)?).ok()??;
@@ -597,9 +625,11 @@ fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refusal> {
                 _ => None,
             }
         };
+
         let (Some(old), Some(new)) = (number(now), number(next)) else {
             continue;
         };
+
         let problem = match name {
             CLEANER if new < 1 && new != old => {
                 "Log cleaner threads should be at least 1".to_owned()
@@ -624,6 +654,7 @@ fn check_pools(now: &Settings, next: &Settings) -> Result<(), Refusal> {
                 )
             }
         };
+
         // as Java, which puts its own text in the place of the key, and the cause in that of the value
         return Err(invalid_request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {problem} for configuration Invalid dynamic configuration"

@@ -28,6 +28,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
         let version = cut_name(&request.client_software_version);
         call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
     }
+
     let response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {
@@ -41,6 +42,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
+
     if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);
@@ -60,6 +62,7 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
         api_keys: own,
         ..ApiVersionsResponse::default()
     };
+
     let throttled = ThrottleTime::default();
     match frame::encode_response_counted(
         ApiKey::ApiVersions,

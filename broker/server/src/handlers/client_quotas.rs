@@ -107,6 +107,7 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refusal> {
             return Err(invalid_request(why));
         }
     }
+
     if ip.is_some() && (user.is_some() || client.is_some()) {
         return Err(invalid_request(
             "Invalid entity filter component combination, IP filter component should not be used with user or \
@@ -137,12 +138,14 @@ async fn find(
             }
             entities.extend(quotas::list_user_client_paths(&zk, users, clients).await?);
         }
+
         if user.is_none() && client.is_none() {
             let ips = ip.as_ref().unwrap_or(&others);
             entities.extend(quotas::list_entity_paths(&zk, "ips", ips).await?);
         }
         quotas::read(&zk, entities).await
     };
+
     let found = read.await.map_err(|e| topics::zk_refusal(&e.into()))?;
     let mut entries = Vec::with_capacity(found.len());
     for (entity, config) in &found {
@@ -161,6 +164,7 @@ fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refus
             ..ValueData::default()
         });
     }
+
     let parts = quotas::split_entity_path(entity).into_iter().map(|(kind, name)| {
         let known = TYPES.iter().find(|(_, path)| *path == kind);
         EntityData {
@@ -264,6 +268,7 @@ fn path_of(entity: &Entity) -> Result<String, Refusal> {
     if entity.is_empty() {
         return Err(invalid_request("Invalid empty client quota entity"));
     }
+
     let mut client = None;
     let mut user = None;
     let mut ip = None;
@@ -277,11 +282,13 @@ fn path_of(entity: &Entity) -> Result<String, Refusal> {
                 return Err(invalid_request(why));
             }
         };
+
         if name.as_deref() == Some("") {
             return Err(invalid_request(format!("Empty {kind} not supported")));
         }
         *part = Some(encode_name(name.as_ref()));
     }
+
     match (user, client, ip) {
         (Some(user), Some(client), None) => Ok(format!("users/{user}/clients/{client}")),
         (Some(user), None, None) => Ok(format!("users/{user}")),
@@ -307,6 +314,7 @@ async fn alter_entity(
             return Err(invalid_request(format!("{host} is not a valid IP or resolvable host.")));
         }
     }
+
     let zk = &call.broker.zk;
     let read = zk.read_config(&path).await;
     let before = read.map_err(|e| topics::zk_refusal(&e))?;
@@ -318,9 +326,11 @@ async fn alter_entity(
             config.insert(op.key.to_string(), stored_value(&path, op)?);
         }
     }
+
     if validate_only {
         return Ok(());
     }
+
     let set = zk.set_quotas(&path, Some(&before), &config).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
@@ -328,8 +338,10 @@ async fn alter_entity(
 /// A value as ZooKeeper has it: bytes and connections are whole numbers.
 fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     const TOLERANCE: f64 = 1e-6;
+
     let key = &*op.key;
     let value = op.value;
+
     // users have credentials as well as limits
     let is_credential = Mechanism::by_name(key).is_some();
     if path.starts_with("users/") && is_credential {
@@ -338,6 +350,7 @@ fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     if !is_limit(path, key) {
         return Err(invalid_request(format!("Invalid configuration key {key}")));
     }
+
     let (whole, what) = match key {
         CONNECTION_RATE => (i64::from((value + TOLERANCE) as i32), "INT"),
         "producer_byte_rate" | "consumer_byte_rate" => ((value + TOLERANCE) as i64, "LONG"),

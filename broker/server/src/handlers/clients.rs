@@ -20,6 +20,7 @@ impl Call {
         if is_for_brokers || self.api_key == ApiKey::ApiVersions {
             return;
         }
+
         let id = cut_name(self.client_id.as_deref().unwrap_or_default());
         let request = (id, self.api_key, self.api_version);
         let now_ms = self.broker.uptime_ms();

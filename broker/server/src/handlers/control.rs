@@ -47,6 +47,7 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
             return call
                 .answer(&LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() });
         }
+
         let mut response = call.broker.apply_leader_and_isr(&request).await;
         if call.api_version < 5 {
             let topics = std::mem::take(&mut response.topics);
@@ -151,6 +152,7 @@ async fn resolve_topic_names(call: &Call, mut ids: Vec<Uuid>) -> HashMap<Uuid, S
             name.is_none()
         });
     }
+
     if !ids.is_empty() {
         let found = ask_controller(call, |answer| ControllerRequest::TopicNames { ids, answer });
         names.extend(found.await.unwrap_or_default());
@@ -163,6 +165,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
     Handled::pending(async move {
         let mut response = AlterPartitionResponse::default();
         let mut proposals = Vec::new();
+
         // where the answer to each proposal goes
         let mut places = Vec::new();
         let ids = request.topics.iter().map(|topic| topic.topic_id);
@@ -170,6 +173,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
             0..=1 => HashMap::new(),
             _ => resolve_topic_names(&call, ids.collect()).await,
         };
+
         for topic in request.topics {
             let known = match call.api_version {
                 0..=1 => Some(topic.topic_name.clone()),
@@ -190,6 +194,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                 }
                 partitions.push(answer);
             }
+
             response.topics.push(ResponseTopicData {
                 topic_name: topic.topic_name,
                 topic_id: topic.topic_id,
@@ -197,12 +202,14 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                 ..ResponseTopicData::default()
             });
         }
+
         let answers = ask_controller(&call, |answer| ControllerRequest::ChangeIsr {
             leader: BrokerId(request.broker_id),
             broker_epoch: BrokerEpoch(request.broker_epoch),
             proposals,
             answer,
         });
+
         // Kafka 2.7 retries after an error of the whole request, but never after one of a partition.
         let answers = answers.await.and_then(|answers| {
             let is_replaced = answers.contains(&Err(ErrorCode::NOT_CONTROLLER));
@@ -212,6 +219,7 @@ pub(super) fn alter_partition(call: Call, request: AlterPartitionRequest) -> Han
                 Ok(answers)
             }
         });
+
         match answers {
             Ok(answers) => {
                 for ((topic, partition), answer) in places.into_iter().zip(answers) {

@@ -97,12 +97,14 @@ fn check_assignment(
             "Unknown broker(s) in replica assignment: {unknown}. Available brokers: {live}."
         ));
     }
+
     if given.len() != count {
         return refuse(format!(
             "Increasing the number of partitions by {count} but {} assignments provided.",
             given.len()
         ));
     }
+
     for (index, replicas) in given {
         if replicas.is_empty() {
             return refuse(format!(
@@ -116,12 +118,14 @@ fn check_assignment(
             ));
         }
     }
+
     let others = given.iter().filter(|(_, replicas)| replicas.len() != factor);
     let (indexes, factors): (Vec<i32>, Vec<usize>) =
         others.map(|(index, replicas)| (*index, replicas.len())).unzip();
     if indexes.is_empty() {
         return Ok(());
     }
+
     refuse(format!(
         "Inconsistent replication factor between partitions, partition 0 has {factor} while partitions [{}] have \
          replication factors [{}], respectively.",
@@ -143,11 +147,13 @@ async fn add_partitions(
         let why = format!("The topic '{}' does not exist.", &*topic.name);
         return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
+
     let marked = broker.zk.is_marked_for_deletion(&topic.name).await;
     if marked.map_err(|e| topics::zk_refusal(&e))? {
         let why = "The topic is queued for deletion.".to_owned();
         return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
+
     // between its steps a reassignment would overwrite what is written here
     let mut partitions = assignment.partitions.values();
     if partitions.any(Assignment::is_being_reassigned) {
@@ -155,6 +161,7 @@ async fn add_partitions(
             format!("A partition reassignment is in progress for the topic '{}'.", &*topic.name);
         return Err(Refusal::new(ErrorCode::REASSIGNMENT_IN_PROGRESS, why));
     }
+
     let old = assignment.partitions.len();
     let wanted = usize::try_from(topic.count).unwrap_or(0);
     if wanted <= old {
@@ -168,6 +175,7 @@ async fn add_partitions(
         };
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
     }
+
     let first =
         assignment.partitions.values().next().map(|p| p.replicas.clone()).unwrap_or_default();
     let new = match &topic.assignments {
@@ -183,13 +191,16 @@ async fn add_partitions(
             given
         }
     };
+
     if validate_only {
         return Ok(wanted);
     }
+
     call.charge_mutations(new.len(), FIRST_STRICT_QUOTA_VERSION)?;
     for (index, replicas) in new {
         assignment.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
     }
+
     match broker.zk.set_topic(&topic.name, &assignment, version).await {
         Ok(()) => Ok(wanted),
         Err(e) if e.has_code(ZkCode::BadVersion) => Err(Refusal::new(

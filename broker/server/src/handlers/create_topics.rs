@@ -195,16 +195,19 @@ fn replica_assignment(
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
         return topics::assign_replicas(image, size(count), size(factor), 0, None);
     }
+
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         return Err(Refusal::new(
             ErrorCode::INVALID_REQUEST,
             "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.",
         ));
     }
+
     let mut partitions = BTreeMap::new();
     for assignment in &topic.assignments {
         partitions.insert(assignment.partition_index, assignment.broker_ids.clone());
     }
+
     check_assignment(&partitions)?;
     Ok(partitions)
 }

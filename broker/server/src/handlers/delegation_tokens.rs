@@ -75,6 +75,7 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
             _ => call.peer.principal.clone(),
         };
         let (principal_type, principal_name) = type_and_name(&owner);
+
         let mut response = CreateDelegationTokenResponse {
             principal_type,
             principal_name,
@@ -83,10 +84,12 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
             max_timestamp_ms: NO_TIME,
             ..CreateDelegationTokenResponse::default()
         };
+
         if call.api_version >= REQUESTER_SINCE {
             (response.token_requester_principal_type, response.token_requester_principal_name) =
                 type_and_name(&call.peer.principal);
         }
+
         match issue_token(&call, owner, &request).await {
             Ok((token, hmac)) => {
                 response.issue_timestamp_ms = token.issued_ms;
@@ -114,20 +117,24 @@ async fn issue_token(
     {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
+
     if request.renewers.iter().any(|one| one.principal_type != "User") {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
     }
+
     let store = token_store(call)?;
     let renewers =
         request.renewers.iter().map(|one| Principal::user(&one.principal_name)).collect();
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
+
     let parties = (owner, requester);
     let lifetime = request.max_lifetime_ms;
     let token = store.rules.issue(&random, parties, renewers, lifetime, now_ms());
     if token.encode().len() > MAX_TOKEN_BYTES {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
     write_with_timeout(call, store.create(&zk_client(call)?, &token)).await?;
     info!("Created a delegation token: {} for owner: {:?}", token.id, token.owner.as_str());
     let hmac = store.rules.hmac(&token.id);
@@ -197,6 +204,7 @@ pub(super) fn describe(call: Call, request: DescribeDelegationTokenRequest) -> H
                     token.owner.as_str(),
                 ))
     };
+
     let mut response = DescribeDelegationTokenResponse::default();
     match token_store(&call) {
         Ok(store) => {
@@ -215,6 +223,7 @@ fn describe_token(stored: &StoredToken, version: i16) -> DescribedDelegationToke
         principal_name: renewer.name().into(),
         ..DescribedDelegationTokenRenewer::default()
     };
+
     let (principal_type, principal_name) = type_and_name(&token.owner);
     let (token_requester_principal_type, token_requester_principal_name) = match version {
         REQUESTER_SINCE.. => type_and_name(&token.requester),

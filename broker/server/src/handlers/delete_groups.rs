@@ -20,6 +20,7 @@ pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
             .collect();
         return call.answer_now(&response(refused));
     };
+
     let denied = call.denied_names(Operation::Delete, ResourceType::Group, &request.groups_names);
     let begun: Vec<_> = request
         .groups_names
@@ -33,6 +34,7 @@ pub(super) fn handle(call: Call, request: DeleteGroupsRequest) -> Handled {
             (name, reply)
         })
         .collect();
+
     Handled::pending(async move {
         let mut results = Vec::with_capacity(begun.len());
         for (name, reply) in begun {

@@ -24,6 +24,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
     Handled::pending(async move {
         let limit = Duration::from_millis(request.timeout_ms.max(0) as u64);
         let deadline = Instant::now() + limit;
+
         // All partitions get the request before the first wait, so that their followers catch up in parallel.
         let names = request.topics.iter().map(|topic| &topic.name);
         let denied = call.denied_names(Operation::Delete, ResourceType::Topic, names);
@@ -34,6 +35,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
                 starts.push(delete(&call, &denied, at, asked.offset).await);
             }
         }
+
         let mut starts = starts.into_iter();
         let mut response = DeleteRecordsResponse::default();
         for topic in &request.topics {
@@ -53,6 +55,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
                     ..DeleteRecordsPartitionResult::default()
                 });
             }
+
             response.topics.push(DeleteRecordsTopicResult {
                 name: topic.name.clone(),
                 partitions,
@@ -100,6 +103,7 @@ async fn delete(
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
+
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let shards = call.broker.shards();
     let work = shards.run_on(partition(topic, index), move |hosted| {
@@ -108,6 +112,7 @@ async fn delete(
         if !hosted.may_delete() {
             return Ok(Err(ErrorCode::POLICY_VIOLATION));
         }
+
         let to = match offset {
             HIGH_WATERMARK => hosted.log.high_watermark(),
             offset if offset < 0 => return Ok(Err(ErrorCode::OFFSET_OUT_OF_RANGE)),
@@ -120,6 +125,7 @@ async fn delete(
         }
         Ok(Ok(hosted.log.shared_start()))
     });
+
     match work.await {
         Ok(Ok(done)) => done,
         Ok(Err(e)) => Err(LogError::code(&e)),

@@ -63,12 +63,14 @@ fn resolve_and_authorize(call: &Call, topic: &mut Asked) -> bool {
         }
         return is_allowed;
     }
+
     let Some(name) = image.topic_name(&topic.id) else {
         return true;
     };
     if !may(Operation::Describe, name) {
         return false;
     }
+
     topic.name = Some(name.clone());
     may(Operation::Delete, name)
 }
@@ -86,6 +88,7 @@ async fn delete(
     let Asked { name, id } = topic;
     let image = call.broker.metadata.load_full();
     let known = name.as_ref().is_some_and(|name| image.topic(name).is_some());
+
     let (error_code, error_message) = match &name {
         _ if !is_controller => (ErrorCode::NOT_CONTROLLER, None),
         _ if !config.delete_topic_enable => {
@@ -103,6 +106,7 @@ async fn delete(
             Err(refusal) => (refusal.code, refusal.message),
         },
     };
+
     // up to version 5 a name cannot be null
     let name = if call.api_version < 6 { Some(name.unwrap_or(Str::EMPTY)) } else { name };
     DeletableTopicResult { name, topic_id: id, error_code, error_message, ..Default::default() }
@@ -139,6 +143,7 @@ async fn wait_until_gone(call: &Call, responses: &mut [DeletableTopicResult], ti
     if tokio::time::timeout(timeout, gone).await.is_ok() {
         return;
     }
+
     let image = call.broker.metadata.load();
     for response in responses {
         let still = response.name.as_ref().is_some_and(|name| image.topic(name).is_some());

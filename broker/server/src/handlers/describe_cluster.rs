@@ -29,6 +29,7 @@ pub(super) fn handle(call: Call, request: DescribeClusterRequest) -> Handled {
         response.endpoint_type = BROKERS;
         return call.answer_now(&response);
     }
+
     let image = call.broker.metadata.load();
     let brokers = image.nodes.values().filter_map(|node| {
         let point = node.end_point(&call.peer.listener)?;
@@ -40,12 +41,14 @@ pub(super) fn handle(call: Call, request: DescribeClusterRequest) -> Handled {
             ..DescribeClusterBroker::default()
         })
     });
+
     response.brokers = brokers.collect();
     response.cluster_id = call.broker.cluster_id.as_str().into();
     response.controller_id = image.controller_id.unwrap_or(-1);
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = call.authorized_cluster_operations();
     }
+
     drop(image);
     call.answer_now(&response)
 }

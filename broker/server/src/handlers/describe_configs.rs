@@ -29,6 +29,7 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
     if elsewhere.is_empty() {
         return call.answer_now(&respond(&call, &request, &Unread::new()));
     }
+
     Handled::pending(async move {
         let timer = StallTimer::new();
         let reads =
@@ -62,6 +63,7 @@ fn topics_hosted_elsewhere(call: &Call, request: &DescribeConfigsRequest) -> BTr
             partitions.all(|p| !p.replicas.contains(&call.broker.id))
         })
     };
+
     let names = topics.map(|resource| resource.resource_name.clone());
     // the time of a read would tell a client without the permission that the topic exists
     let is_seen = |name: &Str| call.may_list(Operation::DescribeConfigs, ResourceType::Topic, name);
@@ -93,6 +95,7 @@ fn describe(
         Some(refused) if resource.resource_type == TOPIC => Err(refused.clone()),
         _ => config_entries(call, resource),
     };
+
     match entries {
         Ok(entries) => {
             result.error_message = Some(Str::EMPTY);
@@ -115,6 +118,7 @@ fn describe(
 /// KIP-412
 fn describe_loggers() -> Vec<DescribedKey> {
     const DYNAMIC_BROKER_LOGGER_CONFIG: i8 = 6;
+
     let levels = proto_runtime::logging::levels();
     let logger = |(name, level): (&str, tracing::Level)| DescribedKey {
         name: name.to_owned(),
@@ -162,6 +166,7 @@ fn config_entries(
         };
         Refusal::new(code, why)
     })?;
+
     let config = call.broker.config();
     let name = &*resource.resource_name;
     match resource.resource_type {
@@ -209,12 +214,14 @@ fn in_version(
 ) -> DescribeConfigsResourceResult {
     const STATIC: i8 = 4;
     const DEFAULT: i8 = 5;
+
     let synonyms = entry.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
         name: synonym.name.as_str().into(),
         value: synonym.value.as_deref().map(Str::from),
         source: synonym.source,
         ..DescribeConfigsSynonym::default()
     });
+
     // version 0 calls everything a default that the file or Kafka sets for a topic
     let is_default = entry.source == DEFAULT
         || (entry.source == STATIC

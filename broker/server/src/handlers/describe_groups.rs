@@ -24,6 +24,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
         protocol: "".into(),
         members: Vec::new(),
     };
+
     let mut budget = AnswerBudget::CLASSIC;
     let one = |group_id: &Str| {
         let is_allowed = call.authorize(Operation::Describe, ResourceType::Group, group_id);
@@ -39,6 +40,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
                         && (is_of(GroupKind::Consumer) || is_of(GroupKind::Share));
                     (coordinator.describe(group_id), is_guarded)
                 });
+
                 let mut members = description.members.iter();
                 if is_guarded && !members.all(|member| may_describe_topics(&call, member)) {
                     failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
@@ -48,6 +50,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
             }
             None => failed(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         };
+
         let mut group = described_group(group_id, description);
         if request.include_authorized_operations && group.error_code == ErrorCode::NONE {
             group.authorized_operations = call.authorized_operations(ResourceType::Group, group_id);
@@ -82,6 +85,7 @@ fn described_group(group_id: &Str, description: GroupDescription) -> DescribedGr
         member_assignment: m.assignment,
         ..DescribedGroupMember::default()
     };
+
     DescribedGroup {
         error_code: description.error,
         group_id: group_id.clone(),

@@ -28,6 +28,7 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
                         "Topic authorization failed.",
                     ))
                 };
+
                 let mut answer =
                     PartitionResponse { partition_index, ..PartitionResponse::default() };
                 match found {
@@ -39,6 +40,7 @@ pub(super) fn handle(call: Call, request: DescribeProducersRequest) -> Handled {
                 }
                 partitions.push(answer);
             }
+
             response.topics.push(TopicResponse {
                 name: topic.name.clone(),
                 partitions,
@@ -59,6 +61,7 @@ async fn active_producers(
     // Java has a text only for an unknown topic.
     let text = |code| image.topic(topic).is_none().then(|| explain(code, "").into());
     check_known(&image, topic, index).map_err(|code| Refusal { code, message: text(code) })?;
+
     let shards = call.broker.shards();
     let found = shards.run_on(partition(topic, index), |hosted| {
         let producers = hosted.log.active_producers();

@@ -28,6 +28,7 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
                 });
             }
         };
+
         let partitions = match &request.topic_partitions {
             Some(topics) => {
                 let named = topics.iter().flat_map(|topic| {
@@ -38,6 +39,7 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
             }
             None => all_partitions(&call.broker.metadata.load()),
         };
+
         let asked = ask_controller(&call, |answer| ControllerRequest::Elect {
             partitions: partitions.clone(),
             kind,
@@ -76,6 +78,7 @@ async fn wait(
         .zip(results.iter())
         .filter_map(|(tp, result)| Some((tp, *result.as_ref().ok()?)))
         .collect();
+
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let known = call.broker.metadata.wait_for(|image| {
         let mut elected = elected.iter();
@@ -84,6 +87,7 @@ async fn wait(
     if tokio::time::timeout(timeout, known).await.is_ok() {
         return;
     }
+
     let image = call.broker.metadata.load();
     for (tp, result) in partitions.iter().zip(results) {
         if result.as_ref().is_ok_and(|leader| !leads(&image, tp, *leader)) {
@@ -104,6 +108,7 @@ fn response(
         if outcome.code == ErrorCode::ELECTION_NOT_NEEDED && !reports_all {
             continue;
         }
+
         let partition = PartitionResult {
             partition_id: tp.partition,
             error_code: outcome.code,

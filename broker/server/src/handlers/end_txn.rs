@@ -32,6 +32,7 @@ pub(super) fn handle(call: Call, request: EndTxnRequest) -> Handled {
     let Some(coordinator) = txn_coordinator(&call) else {
         return call.answer_now(&response(&call, None));
     };
+
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let reply = coordinator.submit_request(|machine, now, token| {

@@ -48,12 +48,14 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         let address = call.peer.address.ip();
         (principal, address, control.authorizer().generation)
     });
+
     let BegunFetch { context, round, wanted, idle } =
         sessions.begin(now_ms, conditions, &request, &image);
     let follower = follower_id(&request);
     // it gets records that are not committed, and no quota counts for it
     let is_foreign = follower.is_some() && !call.authorize_on_cluster(&[Operation::ClusterAction]);
     call.account.follower = follower.is_some() && !is_foreign;
+
     // A broker's user may replicate a topic without the right to read it.
     let is_repair = request.replica_id == REPAIR_REPLICA_ID && call.is_from_broker();
     let denied = match follower {
@@ -64,6 +66,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
             call.denied_names(Operation::Read, ResourceType::Topic, names)
         }
     };
+
     let near = match follower {
         None if call.api_version >= FROM_ANY_REPLICA => {
             brokers_in_rack(&call, &request.rack_id, &image)
@@ -83,6 +86,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         has_converted: false,
         copied_bytes: 0,
     };
+
     let mut reading = wanted;
     let mut refused = Vec::new();
     reading.retain(|one| {
@@ -96,15 +100,18 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
         }
         error.is_none()
     });
+
     if follower.is_none() {
         let by_topic = reading.chunk_by(|a, b| a.topic == b.topic);
         for topic in by_topic.filter_map(|partitions| partitions[0].topic.as_ref()) {
             fetch.call.note_topic(Direction::Read, topic);
         }
     }
+
     if reading.is_empty() && idle == 0 {
         return fetch.respond(refused).into();
     }
+
     // a partition has few followers, and may have thousands of consumers
     let is_direct =
         fetch.call.account.follower && convert::max_magic_for(fetch.call.api_version).is_none();
@@ -205,6 +212,7 @@ impl Fetch {
         if !known.partitions.contains_key(&one.partition) {
             return Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
+
         let ids_differ = !one.topic_id.is_zero() && !known.id.is_zero() && one.topic_id != known.id;
         ids_differ.then_some(ErrorCode::INCONSISTENT_TOPIC_ID)
     }
@@ -232,10 +240,12 @@ impl Fetch {
             near: self.near.clone(),
             min_one_batch: budget.asks_for_whole_batches(),
         };
+
         let items = reading.iter().map(|one| (one.slot, item(one)));
         let Ok(results) = self.read(&round, items.collect(), idle).await else {
             return Answer::Close;
         };
+
         let results = self.context.order_results(reading, results);
         let bytes = || {
             let mut budget = budget;
@@ -246,9 +256,11 @@ impl Fetch {
             });
             taken.sum()
         };
+
         if !self.call.charge_fetch(bytes) {
             return self.throttled_answer();
         }
+
         let mut answers = Vec::with_capacity(results.len() + refused.len());
         let metrics = self.call.broker.metrics.clone();
         let stats = &metrics.topics;
@@ -256,6 +268,7 @@ impl Fetch {
             Some(_) => self.call.broker.replicas.reassigning_partitions(),
             None => Arc::default(),
         };
+
         for (one, Found { result, is_idle }) in results {
             let offsets_per_byte = result.as_ref().map_or(0.0, |plan| plan.offsets_per_byte);
             let notes = match &result {
@@ -269,11 +282,13 @@ impl Fetch {
             if self.has_notes {
                 answer.unknown_tags = notes.to_tags();
             }
+
             let topic = one.topic.as_deref().unwrap_or_default();
             let ours = answer.error_code == ErrorCode::UNKNOWN_SERVER_ERROR;
             let bytes = answer.records.len() as u64;
             let records = (bytes as f64 * f64::from(offsets_per_byte)).round() as u64;
             stats.record_fetch(topic, (records, bytes), self.follower.is_some(), ours);
+
             if let Some((follower, _)) = self.follower {
                 self.count(topic, one.partition, answer.records.len());
                 let adding = (!reassigned.is_empty())
@@ -284,6 +299,7 @@ impl Fetch {
             }
             answers.push(Answered { wanted: one, data: answer, is_idle });
         }
+
         answers.extend(refused);
         self.respond(answers)
     }
@@ -309,6 +325,7 @@ impl Fetch {
         if wait.min_bytes == 0 || wait.max_wait.is_zero() {
             return shards.fetch(round, items, wait).await;
         }
+
         let waiting = &self.call.broker.metrics.waiting;
         let _waits = waiting.fetch.track_wait(items.len() + idle);
         let begun = Instant::now();
@@ -329,6 +346,7 @@ impl Fetch {
         if plan.zstd && self.call.api_version < 10 {
             return error_partition(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
         }
+
         let records = match plan.file {
             Some(file) if len > 0 => match convert::max_magic_for(self.call.api_version) {
                 None => match plan.copy.filter(|copy| len <= copy.len()) {
@@ -346,6 +364,7 @@ impl Fetch {
                         first_batch: plan.first_batch_len,
                         first_offset: one.fetch_offset,
                     };
+
                     let converted = self.convert_records(one, stored, magic);
                     match converted.await {
                         Ok(records) => records,
@@ -355,6 +374,7 @@ impl Fetch {
             },
             _ => no_records(),
         };
+
         let aborted = plan.aborted.map(|all| {
             all.iter()
                 .map(|txn| AbortedTransaction {
@@ -364,6 +384,7 @@ impl Fetch {
                 })
                 .collect()
         });
+
         PartitionData {
             high_watermark: plan.offsets.high_watermark,
             last_stable_offset: plan.offsets.last_stable,
@@ -412,6 +433,7 @@ impl Fetch {
         if len == 0 {
             return Ok(no_records());
         }
+
         stored.len = len;
         self.has_converted = true;
         let topic = one.topic.as_deref().unwrap_or_default();
@@ -465,10 +487,12 @@ impl Fetch {
             session_id: outcome.session_id,
             ..FetchResponse::default()
         };
+
         for answered in outcome.answers {
             let one = answered.wanted;
             let mut answer = answered.data;
             answer.partition_index = one.partition;
+
             if self.call.api_version >= 16
                 && matches!(
                     answer.error_code,
@@ -477,6 +501,7 @@ impl Fetch {
             {
                 add_current_leader(&self.call, &self.image, &one, &mut answer, &mut response);
             }
+
             match response.responses.last_mut() {
                 Some(topic) if is_same_topic(topic, &one) => topic.partitions.push(answer),
                 _ => response.responses.push(FetchableTopicResponse {
@@ -509,6 +534,7 @@ fn add_current_leader(
         leader_of(image, topic, one.partition, &call.peer.listener);
     answer.current_leader =
         LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
+
     let known = &mut response.node_endpoints;
     if let Some((host, port, rack)) = node {
         if known.iter().all(|n| n.node_id != leader_id) {

@@ -117,6 +117,7 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
         let response = respond(&call, &request, &denied, None);
         return call.answer_now(&response);
     };
+
     Handled::pending(async move {
         let timer = StallTimer::to_auto_create();
         let refusal = topics::auto_create(&call.broker, kind.topic(), &timer).await;
@@ -133,6 +134,7 @@ fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
     let (key, factor) = kind.replication_factor(broker);
     let place = broker.config().settings.location_of(key);
     let live = broker.metadata.load().nodes.len();
+
     // clients ask again and again
     if !kind.is_logged(broker).swap(true, Ordering::Relaxed) {
         warn!(
@@ -159,8 +161,10 @@ fn respond(
             .collect();
         return response;
     }
+
     let found = find(call, &request.key, request.key_type, denied, why);
     response.error_code = found.error_code;
+
     // Java gives each code its text, this one too
     let none = (call.api_version > 0).then(|| Str::from_static("NONE"));
     response.error_message = match found.error_code {
@@ -193,6 +197,7 @@ fn find(
         }),
         ..Coordinator::default()
     };
+
     let Some(kind) = Kind::from_key_type(key_type) else {
         if key_type == SHARE && call.api_version >= 6 {
             return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
@@ -200,17 +205,20 @@ fn find(
         let why = "no such type of coordinator in this version of FindCoordinator";
         return no_coordinator(ErrorCode::INVALID_REQUEST, Some(why));
     };
+
     if denied.contains(key) {
         // Java has no text in the versions with several keys
         let why = (call.api_version < 4).then(|| kind.authorization_message());
         return no_coordinator(kind.authorization_error(), why);
     }
+
     let image = call.broker.metadata.load();
     let count = image.topic(kind.topic()).map_or(0, |topic| topic.partitions.len());
     let count = i32::try_from(count).unwrap_or(0);
     if count == 0 {
         return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, why);
     }
+
     let partition = partition_for(key, count);
     match image.leader_on(kind.topic(), partition, &call.peer.listener) {
         Some((id, _))
@@ -248,6 +256,7 @@ fn warn_of_dead_coordinator(
         Kind::Group => "the offsets of group",
         Kind::Transaction => "the state of transactional id",
     };
+
     let image = broker.metadata.load();
     let known = image.partition(topic, partition)?;
     // an election is under way otherwise

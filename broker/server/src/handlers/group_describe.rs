@@ -27,10 +27,12 @@ fn describe(
     if !call.authorize(Operation::Describe, ResourceType::Group, group_id) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED.into());
     }
+
     // Kafka 3.9's admin client then sends DescribeGroups, which accepts this id.
     if group_id.is_empty() && call.api_version == 0 {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND.into());
     }
+
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let description = groups.with_machine(|coordinator, _| {
         coordinator.reserve_answer(group_id, budget)?;

@@ -88,6 +88,7 @@ pub(super) fn handle_consumer(call: Call, request: ConsumerGroupHeartbeatRequest
         JOIN_EPOCH => pattern,
         _ => pattern.or_else(stale_pattern),
     };
+
     match pattern {
         Some(text) if !text.is_empty() => Handled::barrier(async move {
             match resolve(&call, text).await {
@@ -145,9 +146,11 @@ fn consumer_request(
         let message = call.broker.refusal_of(GroupProtocol::Consumer).map(Str::from);
         return Err(Refusal { code: ErrorCode::UNSUPPORTED_VERSION, message });
     }
+
     let topics = authorize(call, &request.group_id, request.subscribed_topic_names.as_deref())?;
     let epoch = request.member_epoch;
     let has_subscription = topics.is_some() || request.subscribed_topic_regex.is_some();
+
     // In version 0 the coordinator chooses the id.
     let member_id = match request.member_id {
         id if id.is_empty() && call.api_version == 0 && epoch == JOIN_EPOCH => {
@@ -159,6 +162,7 @@ fn consumer_request(
     require(has_text(&request.group_id), "GroupId can't be empty.")?;
     require(request.instance_id.as_deref().is_none_or(has_text), "InstanceId can't be empty.")?;
     require(request.rack_id.as_deref().is_none_or(has_text), "RackId can't be empty.")?;
+
     if epoch == JOIN_EPOCH {
         require(
             request.rebalance_timeout_ms != -1,
@@ -171,6 +175,7 @@ fn consumer_request(
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
         )?;
     }
+
     require(epoch != AWAY_EPOCH || request.instance_id.is_some(), "InstanceId can't be null.")?;
     require(epoch >= AWAY_EPOCH, "MemberEpoch is invalid.")?;
     let assignor = request.server_assignor.map(|name| find_assignor(call, &name)).transpose()?;
@@ -180,6 +185,7 @@ fn consumer_request(
         });
         each.collect()
     });
+
     let rebalance_timeout_ms = Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1);
     Ok(HeartbeatRequest {
         is_full: rebalance_timeout_ms.is_some() && has_subscription && owned.is_some(),
@@ -215,6 +221,7 @@ fn share_request(
     require(has_text(&request.member_id), "MemberId can't be empty.")?;
     require(has_text(&request.group_id), "GroupId can't be empty.")?;
     require(request.rack_id.as_deref().is_none_or(has_text), "RackId can't be empty.")?;
+
     let has_topics = topics.as_ref().is_some_and(|topics| !topics.is_empty());
     require(
         epoch != JOIN_EPOCH || has_topics,
@@ -257,6 +264,7 @@ fn submit<M: Message + Send + 'static>(
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&respond(unavailable().into()));
     };
+
     let settings = call.broker.group_settings(&request.group_id);
     let (protocol, session_timeout_ms, interval_ms) = match request.kind {
         GroupKind::Share => (
@@ -270,13 +278,16 @@ fn submit<M: Message + Send + 'static>(
             settings.consumer_heartbeat_interval_ms,
         ),
     };
+
     request.session_timeout_ms = session_timeout_ms;
     request.client_id = call.client_id.clone().unwrap_or_default();
+
     // As Java's InetAddress prints itself.
     request.client_host = format!("/{}", call.peer.address.ip()).into();
     if request.epoch == JOIN_EPOCH {
         request.cluster_refusal = call.broker.refusal_of(protocol);
     }
+
     let reply = groups.submit_request(|coordinator, now, token| {
         coordinator.group_heartbeat(now, token, &request)
     });

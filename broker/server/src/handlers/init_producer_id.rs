@@ -17,6 +17,7 @@ pub(super) fn handle(call: Call, request: InitProducerIdRequest) -> Handled {
     if let Err(code) = check_allowed(&call, &request) {
         return call.answer_now(&response(&call, Err(code)));
     }
+
     let goes_on = match check(&request) {
         Ok(goes_on) => goes_on,
         Err(code) => return call.answer_now(&response(&call, Err(code))),

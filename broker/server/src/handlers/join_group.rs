@@ -22,6 +22,7 @@ pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
     if !call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
         return call.answer_now(&error_response(&call, "", ErrorCode::GROUP_AUTHORIZATION_FAILED));
     }
+
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&error_response(
             &call,
@@ -29,6 +30,7 @@ pub(super) fn handle(call: Call, request: JoinGroupRequest) -> Handled {
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
         ));
     };
+
     let request = join_request(&call, request);
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.join(now, token, request));

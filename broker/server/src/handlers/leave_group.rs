@@ -18,6 +18,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
         }],
         _ => request.members.clone(),
     };
+
     let is_allowed = call.authorize(Operation::Read, ResourceType::Group, &request.group_id);
     let left = match group_coordinator(&call) {
         _ if !is_allowed => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
@@ -33,6 +34,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
             groups.with_machine(|coordinator, now| coordinator.leave(now, &request.group_id, &who))
         }
     };
+
     let response = match left {
         Err(error_code) => LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() },
         Ok(codes) if call.api_version <= 2 => LeaveGroupResponse {

@@ -14,6 +14,7 @@ pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
         return call
             .answer_now(&ListGroupsResponse { error_code, ..ListGroupsResponse::default() });
     };
+
     let states: Vec<String> = request.states_filter.iter().map(|s| s.to_string()).collect();
     let (error_code, listed) = groups.with_machine(|coordinator, _| coordinator.list(&states));
     let types = &request.types_filter;
@@ -23,6 +24,7 @@ pub(super) fn handle(call: Call, request: ListGroupsRequest) -> Handled {
     let sees_all = call.is_allowed_on_cluster(Operation::Describe);
     let is_seen =
         |group: &str| sees_all || call.may_list(Operation::Describe, ResourceType::Group, group);
+
     let groups = listed
         .iter()
         .filter(|g| is_wanted(g.kind) && is_seen(&g.group_id))

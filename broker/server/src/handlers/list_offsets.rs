@@ -115,6 +115,7 @@ fn parse_query(
         let max = usize::try_from(asked.max_num_offsets).unwrap_or(0);
         return Ok(OffsetQuery::Before { timestamp, max });
     }
+
     let isolation = match (request.replica_id == CONSUMER, request.isolation_level) {
         (false, _) => Isolation::LogEnd,
         (true, 1) => Isolation::TxnCommitted,
@@ -163,6 +164,7 @@ async fn answer(
     let Some(found) = offload::run_deferred_searches(&call.broker, found).await else {
         return Answer::Close;
     };
+
     let mut found = found.into_iter();
     let mut response = ListOffsetsResponse::default();
     for (topic, early) in request.topics.iter().zip(early) {
@@ -176,6 +178,7 @@ async fn answer(
                 },
             });
         }
+
         response.topics.push(ListOffsetsTopicResponse {
             name: topic.name.clone(),
             partitions,

@@ -132,6 +132,7 @@ fn dir_result(
             ..DescribeLogDirsResult::default()
         };
     }
+
     let is_wanted = |log: &LogInDir| wanted.is_none_or(|all| all.contains(&log.partition));
     let mut topics: BTreeMap<_, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for log in dir.logs.into_iter().filter(is_wanted) {
@@ -144,6 +145,7 @@ fn dir_result(
         };
         topics.entry(log.partition.topic).or_default().push(partition);
     }
+
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic {
@@ -152,6 +154,7 @@ fn dir_result(
             ..DescribeLogDirsTopic::default()
         }
     });
+
     let (total, usable) = dir.space.unzip();
     let mut result = DescribeLogDirsResult {
         log_dir,
@@ -160,6 +163,7 @@ fn dir_result(
         usable_bytes: usable.map_or(-1, saturating_i64),
         ..DescribeLogDirsResult::default()
     };
+
     if let Some(outlook) = outlook {
         outlook.add_to(&mut result);
     }
@@ -180,6 +184,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
             return call
                 .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
         }
+
         // of a partition that is named twice the last directory counts
         let mut wanted: BTreeMap<TopicPartition, Str> = BTreeMap::new();
         for dir in &request.dirs {
@@ -190,6 +195,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
                 }));
             }
         }
+
         let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
         for (partition, dir) in &wanted {
             let done = AlterReplicaLogDirPartitionResult {
@@ -206,6 +212,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
                 }),
             }
         }
+
         call.broker.replicas.sync_moves().await;
         call.answer(&AlterReplicaLogDirsResponse {
             results,
@@ -220,6 +227,7 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
     {
         return ErrorCode::INVALID_TOPIC_EXCEPTION;
     }
+
     let known = |image: &ClusterImage| {
         let topic = &partition.topic;
         let index = partition.partition;
@@ -231,6 +239,7 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
         Ok(()) => return ErrorCode::NONE,
         Err(refused) => refused,
     };
+
     let (code, why) = match refused {
         MoveRefused::NoDir => {
             (ErrorCode::LOG_DIR_NOT_FOUND, "it is not one of this broker's log.dirs")

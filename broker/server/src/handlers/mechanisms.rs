@@ -152,10 +152,12 @@ impl Verifier<'_> {
                 .ok_or_else(|| self.refuse_unless_new(LoginError::NoCredential(mechanism)))?;
             (credential, Identity::from_user(user))
         };
+
         let mut random = [0; 24];
         if getrandom::fill(&mut random).is_err() {
             return Err(Failure::Unready(LoginError::NoRandomness));
         }
+
         let (server, answer) = first.answer(mechanism, Some(credential), &nonce(&random))?;
         Ok((answer, Progress::Continue(Expected::ScramProof(server, identity))))
     }
@@ -205,6 +207,7 @@ impl Verifier<'_> {
         let Some(validator) = &self.settings.oauth else {
             return Err(LoginError::NoVerifier.into());
         };
+
         let valid = match validator.check(&bearer.token).await {
             Ok(valid) => valid,
             Err(Rejection::Unready(why)) => {
@@ -215,6 +218,7 @@ impl Verifier<'_> {
                 return Ok((answer, Progress::Continue(Expected::Confirmation(refusal))));
             }
         };
+
         *self.user = Some(valid.principal.clone());
         bearer.accept(&valid.principal)?;
         let identity = Identity {

@@ -35,6 +35,7 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     let names = request.topics.iter().flatten();
     let names = names.filter_map(|topic| name_of(&image, topic));
     known.denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
+
     let mut unknown = topics_to_create(&call, &request, &image, &mut known);
     if unknown.len() > MAX_AUTO_CREATED {
         info!(
@@ -47,10 +48,12 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
         unknown.sort_unstable_by_key(|name| !topics::is_internal(name));
         unknown.truncate(MAX_AUTO_CREATED);
     }
+
     if unknown.is_empty() {
         let response = respond(&call, &request, &image, &known);
         return call.answer_now(&response);
     }
+
     Handled::pending(async move {
         let timer = StallTimer::to_auto_create();
         let creations = unknown.iter().map(|name| topics::auto_create(&call.broker, name, &timer));
@@ -73,12 +76,14 @@ fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &
     if error == ErrorCode::LEADER_NOT_AVAILABLE {
         was_logged.store(false, Ordering::Relaxed);
     }
+
     if error != ErrorCode::INVALID_REPLICATION_FACTOR
         || topics::is_internal(name)
         || was_logged.swap(true, Ordering::Relaxed)
     {
         return;
     }
+
     let image = broker.metadata.load();
     let partitions = image.topics.values().flat_map(|t| t.partitions.values());
     let known = partitions.flat_map(|partition| partition.replicas.iter().copied());
@@ -120,6 +125,7 @@ fn topics_to_create(
     let Some(asked) = request.topics.as_ref().filter(|_| allowed) else {
         return Vec::new();
     };
+
     let enabled = call.broker.config().auto_create_topics_enable;
     let names = asked.iter().filter_map(|topic| topic.name.clone());
     let unknown = names.filter(|name| image.topic(name).is_none());
@@ -130,6 +136,7 @@ fn topics_to_create(
     if unknown.is_empty() || call.is_allowed_on_cluster(Operation::Create) {
         return unknown.into_iter().collect();
     }
+
     let denied = call.denied_names(Operation::Create, ResourceType::Topic, &unknown);
     let (refused, allowed) = unknown.into_iter().partition(|name| denied.contains(name));
     let refused: Vec<Str> = refused;
@@ -170,6 +177,7 @@ fn respond(
             ..MetadataResponseBroker::default()
         })
     });
+
     // version 0 says "all" by an empty list
     let all = match &request.topics {
         None => true,
@@ -190,6 +198,7 @@ fn respond(
             })
             .collect()
     };
+
     MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(call.broker.cluster_id.as_str().into()),
@@ -248,6 +257,7 @@ impl View<'_> {
         if let Some(topic) = found {
             return self.topic_metadata(topic);
         }
+
         let error = match name {
             _ if by_id => ErrorCode::UNKNOWN_TOPIC_ID,
             None => ErrorCode::INVALID_REQUEST,
@@ -257,6 +267,7 @@ impl View<'_> {
                 None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             },
         };
+
         // before version 12 a name cannot be null
         let name = match name {
             Some(name) if !by_id => Some(name.clone()),
@@ -269,6 +280,7 @@ impl View<'_> {
             Some(name) if has_operations => self.authorized_operations(name),
             _ => NOT_ASKED,
         };
+
         MetadataResponseTopic {
             error_code: error,
             name,
@@ -317,6 +329,7 @@ impl View<'_> {
         let offline =
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
         let broker = &self.call.broker;
+
         // while the lease is only in doubt, consumers read on: they get committed records alone
         let is_fenced = partition.leader == broker.id
             && broker.lease.is_lost()
@@ -334,6 +347,7 @@ impl View<'_> {
         } else {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)
         };
+
         let is_hidden = partition.leader >= 0 && error_code == ErrorCode::LEADER_NOT_AVAILABLE;
         MetadataResponsePartition {
             error_code,

@@ -405,6 +405,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
             return Handled::Close;
         }
     };
+
     let api = find(header.api_key);
     let versions = api.and_then(|api| api.served_versions(broker));
     if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
@@ -417,9 +418,11 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         );
         return Handled::Close;
     }
+
     let Some(api) = api else {
         return Handled::Close;
     };
+
     let call = Call {
         broker: broker.clone(),
         peer: peer.clone(),
@@ -432,6 +435,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         needs: api.needs,
         is_refused: false,
     };
+
     call.note_client();
     let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
     if is_early || broker.lease.is_in_doubt() && !has_lease_for(broker, api.key) {
@@ -512,6 +516,7 @@ async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handle
         }
         return Handled::Close;
     }
+
     broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
     (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }

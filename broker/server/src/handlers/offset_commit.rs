@@ -31,16 +31,19 @@ pub(super) fn handle(call: Call, mut request: OffsetCommitRequest) -> Handled {
     if request.group_instance_id.is_some() && call.api_version < 7 {
         return call.answer_now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
     }
+
     let metadata = call.broker.metadata.load();
     if call.api_version >= WITH_TOPIC_IDS {
         for topic in &mut request.topics {
             topic.name = metadata.topic_name(&topic.topic_id).cloned().unwrap_or_default();
         }
     }
+
     let checked = check(&call, &request, &metadata);
     if !checked.iter().any(Result::is_ok) {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     }
+
     match call.api_version {
         0 => commit_to_zookeeper(call, request, checked),
         _ => commit_to_coordinator(call, request, checked, &metadata),
@@ -100,6 +103,7 @@ fn commit_to_coordinator(
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
+
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id_or_member_epoch,
@@ -107,6 +111,7 @@ fn commit_to_coordinator(
         producer: None,
         offsets: offsets_to_commit(&request, &checked, groups.now().wall_ms),
     };
+
     let reply = submit_commit(&call, &groups, checked_in, commit);
     answer_when_ready(call, OFFSETS_TOPIC, reply, move |call, reply| {
         // Older versions do not have the errors of consumer groups.
@@ -128,6 +133,7 @@ fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Ch
     let Ok(client) = call.broker.zk.client() else {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
+
     Handled::pending(async move {
         let most = call.broker.config().offset_metadata_max_bytes;
         let most = usize::try_from(most).unwrap_or(0);
@@ -141,6 +147,7 @@ fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Ch
             (path, p.committed_offset)
         });
         let mut set = consumer_offsets::set(&client, offsets).await.into_iter();
+
         let codes = accepted_partitions(&request, &checked).map(|(_, p)| {
             if fits(p) {
                 match set.next() {
@@ -180,6 +187,7 @@ fn offsets_to_commit(
         },
         expire_timestamp,
     };
+
     let mut name: Arc<str> = "".into();
     let mut offsets = Vec::new();
     for (topic, partition) in accepted_partitions(request, checked) {
@@ -208,6 +216,7 @@ fn response(
                 ..OffsetCommitResponsePartition::default()
             })
             .collect();
+
         topics.push(OffsetCommitResponseTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,

@@ -23,6 +23,7 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&failed(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     };
+
     let names = request.topics.iter().map(|topic| &topic.name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
     let metadata = call.broker.metadata.load_full();
@@ -39,6 +40,7 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
         .filter(|(_, checked)| checked.is_ok())
         .map(|(at, _)| at.clone())
         .collect();
+
     let mut codes = Vec::new();
     let reply = groups.submit_request(|coordinator, now, token| {
         codes = coordinator.delete_offsets(now, token, &request.group_id, &deletable);
@@ -51,6 +53,7 @@ pub(super) fn handle(call: Call, request: OffsetDeleteRequest) -> Handled {
         if group_error != ErrorCode::NONE {
             return failed(group_error);
         }
+
         let mut codes = codes.into_iter();
         let mut checked = checked.into_iter();
         let topics = request.topics.iter().map(|topic| OffsetDeleteResponseTopic {

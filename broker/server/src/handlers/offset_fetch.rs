@@ -37,6 +37,7 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
                 fetch(&call, &group.group_id, member_of(group), wanted, stable),
             )
         };
+
         let groups = unique_by(&request.groups, |group| &group.group_id);
         let groups: Vec<_> = groups.map(one).collect();
         // The client chose its version before this broker knew of a topic without an id. It chooses again on a new connection.
@@ -45,12 +46,14 @@ pub(super) fn handle(call: Call, request: OffsetFetchRequest) -> Handled {
         }
         return call.answer_now(&OffsetFetchResponse { groups, ..OffsetFetchResponse::default() });
     }
+
     let wanted: Wanted = request.topics.as_ref().map(|topics| {
         topics.iter().map(|t| (t.name.clone(), t.partition_indexes.clone())).collect()
     });
     if call.api_version == 0 {
         return fetch_from_zookeeper(call, request.group_id, wanted);
     }
+
     let fetched = fetch(&call, &request.group_id, None, wanted.clone(), stable);
     call.answer_now(&single_response(call.api_version, wanted, fetched))
 }
@@ -71,6 +74,7 @@ fn fetch_by_ids(
     if !call.broker.cluster_known.is_open() {
         return group_response(id, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
     }
+
     let metadata = call.broker.metadata.load();
     let wanted = group.topics.as_ref().map(|topics| {
         let known = topics.iter().filter_map(|t| {
@@ -83,14 +87,17 @@ fn fetch_by_ids(
     if response.error_code.is_some() {
         return response;
     }
+
     response.topics.retain(|topic| metadata.topic(&topic.name).is_some());
     for topic in &mut response.topics {
         topic.topic_id = metadata.topic_id(&topic.name);
     }
+
     // Under a controller before 2.8 a topic has no id. An answer without it would hide its offsets.
     if response.topics.iter().any(|topic| topic.topic_id.is_zero()) {
         return group_response(id, Err(ErrorCode::UNSUPPORTED_VERSION));
     }
+
     let refused = |&partition_index: &i32| OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: -1,
@@ -98,6 +105,7 @@ fn fetch_by_ids(
         error_code: ErrorCode::UNKNOWN_TOPIC_ID,
         ..OffsetFetchResponsePartitions::default()
     };
+
     let unknown =
         group.topics.iter().flatten().filter(|t| metadata.topic_name(&t.topic_id).is_none());
     response.topics.extend(unknown.map(|t| OffsetFetchResponseTopics {
@@ -120,6 +128,7 @@ fn fetch_from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
         let error = Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
         return call.answer_now(&single_response(0, wanted, error));
     }
+
     Handled::pending(async move {
         let (asked, denied) = split_by_authorization(&call, wanted.unwrap_or_default());
         let asked = unique_partitions(asked);
@@ -135,6 +144,7 @@ fn fetch_from_zookeeper(call: Call, group: Str, wanted: Wanted) -> Handled {
             }
         }
         .into_iter();
+
         let fetched = asked.into_iter().map(|at| {
             let (offset, error) = match known(&at).then(|| read.next()) {
                 None | Some(Some(Ok(None))) => (None, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -159,6 +169,7 @@ fn fetch(
     if !call.authorize(Operation::Describe, ResourceType::Group, group) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
     }
+
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let asks_for_all = wanted.is_none();
     let (wanted, denied) = wanted.map(|wanted| split_by_authorization(call, wanted)).unzip();
@@ -173,6 +184,7 @@ fn fetch(
         let is_seen = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
         fetched.retain(|offset| is_seen(&offset.at.topic));
     }
+
     fetched.extend(denied.unwrap_or_default());
     Ok(fetched)
 }
@@ -235,6 +247,7 @@ fn group_response(
             ..OffsetFetchResponsePartitions::default()
         }
     };
+
     let topic = |(name, fetched): (Arc<str>, Vec<FetchedOffset>)| OffsetFetchResponseTopics {
         name: to_wire_str(&name),
         partitions: fetched.into_iter().map(partition).collect(),
@@ -263,6 +276,7 @@ fn single_response(
         }
         Err(error) => (error, Vec::new()),
     };
+
     let partition = |f: FetchedOffset| {
         let (committed_offset, committed_leader_epoch, metadata) = response_fields(&f);
         OffsetFetchResponsePartition {
@@ -274,6 +288,7 @@ fn single_response(
             ..OffsetFetchResponsePartition::default()
         }
     };
+
     let topic = |(name, fetched): (Arc<str>, Vec<FetchedOffset>)| OffsetFetchResponseTopic {
         name: to_wire_str(&name),
         partitions: fetched.into_iter().map(partition).collect(),

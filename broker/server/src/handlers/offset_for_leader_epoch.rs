@@ -23,6 +23,7 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
             let names = request.topics.iter().map(|topic| &topic.topic);
             call.denied_names(Operation::Describe, ResourceType::Topic, names)
         };
+
         for topic in &request.topics {
             let mut partitions = Vec::new();
             for asked in &topic.partitions {
@@ -39,6 +40,7 @@ pub(super) fn handle(call: Call, request: OffsetForLeaderEpochRequest) -> Handle
                     ..EpochEndOffset::default()
                 });
             }
+
             response.topics.push(OffsetForLeaderTopicResult {
                 topic: topic.topic.clone(),
                 partitions,

@@ -108,24 +108,29 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
     }
+
     let items = produce.precheck_partitions(request);
     if items.is_empty() {
         return produce.respond().into();
     }
+
     let verifies = produce.call.broker.config().transaction_partition_verification_enable;
     let transactional_id = transactional_id.filter(|_| verifies && transactions::has_any(&items));
     let takes_long = items.iter().any(|item| offload::is_slow_to_decompress(&item.records));
     if !takes_long && transactional_id.is_none() {
         return submit(produce, items);
     }
+
     Handled::barrier(async move {
         let mut items = items;
         if let Some(id) = &transactional_id {
             items = produce.verify(id, items).await;
         }
+
         if items.is_empty() {
             return produce.respond().into();
         }
+
         if takes_long {
             match offload::check(&produce.call.broker, items).await {
                 Some(checked) => items = checked,
@@ -238,6 +243,7 @@ impl Produce {
                         error_message = why;
                     }
                 }
+
                 partitions.push(PartitionProduceResponse {
                     index: data.index,
                     error_code,
@@ -246,9 +252,11 @@ impl Produce {
                     ..PartitionProduceResponse::default()
                 });
             }
+
             if self.at.last().is_some_and(|place| place.topic == self.response.responses.len()) {
                 self.call.note_topic(Direction::Write, &topic.name);
             }
+
             self.response.responses.push(TopicProduceResponse {
                 name: topic.name,
                 partition_responses: partitions,
@@ -298,6 +306,7 @@ impl Produce {
         if is_internal(topic) && self.call.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
+
         // a producer with acks=0 does not send again, so its records are appended all the same
         let broker = &self.call.broker;
         // While the lease is in doubt, a refusal would leave a gap in the producer's sequence.
@@ -315,16 +324,19 @@ impl Produce {
         let Ok(done) = pending.wait().await else {
             return Answer::Close;
         };
+
         // the way over the shard was this broker's own work, the wait for others was not
         let waited = done.iter().map(|appended| appended.waited).max();
         self.call.account.waited = waited;
         self.call.record_work_time(begun, waited);
+
         for (at, appended) in done.iter().enumerate() {
             self.fill_response(at, appended);
             if let Some((time, bytes)) = appended.conversion_cost() {
                 self.call.account.record_conversion(time, bytes);
             }
         }
+
         self.hide_gaps_behind_unacknowledged(&done);
         // Every successor has what is committed, so acks=all needs no lease.
         if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
@@ -348,6 +360,7 @@ impl Produce {
         if left == 0 {
             return;
         }
+
         for answer in self.response.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {
             if answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
                 answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -445,6 +458,7 @@ impl Produce {
                 }
             };
         }
+
         if self.call.api_version >= 10 && partitions.any(failed) {
             let image = self.call.broker.metadata.load_full();
             add_current_leaders(&mut self.response, &image, &self.call.peer.listener);
@@ -458,6 +472,7 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
     if version < 3 {
         return Ok(());
     }
+
     let mut batches = Batches::new(records);
     let header = match batches.next() {
         Some(Ok(batch)) => batch.header,
@@ -467,9 +482,11 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
         }
         None => return Err(ErrorCode::INVALID_RECORD.into()),
     };
+
     if header.magic != 2 {
         return Err(ErrorCode::INVALID_RECORD.into());
     }
+
     let zstd = matches!(header.compression(), Ok(Compression::Zstd));
     if zstd && version < 7 {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
@@ -501,6 +518,7 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     if !is_expected(code) {
         answer.log_start_offset = log_start;
     }
+
     let records = error.record_errors();
     // the reason is what a producer can tell its user, though Java's broker leaves them out
     let has_reason =
@@ -510,6 +528,7 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     if records.is_empty() && !has_reason && !is_own_limit {
         return;
     }
+
     let message = if has_reason { explain(code, error) } else { error.to_string() };
     answer.error_message = Some(Str::from(message));
     answer.record_errors = records
@@ -532,6 +551,7 @@ fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, lis
                 leader_of(image, &topic.name, answer.index, listener);
             answer.current_leader =
                 LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
+
             let known = &mut response.node_endpoints;
             if let Some((host, port, rack)) = node {
                 if known.iter().all(|n| n.node_id != leader_id) {

@@ -35,6 +35,7 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
                 requests.push((tp, partition.replicas.as_deref().map(BrokerId::list)));
             }
         }
+
         let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
         let answers =
             ask_controller(&call, |answer| ControllerRequest::Reassign { requests, answer }).await;
@@ -49,6 +50,7 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
                         error_message: outcome.message,
                         ..ReassignablePartitionResponse::default()
                     };
+
                     match response.responses.last_mut() {
                         Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
                         _ => response.responses.push(ReassignableTopicResponse {
@@ -81,6 +83,7 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                 }
             }
         }
+
         let wanted = request.topics.as_ref().map(|topics| {
             let all = topics.iter().flat_map(|topic| {
                 topic.partition_indexes.iter().map(|index| TopicPartition::new(&topic.name, *index))
@@ -88,6 +91,7 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
             let all: Vec<TopicPartition> = all.collect();
             unique_by(&all, |tp| tp).cloned().collect()
         });
+
         match ask_controller(&call, |answer| ControllerRequest::Reassignments { wanted, answer })
             .await
         {
@@ -101,6 +105,7 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                         removing_replicas: BrokerId::numbers(&assignment.removing),
                         ..OngoingPartitionReassignment::default()
                     };
+
                     match response.topics.last_mut() {
                         Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
                         _ => response.topics.push(OngoingTopicReassignment {

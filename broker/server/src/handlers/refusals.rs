@@ -159,6 +159,7 @@ impl Refusable for elect::ElectLeadersRequest {
             partition_result: topic.partitions.iter().map(partition).collect(),
             ..Default::default()
         });
+
         // the first version has no place for it
         let error_code = if version == 0 { ErrorCode::NONE } else { CODE };
         elect::ElectLeadersResponse {

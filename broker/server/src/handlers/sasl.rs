@@ -172,6 +172,7 @@ impl Login {
             self.mechanism = Some(Mechanism::Gssapi);
             self.stage = Stage::Token(Box::new(Expected::First(Mechanism::Gssapi)));
         }
+
         let (expected, mechanism) =
             match (std::mem::replace(&mut self.stage, Stage::Over), self.mechanism) {
                 (Stage::Token(expected), Some(mechanism)) => (*expected, mechanism),
@@ -190,12 +191,14 @@ impl Login {
             let answer = [&size.to_be_bytes()[..], &answer].concat().into();
             return Ok(next_step(answer, granted));
         }
+
         let mut decoder = Decoder::new(&message);
         let header = RequestHeader::read(&mut decoder)
             .map_err(|error| silent_refusal(LoginError::Framing(SharedError::new(error))))?;
         if header.api_key != ApiKey::SaslAuthenticate {
             return Err(silent_refusal(LoginError::EarlyRequest(header.api_key)));
         }
+
         let request: SaslAuthenticateRequest = read(&header, &mut decoder)?;
         match self.handle_token(broker, mechanism, expected, &request.auth_bytes).await {
             Ok((answer, granted)) => {
@@ -221,6 +224,7 @@ impl Login {
                         mechanism.name()
                     ),
                 };
+
                 let body = SaslAuthenticateResponse {
                     error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
                     error_message: Some(message.into()),
@@ -272,6 +276,7 @@ impl Login {
         let names = served.iter().map(|one| Str::from_static(one.name()));
         let names: Vec<Str> = names.collect();
         let wanted = Mechanism::by_name(&request.mechanism).filter(|one| served.contains(one));
+
         let Some(mechanism) = wanted else {
             let why =
                 LoginError::Mechanism { wanted: request.mechanism, holder, served: names.clone() };
@@ -283,6 +288,7 @@ impl Login {
             let answer = response(header, &body);
             return Err(Refusal { answer, why });
         };
+
         self.mechanism = Some(mechanism);
         self.has_headers = header.api_version > 0;
         self.stage = Stage::Token(Box::new(Expected::First(mechanism)));

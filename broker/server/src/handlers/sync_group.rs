@@ -24,6 +24,7 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&response(SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
     };
+
     let request = SyncRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id,
@@ -37,6 +38,7 @@ pub(super) fn handle(call: Call, request: SyncGroupRequest) -> Handled {
             .map(|a| (a.member_id.to_string(), Bytes::copy_from_slice(&a.assignment)))
             .collect(),
     };
+
     let reply =
         groups.submit_request(|coordinator, now, token| coordinator.sync(now, token, request));
     answer_when_ready(call, OFFSETS_TOPIC, reply, |_, reply| match reply {

@@ -92,6 +92,7 @@ impl Call {
         if !quotas.are_set() {
             return Ok(());
         }
+
         let now_ms = self.broker.uptime_ms();
         let count = partitions as f64;
         let is_strict = self.api_version >= strict;
@@ -141,10 +142,12 @@ impl Call {
         if !quotas.are_set() {
             return ThrottleTime::default();
         }
+
         let spent = self.peer.take_thread_time();
         if self.is_exempt() {
             return ThrottleTime::default();
         }
+
         let now_ms = self.broker.uptime_ms();
         let percent = percent_of_thread(spent);
         let wait_ms =

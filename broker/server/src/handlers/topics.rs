@@ -85,6 +85,7 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
     if !marked.map_err(|e| zk_refusal(&e))? {
         return Ok(());
     }
+
     let topic = broker.zk.read_topic(name).await;
     let topic = topic.map_err(|e| zk_refusal(&e))?;
     let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
@@ -132,6 +133,7 @@ pub(super) fn assign_replicas(
         let why = format!("A topic has {MAX_PARTITIONS} partitions at most, not {all}.");
         return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
     }
+
     let candidates: Vec<Candidate> = image
         .nodes
         .values()
@@ -145,6 +147,7 @@ pub(super) fn assign_replicas(
             Start { index: random_below(candidates.len()), shift: random_below(candidates.len()) }
         }
     };
+
     let made =
         assign::assign_replicas(&candidates, partitions, factor, first, start).or_else(|error| {
             match error {
@@ -157,6 +160,7 @@ pub(super) fn assign_replicas(
                 error => Err(error),
             }
         });
+
     made.map_err(|error| {
         let code = match error {
             AssignError::Partitions => ErrorCode::INVALID_PARTITIONS,
@@ -277,6 +281,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(owned).collect()
     };
+
     let may_grow = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
         && controller_adds_replicas(broker, image.controller_id.unwrap_or(-1)).await;
     let live = if may_grow { image.nodes.len() } else { 0 };
@@ -284,6 +289,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
         Ok(live @ 1..) if config.internal_topics_start_small => live.min(wanted).into(),
         _ => initial_replication_factor(wanted.into(), min_in_sync, live),
     };
+
     let (partitions, factor, overrides) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
@@ -313,6 +319,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
         ),
         _ => (config.num_partitions, config.default_replication_factor, TopicOverrides::new()),
     };
+
     let size = |value: i32| usize::try_from(value).unwrap_or(0);
     let made = match check_new(&image, name) {
         Ok(()) => assign_replicas(&image, size(partitions), size(factor), 0, None),
@@ -325,6 +332,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
         }
         Err(refused) => Err(refused),
     };
+
     match created {
         Ok(()) => Refusal::from(ErrorCode::LEADER_NOT_AVAILABLE),
         Err(Refusal {

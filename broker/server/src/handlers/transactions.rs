@@ -79,6 +79,7 @@ pub(super) async fn verify(
     let Some(producer) = producers.iter().flatten().next().copied() else {
         return items.into_iter().map(Ok).collect();
     };
+
     let wanted = items.iter().map(|item| {
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
@@ -103,6 +104,7 @@ pub(super) async fn verify(
         }
     }
     .into_iter();
+
     let one = |(at, mut item): (usize, AppendItem)| {
         match producers[at] {
             None => return Ok(item),
@@ -111,9 +113,11 @@ pub(super) async fn verify(
             }
             Some(_) => {}
         }
+
         if is_outside(at) {
             check_verified(codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR))?;
         }
+
         // where there is no log, the append says so
         if let Some(Ok(status)) = statuses.get(at) {
             item.provided = AppendCondition::InTransaction(producer.id, *status);
@@ -163,6 +167,7 @@ pub(super) fn describe(call: Call, request: DescribeTransactionsRequest) -> Hand
             },
         }
     };
+
     let ids = unique_by(&request.transactional_ids, |id| id.as_str());
     call.answer_now(&DescribeTransactionsResponse {
         transaction_states: ids.map(one).collect(),
@@ -179,6 +184,7 @@ fn transaction_state(call: &Call, id: &Str, found: Description) -> TransactionSt
         partitions,
         ..TopicData::default()
     });
+
     TransactionState {
         transactional_id: id.clone(),
         transaction_state: Str::from_static(found.status),
@@ -201,6 +207,7 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
         Some(coordinator) => coordinator.with_machine(|machine, now| machine.list(now, &filter)),
         None => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
     };
+
     let mut response = ListTransactionsResponse::default();
     match found {
         Err(code) => response.error_code = code,

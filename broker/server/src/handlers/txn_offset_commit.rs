@@ -29,6 +29,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         let refused = vec![Err(code); count.sum()];
         return call.answer_now(&response(&call, &request, &refused, Vec::new()));
     }
+
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
@@ -36,6 +37,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         .topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(move |one| (&topic.name, one)));
+
     let check = |&(topic, one): &(&Str, &TxnOffsetCommitRequestPartition)| {
         check_allowed(&denied, &image, topic, one.partition_index)
     };
@@ -44,6 +46,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
     let Some(coordinator) = coordinator else {
         return call.answer_now(&response(&call, &request, &checked, Vec::new()));
     };
+
     let now_ms = coordinator.now().wall_ms;
     let offsets = all.filter(|one| check(one).is_ok()).map(|(topic, one)| {
         let offset = CommittedOffset {
@@ -55,6 +58,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         };
         (TopicPartition::new(topic, one.partition_index), offset)
     });
+
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
@@ -63,6 +67,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         producer: Some(Committer { producer, open_at: None }),
         offsets: offsets.collect(),
     };
+
     Handled::pending(async move {
         let codes =
             commit_verified(&call, &coordinator, &request.transactional_id, &image, commit).await;
@@ -98,6 +103,7 @@ async fn commit_verified(
             let status = machine.txn_status(group, producer.id);
             (status, machine.partition_for(group))
         });
+
         // without one, the commit itself gets the reason
         if let (Ok((is_open, end_count)), Some(partition)) = (status, partition) {
             let at = [TopicPartition::new(OFFSETS_TOPIC, partition)];
@@ -113,6 +119,7 @@ async fn commit_verified(
             committer.open_at = Some(end_count);
         }
     }
+
     let reply = submit_commit(call, coordinator, checked_in, commit);
     match await_reply(call, OFFSETS_TOPIC, reply).await {
         Some(Reply::Commit(codes)) => codes,
@@ -139,6 +146,7 @@ fn response(
             code => code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         },
     };
+
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|one| TxnOffsetCommitResponsePartition {
             partition_index: one.partition_index,

@@ -57,6 +57,7 @@ async fn find(
         let all = quotas::list_entity_paths(&zk, "users", &Names::All).await;
         entities = all.map_err(failed)?;
     }
+
     let found = quotas::read(&zk, entities).await.map_err(failed)?;
     let mut known = BTreeMap::new();
     for (entity, config) in &found {
@@ -65,13 +66,16 @@ async fn find(
             known.insert(name, result);
         }
     }
+
     if users.is_empty() {
         return Ok(known.into_values().collect());
     }
+
     let mut times: IndexMap<&str, usize> = IndexMap::new();
     for user in users {
         *times.entry(&user.name).or_default() += 1;
     }
+
     let results = times.into_iter().map(|(name, times)| {
         let refused = |code, why| error_result(name, code, why);
         match known.remove(name) {
@@ -104,9 +108,11 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
         let changes = users.entry(one.name.clone()).or_default();
         changes.push((one.mechanism, Some(one)));
     }
+
     for one in request.deletions {
         users.entry(one.name).or_default().push((one.mechanism, None));
     }
+
     Handled::pending(async move {
         let timer = StallTimer::new();
         let altered =
@@ -145,6 +151,7 @@ fn validate_changes(
     if user.is_empty() {
         return unacceptable("Username must not be empty");
     }
+
     let mut checked = BTreeMap::new();
     let mut is_repeated = false;
     for (code, upsertion) in changes {
@@ -152,6 +159,7 @@ fn validate_changes(
             let why = "Unknown SCRAM mechanism".to_owned();
             return Err(Refusal::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, why));
         };
+
         let text = match upsertion {
             None => None,
             Some(new) => {
@@ -170,6 +178,7 @@ fn validate_changes(
         };
         is_repeated |= checked.insert(mechanism.name(), text).is_some();
     }
+
     if is_repeated {
         let why = "A user credential cannot be altered twice in the same request";
         return Err(Refusal::new(ErrorCode::DUPLICATE_RESOURCE, why));
@@ -196,6 +205,7 @@ async fn store(
             return Err(Refusal::new(ErrorCode::RESOURCE_NOT_FOUND, why));
         }
     }
+
     let set = zk.set_quotas(&path, Some(&before), &config).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
@@ -227,6 +237,7 @@ fn describe_credentials(
         let Some(text) = config.get(mechanism.name()) else {
             continue;
         };
+
         let iterations = text.split(',').find_map(|part| part.strip_prefix("iterations="));
         match iterations.and_then(|text| text.parse().ok()) {
             Some(iterations) => result.credential_infos.push(CredentialInfo {
@@ -237,6 +248,7 @@ fn describe_credentials(
             None => result.error_code = ErrorCode::UNKNOWN_SERVER_ERROR,
         }
     }
+
     let has_any = !result.credential_infos.is_empty() || result.error_code.is_some();
     has_any.then_some(result)
 }

@@ -184,8 +184,10 @@ impl Lease {
         if now_ms < self.valid_until_ms() {
             return true;
         }
+
         let proposed = self.proposed.get(&TopicPartition::new(topic, partition.index));
         let proposed = proposed.filter(|(epoch, _)| partition.partition_epoch <= *epoch);
+
         // a broker lists a new registration as well, whichever partitions it has taken over from the former one
         let vouches = |peer: &BrokerId| {
             self.lost_epoch.is_none() && self.vouches.get(peer).is_some_and(|end| now_ms < *end)
@@ -215,6 +217,7 @@ impl Lease {
         if mutants::is_active(Mutant::IgnoreOwnVouch) {
             return 0;
         }
+
         let states = request.topic_states.iter().flat_map(|topic| &topic.partition_states);
         let states = states.chain(&request.ungrouped_partition_states);
         let mut until_ms = now_ms;

@@ -37,12 +37,14 @@ pub async fn renew(client: &ZkClient, id: BrokerId, info: &BrokerInfo) -> Result
         if stat.ephemeral_owner != client.session().id {
             return Ok(Renewal::Missing);
         }
+
         let found = BrokerInfo::decode(&data.unwrap_or_default());
         match found.map_or(LeaseMark::Held, |found| found.mark()) {
             LeaseMark::Held => return Ok(Renewal::Held(BrokerEpoch(stat.czxid))),
             LeaseMark::Replaced => return Ok(Renewal::Replaced),
             LeaseMark::Suspected => {}
         }
+
         match client.set_data(&path, Some(&info.encode()), stat.version).await {
             Ok(_) => info!(
                 "Another broker gets no answer from this one, and suspected that it has stopped. This broker keeps its \
@@ -90,6 +92,7 @@ pub async fn replace(
     if info.mark() == LeaseMark::Replaced {
         return Ok(true);
     }
+
     if !mutants::is_active(Mutant::ReplaceWithoutChallenge) {
         if info.mark() == LeaseMark::Held {
             write_mark(client, &path, &info, LeaseMark::Suspected, &stat).await?;
@@ -99,15 +102,18 @@ pub async fn replace(
                 _ => return Ok(false),
             }
         }
+
         let Some(wait_ms) = required_wait_ms() else {
             return Ok(false);
         };
         pause(Duration::from_millis(wait_ms)).await;
     }
+
     // the versions of a later registration begin again
     if required_wait_ms().is_some() && read(client, &path, epoch).await?.is_some() {
         write_mark(client, &path, &info, LeaseMark::Replaced, &stat).await?;
     }
+
     let now = read(client, &path, epoch).await?;
     Ok(now.is_some_and(|(now, _)| now.mark() == LeaseMark::Replaced))
 }

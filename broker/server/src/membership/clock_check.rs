@@ -32,17 +32,20 @@ async fn compare(broker: &Broker, client: &ZkClient) {
     let prefix = format!("/brokers/clock-{}-", broker.id);
     // read first, so that a slow answer does not look like a clock that is behind
     let wall_ms = now_ms();
+
     // ZooKeeper 3.4 has no create2
     let created = client.create(&prefix, None, &[OwnedAcl::OPEN], CreateMode::EphemeralSequential);
     let Ok(path) = created.await else {
         return;
     };
+
     let found = client.exists(&path, false).await;
     // otherwise it goes with the session
     let _ = client.delete(&path, -1).await;
     let Ok(Some(stat)) = found else {
         return;
     };
+
     let later_ms = now_ms();
     let zookeeper_ms = stat.ctime.saturating_add(later_ms - wall_ms);
     broker.shards().clock().compare_with_zookeeper(later_ms, zookeeper_ms);

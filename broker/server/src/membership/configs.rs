@@ -68,6 +68,7 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
         broker.stored_settings.set_unknown(entity, why);
     }
+
     let updating = broker.clone();
     let reading = broker.clone();
     tokio::spawn(async move {
@@ -99,6 +100,7 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
             reload_broker(client, broker).await?;
         }
     }
+
     // a deleted topic is forgotten once its logs are gone
     let hosted = hosted_topics(broker);
     for entity in known.unknown_entities() {
@@ -123,9 +125,11 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
     for entity in broker.quotas.entities().iter().filter(|entity| !stored.contains(entity)) {
         set_quotas(broker, entity, &TopicOverrides::new()).await;
     }
+
     for (entity, config) in &all {
         set_quotas(broker, entity, config).await;
     }
+
     groups::load_settings(client, broker).await?;
     reload_topics(client, broker).await
 }
@@ -144,10 +148,12 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
     for line in next.settings.deferred_change_notes(&before.settings) {
         info!("{line}");
     }
+
     broker.set_config(next);
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
         broker.stored_settings.set_unknown(entity, why);
     }
+
     resize_shards(broker);
     update_logs(broker, |_| true);
     Ok(())
@@ -178,15 +184,18 @@ pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOver
         }
         return;
     };
+
     let text = config.get(CONNECTION_RATE);
     let rate = text.and_then(|text| text.trim().parse().ok());
     if text.is_some() && rate.is_none() {
         warn!("/config/{entity}: {CONNECTION_RATE} is not a number and has no effect");
     }
+
     if name == paths::DEFAULT_ENTITY {
         broker.quotas.change_addresses(|all| all.set_default(rate));
         return;
     }
+
     let mut limit = None;
     if let Some(rate) = rate {
         match tokio::net::lookup_host((name, 0)).await {

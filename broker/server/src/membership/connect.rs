@@ -37,6 +37,7 @@ pub(crate) async fn connect(
         );
         waited = client.wait_connected(limit - WARN_AFTER).await;
     }
+
     match waited {
         Ok(()) => Ok((client, events)),
         Err(_) if client.state() == States::AuthFailed => {
@@ -62,6 +63,7 @@ pub(crate) async fn close_old(
     let Some(old) = session::load(log_dir) else {
         return Ok(());
     };
+
     let begun = Instant::now();
     let id = old.id;
     let config = ClientConfig { session: Some(old), ..config.clone() };
@@ -75,6 +77,7 @@ pub(crate) async fn close_old(
         // it has expired
         _ => {}
     }
+
     session::remove_session_file(log_dir);
     Ok(())
 }

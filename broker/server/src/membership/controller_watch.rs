@@ -35,6 +35,7 @@ pub(crate) async fn wait_for_controller_death(
             return std::future::pending().await;
         }
     };
+
     let config = Arc::clone(&broker.config());
     let watched = LiveBroker { id: controller.id, epoch: controller.broker_epoch, info };
     broker_watch::wait_until_replaced(&client, &config, &watched).await;
@@ -51,11 +52,13 @@ pub async fn look_up_controller(
     let Ok(id) = json::decode_controller(&data) else {
         return Ok(None);
     };
+
     let node = access::get(client, &paths::broker_id(id), false).await?;
     let node = node.filter(|(_, stat)| stat.ephemeral_owner == controller.ephemeral_owner);
     let Some((data, stat)) = node else {
         return Ok(None);
     };
+
     let found = DeadController {
         session: controller.ephemeral_owner,
         id: BrokerId(id),

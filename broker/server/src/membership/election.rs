@@ -51,11 +51,13 @@ pub async fn try_become_controller(
                 }
             }
         }
+
         // 0 is never an epoch: the first controller has 1
         access::create_all(client, paths::CONTROLLER_EPOCH, Some(b"0")).await?;
         let Some((data, stat)) = access::get(client, paths::CONTROLLER_EPOCH, false).await? else {
             continue;
         };
+
         // A successor's /controller has the same version as the dead one's. Only the epoch fences the deletion, so the
         // dead one must still be there after the epoch was read.
         if let Some(dead) = now {
@@ -64,11 +66,13 @@ pub async fn try_become_controller(
                 continue;
             }
         }
+
         let text = String::from_utf8_lossy(&data);
         let last: Option<i32> = text.trim().parse().ok();
         let Some(epoch) = last.and_then(|last| last.checked_add(1)).map(ControllerEpoch) else {
             return Err(ControlLoss::NoEpoch(text.into_owned()));
         };
+
         claim.extend([
             Op::Create {
                 path: paths::CONTROLLER.into(),
@@ -83,6 +87,7 @@ pub async fn try_become_controller(
                 version: stat.version,
             },
         ]);
+
         match client.multi(&claim).await {
             Ok(_) => {}
             Err(Error::Multi {
@@ -92,6 +97,7 @@ pub async fn try_become_controller(
             Err(e) if e.is_connection_loss() => continue,
             Err(e) => return Err(e.into()),
         }
+
         // in the words that alerts look for
         info!(
             target: super::CONTROLLER,

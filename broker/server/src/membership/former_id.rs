@@ -42,9 +42,11 @@ pub(crate) async fn take_over_replicas(
             "a log directory cannot be used, and may have partitions of that broker: repair the disk first".into(),
         );
     }
+
     if log_dirs.is_outdated_copy_of(former) {
         return Err(outdated_copy_message(former));
     }
+
     for id in [former, new] {
         match wait_for_its_end(client, id, own).await? {
             None => {}
@@ -62,6 +64,7 @@ pub(crate) async fn take_over_replicas(
             }
         }
     }
+
     let here = log_dirs.partitions().map_err(|e: io::Error| e.to_string())?;
     let heir = IdSuccessor { former, new, here };
     let topics = access::children(client, paths::TOPICS, false).await;
@@ -74,12 +77,14 @@ pub(crate) async fn take_over_replicas(
              Otherwise give this broker a broker.id that no other has had"
         ));
     }
+
     former_settings::copy(client, former, new).await?;
     let taken = heir.replace_everywhere(client).await.map_err(|e| e.to_string())?;
     // a broker that returns with the other partitions needs its settings
     if taken.left == 0 {
         former_settings::remove(client, former).await.map_err(|e| e.to_string())?;
     }
+
     info!(
         "broker {new} takes over {} partitions of broker {former}, which it was before",
         taken.partitions
@@ -166,6 +171,7 @@ async fn wait_for_its_end(
     own: &BrokerInfo,
 ) -> Result<Option<String>, String> {
     const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
     let mut waited = Duration::ZERO;
     loop {
         let found = read_registration(client, id, own).await;
@@ -175,12 +181,14 @@ async fn wait_for_its_end(
         if found.lives || waited >= USUAL_SESSION_TIMEOUT {
             return Ok(Some(found.text));
         }
+
         if waited.is_zero() {
             warn!(
                 "broker {id} is registered{}; waiting for its ZooKeeper session to end",
                 found.text
             );
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
         waited += POLL_INTERVAL;
     }
@@ -217,6 +225,7 @@ impl IdSuccessor {
             if !assignment.replicas.contains(&self.new) {
                 continue;
             }
+
             let partition = TopicPartition::new(topic, index);
             // An interrupted start has moved only partitions that are here, or that another replica has.
             if assignment.replicas.contains(&self.former)
@@ -246,12 +255,14 @@ impl IdSuccessor {
                 all.left += one.left;
                 all.has_written |= one.has_written;
             }
+
             all.has_written |= self.replace_in_reassignment(client).await?;
             // an interrupted start may have written everything, and left the controller in place
             let is_unread = all.has_written || is_first && all.partitions > 0;
             if !is_unread {
                 return Ok(all);
             }
+
             match access::retry(|| client.delete(paths::CONTROLLER, -1)).await {
                 Err(e) if e.code() != Some(ErrorCode::NoNode) => return Err(e),
                 _ => is_first = false,
@@ -277,6 +288,7 @@ impl IdSuccessor {
             let Ok(mut znode) = TopicAssignment::decode(&data) else {
                 return Ok(Takeover::default());
             };
+
             let mut is_changed = false;
             for (index, assignment) in &mut znode.partitions {
                 if !assignment.replicas.contains(&former) {
@@ -291,10 +303,12 @@ impl IdSuccessor {
                     );
                 }
             }
+
             if !is_changed || try_set(client, &path, &znode.encode(), stat.version).await? {
                 break znode;
             }
         };
+
         let mut done = Takeover { has_written: !changed.is_empty(), ..Takeover::default() };
         let mut taken = BTreeSet::new();
         for (index, assignment) in znode.partitions {
@@ -306,6 +320,7 @@ impl IdSuccessor {
                 taken.insert(index);
             }
         }
+
         done.partitions = taken.len();
         if !taken.is_empty() {
             former_settings::replace_throttled(client, topic, &taken, (former, new)).await?;
@@ -337,6 +352,7 @@ impl IdSuccessor {
             let Some((data, stat)) = access::get(client, &path, false).await? else {
                 return Ok(false);
             };
+
             let mut state = match LeaderAndIsr::decode(&data) {
                 Ok(state) => state,
                 Err(e) => {
@@ -344,12 +360,14 @@ impl IdSuccessor {
                     return Ok(false);
                 }
             };
+
             let before = state.clone();
             let is_replaced = replace_in_state(&mut state, self.former, self.new, has_log);
             // A leader ignores an assignment in the epoch that it has. An election raises the epoch by itself.
             if (needs_epoch || is_replaced) && state.leader >= 0 {
                 state.leader_epoch = LeaderEpoch(state.leader_epoch.get().saturating_add(1));
             }
+
             if state == before {
                 return Ok(false);
             }
@@ -367,6 +385,7 @@ impl IdSuccessor {
             let Some((data, stat)) = access::get(client, path, false).await? else {
                 return Ok(false);
             };
+
             let mut wanted = json::decode_reassignment(&data).unwrap_or_default();
             let mut is_changed = false;
             for (partition, replicas) in &mut wanted {
@@ -376,6 +395,7 @@ impl IdSuccessor {
                     is_changed |= replace_id(replicas, self.former, self.new);
                 }
             }
+
             if !is_changed
                 || try_set(client, path, &json::encode_reassignment(&wanted), stat.version).await?
             {
@@ -430,6 +450,7 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
     if !has_log && has_no_other(&state.isr, former) {
         return false;
     }
+
     let led = state.leader == former;
     if led {
         state.leader = -1;
@@ -437,16 +458,19 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
     if let Some(before) = &mut state.before {
         replace_id(&mut before.isr, former, new);
     }
+
     // An election by logs waits for the new id as it did for the former one. The broker reports its log again.
     let reports = &mut state.reports;
     if reports.last_isr.contains(&BrokerId(former)) {
         reports.last_isr.retain(|id| *id != BrokerId(former));
         reports.extend_last_isr(&[BrokerId(new)]);
     }
+
     reports.set(BrokerId(former), None);
     if has_log {
         return replace_id(&mut state.isr, former, new) || led;
     }
+
     let in_sync = state.isr.len();
     state.isr.retain(|id| *id != former);
     state.isr.len() < in_sync || led

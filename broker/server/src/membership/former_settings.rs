@@ -19,6 +19,7 @@ pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(),
     if from.is_empty() {
         return Ok(());
     }
+
     let conflicts = conflicting_keys(&from, &to).join(",");
     if !conflicts.is_empty() {
         return Err(format!(
@@ -27,6 +28,7 @@ pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(),
              --delete-config {conflicts}"
         ));
     }
+
     let names: Vec<&str> = from.keys().map(String::as_str).collect();
     let mut all = to;
     all.extend(from.clone());
@@ -76,6 +78,7 @@ pub(super) async fn replace_throttled(
         let Some((data, stat)) = access::get_readable(client, &path, false).await? else {
             return Ok(());
         };
+
         // unreadable settings have no list, and stay as they are
         let before = json::decode_config(&data);
         let mut config = before.clone();
@@ -84,9 +87,11 @@ pub(super) async fn replace_throttled(
                 *list = replace_in_list(list, partitions, ids);
             }
         }
+
         if config == before {
             return Ok(());
         }
+
         let data = Some(json::encode_config(&config).into());
         let set = Op::SetData { path: path.clone(), data, version: stat.version };
         match client.multi(&[set, access::config_change_op(&format!("topics/{topic}"))]).await {

@@ -60,6 +60,7 @@ async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Er
         let info = BrokerInfo::decode(&node?.0);
         Some((id, info.map(|info| info.group_protocols).unwrap_or_default()))
     });
+
     let before = broker.brokers_without(GroupProtocol::Consumer);
     broker.set_registered_protocols(brokers.collect());
     let mut joined = broker.brokers_without(GroupProtocol::Consumer);

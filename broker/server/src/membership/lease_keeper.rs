@@ -99,6 +99,7 @@ async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &In
                 continue;
             }
         }
+
         let interval_ms = broker.lease.with(|lease, now| lease.renew_interval_ms(now));
         tokio::select! {
             () = sleep(Duration::from_millis(interval_ms)) => {}
@@ -133,6 +134,7 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             }
             continue;
         }
+
         let mut asked = BTreeSet::from([broker.id]);
         let mut tasks = JoinSet::new();
         let mut has_ended = false;
@@ -141,24 +143,29 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             for peer in image.nodes.keys().filter(|peer| asked.insert(**peer)) {
                 tasks.spawn(ask_for_vouches(broker.clone(), BrokerId(*peer)));
             }
+
             if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
                     "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
                      unless this broker reaches all replicas that could take over"
                 );
             }
+
             if client.state().is_connected() {
                 broker.lease.with(Lease::on_connected);
             }
+
             // A member must not time out while its heartbeat waits for the lease.
             let heartbeats_wait =
                 broker.lease.is_in_doubt() && !broker.may_coordinate(OFFSETS_TOPIC);
             if let Some(groups) = broker.groups.get().filter(|_| heartbeats_wait) {
                 groups.stop_clock_for(RETRY_BACKOFF);
             }
+
             sleep(RETRY_BACKOFF).await;
             broker.lease.wake_requests();
         }
+
         if has_ended && broker.lease.is_valid() {
             info!("The lease of this broker is renewed");
         }
@@ -177,6 +184,7 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
     let Some((host, port)) = broker.address_of(peer) else {
         return Ok(());
     };
+
     let options = Options {
         client_id: format!("{VOUCH_CLIENT_PREFIX}{}", broker.id).as_str().into(),
         connect_timeout: ASK_TIMEOUT,
@@ -184,6 +192,7 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
         security: broker.config().peer_security.clone(),
         ..Options::default()
     };
+
     let connection = Connection::connect(&host, port, options).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {

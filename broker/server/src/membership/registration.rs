@@ -29,6 +29,7 @@ pub async fn register(
     for path in paths::PERSISTENT_PATHS {
         access::create_all(client, path, None).await?;
     }
+
     let path = paths::broker_id(id);
     let acl = [OwnedAcl::OPEN];
     let data = info.encode();
@@ -45,6 +46,7 @@ pub async fn register(
         }
         Err(e) => return Err(e),
     }
+
     let stat = access::retry(|| client.exists(&path, false)).await?;
     Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(BrokerEpoch(stat.czxid))))
 }

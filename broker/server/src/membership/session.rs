@@ -141,6 +141,7 @@ impl Inbox {
             }
             ZkEvent::State(_) => return,
         }
+
         drop(state);
         self.changed.notify_one();
     }
@@ -198,6 +199,7 @@ pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
     if parts.next().is_some_and(|boot| boot != boot_id()) {
         return None;
     }
+
     let id = u64::from_str_radix(id, 16).ok()? as i64;
     let bytes = (0..password.len() / 2).map(|at| {
         password.get(at * 2..at * 2 + 2).and_then(|hex| u8::from_str_radix(hex, 16).ok())

@@ -141,6 +141,7 @@ impl ClusterMembership {
         let mut next = life.on_event(Seen::Connected, elapsed());
         let mut logged = None;
         let mut away = None;
+
         loop {
             let seen = match next {
                 Next::CloseOld => Seen::OldClosed,
@@ -156,6 +157,7 @@ impl ClusterMembership {
                         }
                         tokio::time::sleep(Duration::from_millis(*ms)).await;
                     }
+
                     let seen = self.register().await;
                     if let (Seen::Registered, Some(since)) = (&seen, away) {
                         away = None;
@@ -180,6 +182,7 @@ impl ClusterMembership {
                         never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
                     }
                     lease_keeper::record_loss(&broker);
+
                     let since = inbox.lost_since().unwrap_or_else(Instant::now);
                     away = Some(since);
                     warn!(
@@ -262,6 +265,7 @@ impl ClusterMembership {
             Err(e) if self.client.state().is_alive() => return Some(Seen::Refused(e.to_string())),
             Err(_) => return Some(Seen::Ended),
         }
+
         if let Some(boot) = self.boot.take() {
             let note = async move {
                 shards.recovery().finish().await;
@@ -271,6 +275,7 @@ impl ClusterMembership {
                     );
                 }
             };
+
             if self.broker.shards().recovery().partitions().is_empty() {
                 note.await;
             } else {
@@ -301,6 +306,7 @@ impl ClusterMembership {
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
+
         self.info.timestamp_ms = now_ms();
         match self.try_register(&self.client).await {
             Ok(Seen::Registered) => {
@@ -332,6 +338,7 @@ impl ClusterMembership {
             }
             Registration::Ended => return Ok(Seen::Ended),
         };
+
         // before the controller's requests are served: no partition lies in a directory without an id
         if let Some(ids) = self.ids.clone() {
             let written = tokio::task::spawn_blocking(move || ids.write()).await;
@@ -339,9 +346,11 @@ impl ClusterMembership {
                 return Ok(Seen::Failed(format!("its id cannot be written: {e}")));
             }
         }
+
         if self.info.lease.is_some() {
             lease_keeper::record_renewal(&self.broker, client, sent_ms);
         }
+
         self.broker.set_epoch(epoch);
         let points: Vec<_> = self.info.end_points.iter().map(ToString::to_string).collect();
         info!(
@@ -372,14 +381,17 @@ impl ClusterMembership {
                 error!("configurations cannot be read: {e}");
             }
         }
+
         let mut changes = Changes::default();
         if let Err(e) = changes.handle(client, &self.broker).await {
             error!("changes of configuration cannot be followed: {e}");
         }
+
         let mut acls = self.load_and_watch_acls(client).await;
         let mut tokens = TokenChanges::default();
         tokens.handle(client, &self.broker).await;
         read_protocols(client, &self.broker).await;
+
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
@@ -387,14 +399,17 @@ impl ClusterMembership {
             Ok(controllership) => controllership,
             Err(lost) => self.resign(client, &lost),
         };
+
         if !client.state().is_alive() {
             return;
         }
+
         // its own controller's first requests are on their way to this broker
         let mut reached = controllership.active().map(|rule| rule.transport().own_queue_drained());
         if reached.is_none() {
             self.mark_joined();
         }
+
         loop {
             let done = tokio::select! {
                 event = inbox.next_event() => match event {
@@ -455,6 +470,7 @@ impl ClusterMembership {
                     }
                 },
             };
+
             if let Err(lost) = done {
                 controllership = self.resign(client, &lost);
                 retry.reset();
@@ -556,9 +572,11 @@ impl ClusterMembership {
             let _ = answer.send(values.unwrap_or_default());
             return Ok(());
         }
+
         let Some(rule) = active else {
             return Ok(());
         };
+
         match command {
             ControllerRequest::ControlledShutdown { broker, broker_epoch, answer } => {
                 drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?))
@@ -601,6 +619,7 @@ impl ClusterMembership {
                 controller_watch::wait_for_controller_death(client.clone(), self.broker.clone());
             return Ok(Controllership::Elsewhere(Box::pin(death)));
         };
+
         let former = self.broker.metadata.load().controller_id;
         election::record_election(
             client,
@@ -610,6 +629,7 @@ impl ClusterMembership {
         )
         .await;
         reload_topics(client, &self.broker).await?;
+
         let active = ActiveController::take_control(
             client.clone(),
             (controller_rules(&self.broker, epoch), epoch_version),

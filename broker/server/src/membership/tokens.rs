@@ -31,6 +31,7 @@ async fn remove_expired_loop(broker: Arc<Broker>) {
     let Some(store) = &broker.tokens else {
         return;
     };
+
     let interval = Duration::from_millis(store.rules.check_interval_ms.unsigned_abs());
     loop {
         tokio::time::sleep(interval).await;
@@ -99,6 +100,7 @@ impl TokenChanges {
         } else {
             store.load(client).await?;
         }
+
         self.is_loaded = true;
         self.last = names.last().cloned();
         purge(client, TOKEN_CHANGES, &names).await

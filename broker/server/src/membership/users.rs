@@ -53,6 +53,7 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
             )
         });
     };
+
     if let Some(known) = broker.scram_credential(user, mechanism) {
         let salt = known.salt.clone();
         let iterations = known.iterations;
@@ -65,6 +66,7 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
             )
         });
     }
+
     Some(format!(
         "{begin} ZooKeeper has no such user, or this broker may not read it (is its JAAS file named in KAFKA_OPTS?): brokers \
          cannot connect to each other. If there is none, this makes it, with the password from sasl.jaas.config: \

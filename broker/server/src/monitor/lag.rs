@@ -66,6 +66,7 @@ impl LagReader {
         let Some(groups) = broker.groups.get() else {
             return Vec::new();
         };
+
         // offsets before ends: no group is ahead of its topic
         let progress =
             groups.with_machine(|coordinator, _| coordinator.progress(MAX_GROUP_PARTITIONS));
@@ -112,6 +113,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
         let count = topics.iter().map(|(_, known)| known.partitions.len()).sum();
         let fits = count <= room;
         room -= if fits { count } else { 0 };
+
         let topics = topics.into_iter().filter(|_| fits).map(|(topic, known)| {
             let partitions = known.partitions.keys().map(|&partition| PartitionLag {
                 partition,
@@ -122,6 +124,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             });
             (topic.clone(), partitions.collect())
         });
+
         GroupLag {
             group_id: progress.group_id,
             members: progress.members,

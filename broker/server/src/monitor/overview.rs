@@ -15,12 +15,14 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
         _ => "stopping",
     };
     writeln!(out, "Broker {}: {state}", broker.id)?;
+
     let session = match broker.zk.client() {
         Ok(client) if client.state().is_connected() => "connected",
         Ok(_) => "the connection is lost, the session may live",
         Err(_) => "no session",
     };
     writeln!(out, "ZooKeeper: {session}")?;
+
     let image = broker.metadata.load();
     let controller = image.controller_id.map(|id| id.to_string());
     writeln!(
@@ -34,6 +36,7 @@ pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
         let (accepted, closed) = meters.accepted_and_closed();
         writeln!(out, "Listener {listener}: {} connections", accepted - closed)?;
     }
+
     let mut waiting = |what: &str, meter: &WaitMeter| {
         let (requests, partitions) = meter.waiting_counts();
         writeln!(out, "{what}: {requests} requests for {partitions} partitions")

@@ -42,6 +42,7 @@ async fn record_traffic(broker: &Broker) {
         let mut all = vec![(Box::from(""), counters(stats.all()))];
         let topics = stats.topics().into_iter();
         all.extend(topics.map(|(name, meters)| (name, counters(&meters))));
+
         let grown = growth.advance(all);
         let now_ms = broker.uptime_ms();
         let elapsed_ms = now_ms - std::mem::replace(&mut last_ms, now_ms);

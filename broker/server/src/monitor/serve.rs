@@ -23,10 +23,12 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     let Some(port) = config.metrics_http_port else {
         return;
     };
+
     // The pages of other brokers show the curves of one whose port is taken.
     if inquiry::audience(broker) != Audience::Off {
         tokio::spawn(sampler::run(broker.clone()));
     }
+
     let port = u16::try_from(port).unwrap_or(0);
     let host = config.metrics_http_host.as_str();
     let place = config.settings.location_of("metrics.http.port");
@@ -42,6 +44,7 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
             return;
         }
     };
+
     let port = listener.local_addr().map_or(port, |address| address.port());
     info!("Serving metrics for Prometheus at http://{host}:{port}/metrics");
     let broker = broker.clone();

@@ -193,6 +193,7 @@ impl Connection {
                 if let Some(sent) = self.reclaim_request() {
                     last_active = sent.into();
                 }
+
                 let polled = self.poll(cx, &mut last_active, idle.as_mut());
                 if polled.is_pending() {
                     self.lend_request(cx);
@@ -203,11 +204,13 @@ impl Connection {
                 polled
             })
             .await;
+
             let session = self.session.take();
             let Some(session) = session.filter(|_| matches!(end, CloseReason::Reauthenticates))
             else {
                 break end;
             };
+
             let wire =
                 Wire { stream: &self.stream, tls: self.outbox.tls(), received: &mut self.buf };
             // on the heap: other connections have no room for it
@@ -216,6 +219,7 @@ impl Connection {
                 Err(end) => return end,
             }
         };
+
         if let Some(tls) = self.outbox.tls() {
             tls.close(&self.stream);
         }
@@ -237,6 +241,7 @@ impl Connection {
                     None => continue,
                 },
             };
+
             if is_done && !self.is_answering() && self.outbox.is_empty() {
                 // a client that is held back may have sent its last requests
                 let has_more = self.peer.is_muted() && !self.buf.bytes.is_empty();
@@ -245,6 +250,7 @@ impl Connection {
                     return Poll::Ready(end);
                 }
             }
+
             match self.poll_wait(cx) {
                 Poll::Ready(Ok(())) => {
                     *last_active = Instant::now();
@@ -257,14 +263,17 @@ impl Connection {
                 },
                 Poll::Pending => {}
             }
+
             if !is_done {
                 // nothing may come that would wake it for what is in the buffer
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
+
             if idle.as_mut().poll(cx).is_pending() {
                 return Poll::Pending;
             }
+
             let max = self.rules.max_idle.unwrap_or(Duration::MAX);
             if last_active.elapsed() < max {
                 idle.as_mut().reset(*last_active + max);
@@ -310,6 +319,7 @@ impl Connection {
         if self.outbox.is_empty() {
             return Ok(());
         }
+
         self.outbox.write(&self.stream)?;
         let written = self.outbox.written();
         let mut now = None;
@@ -318,6 +328,7 @@ impl Connection {
             self.broker.metrics.requests.record_request(timed, now);
             self.sending.pop_front();
         }
+
         self.unsent.set(self.sending.len());
         Ok(())
     }
@@ -370,6 +381,7 @@ impl Connection {
                 self.start_body_deadline(size);
                 break;
             }
+
             let reserved = self.reserved.take().flatten();
             if self.expects {
                 self.expects = false;
@@ -378,6 +390,7 @@ impl Connection {
             if let Some(session) = &mut self.session {
                 session.check_request(&self.buf.bytes, self.read_at)?;
             }
+
             self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
             let window = self.window.as_mut().filter(|_| self.last_key == ApiKey::Produce as i16);
             self.last_span = window.map(|window| window.begin(size, self.read_at));
@@ -386,6 +399,7 @@ impl Connection {
                 // the request's buffer must not outlive its reservation
                 self.buf.shrink(max);
             }
+
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
@@ -430,10 +444,12 @@ impl Connection {
             }
             Handled::Close => return Err(CloseReason::Refused),
         };
+
         // asked before the next one is begun: what it does at once is done in the order of the requests
         let mut request = InProgress::new(work, timed, reserved);
         request.is_direct = is_direct;
         request.span = self.last_span;
+
         let place = self.in_progress.len();
         let mut clock = LazyClock::default();
         self.answered += request.answer_len();
@@ -485,6 +501,7 @@ impl Connection {
         let room =
             missing.max(self.reach.min(max_ahead).saturating_sub(here)).max(READ_SIZE_RANGE.0);
         self.buf.make_room(room);
+
         let spare = self.buf.spare_capacity().min(room.max(max_ahead));
         match self.read_some(spare) {
             Ok(0) => {
@@ -519,6 +536,7 @@ impl Connection {
         if let Some(tls) = self.outbox.tls() {
             return tls.read(stream, buf);
         }
+
         let mut got = 0;
         let read = stream.try_io(Interest::READABLE, || {
             got = stream.try_read_buf(&mut (&mut buf.bytes).limit(spare))?;
@@ -538,11 +556,13 @@ impl Connection {
         if self.peer.is_muted() && self.poll_held(cx)? {
             return Poll::Ready(Ok(()));
         }
+
         if self.wants_read() {
             if let Poll::Ready(ready) = self.stream.poll_read_ready(cx) {
                 return Poll::Ready(ready.map_err(CloseReason::from));
             }
         }
+
         if self.outbox.poll_loaded(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
@@ -560,9 +580,11 @@ impl Connection {
                 self.answered += request.poll(cx, &mut clock);
             }
         }
+
         if self.in_progress.len() <= MAX_POLLED_REQUESTS {
             return;
         }
+
         self.signals.take_fired(cx, &mut self.rung);
         for number in self.rung.drain(..) {
             // answers have left meanwhile, and the oldest were asked already
@@ -588,11 +610,13 @@ impl Connection {
             let Some(mut request) = self.in_progress.pop_front() else {
                 break;
             };
+
             self.oldest += 1;
             self.answered -= request.answer_len();
             if let Some((window, span)) = self.window.as_mut().zip(request.span) {
                 window.on_answer(span, clock.now());
             }
+
             match request.work {
                 Work::Answered(Answer::Frame(frame, _)) => {
                     if let Some(timed) = &mut request.timed {
@@ -653,6 +677,7 @@ impl Connection {
                 }
             }
         }
+
         loop {
             let until_ms = self.peer.muted_until();
             let left = until_ms.saturating_sub(self.broker.uptime_ms());
@@ -661,11 +686,13 @@ impl Connection {
                 self.held = None;
                 return Ok(true);
             }
+
             let over = Instant::now() + Duration::from_millis(left);
             let held = self.held.get_or_insert_with(|| Box::pin(sleep_until(over)));
             if held.deadline() < over {
                 held.as_mut().reset(over);
             }
+
             if held.as_mut().poll(cx).is_pending() {
                 return Ok(false);
             }

@@ -72,6 +72,7 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityErro
     let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
     let plain = plain.filter(|point| !entrances.contains_key(&point.name));
     found.users.extend(plain.map(|point| open_listener(&point.name)));
+
     let mut warn = |kind: ProblemKind, lines: Vec<String>| {
         found.warnings.extend(lines.iter().map(|line| kind.on_machine(line)));
     };
@@ -84,6 +85,7 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityErro
         }
         found.users.extend(entrance.describe_users(&name));
     }
+
     let security = config.read_peer_security()?;
     if let Some(login) = security.login {
         found.users.push(format!("user at other brokers: {login}"));
@@ -124,6 +126,7 @@ impl Entrance {
             entered.received.bytes.extend_from_slice(&accepted.first_bytes);
             entered.tls = Some(Tls::new(accepted.records));
         }
+
         if let Some(logins) = &self.logins {
             let mut wire =
                 Wire { stream, tls: entered.tls.as_mut(), received: &mut entered.received };

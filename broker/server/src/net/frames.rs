@@ -36,15 +36,18 @@ pub(super) fn peek_size(buf: &[u8], max: usize) -> Result<Next, FrameError> {
     let Some(prefix) = buf.first_chunk::<PREFIX>() else {
         return Ok(Next::Unknown);
     };
+
     if matches!(
         prefix,
         b"GET " | b"POST" | b"PUT " | b"HEAD" | b"OPTI" | b"DELE" | b"CONN" | b"PRI "
     ) {
         return Err(FrameError::Http);
     }
+
     if prefix.starts_with(&[0x16, 0x03]) && prefix[2] <= 4 {
         return Err(FrameError::Tls);
     }
+
     let size = i32::from_be_bytes(*prefix);
     let Ok(size) = usize::try_from(size) else {
         return Err(FrameError::Negative(size));

@@ -48,6 +48,7 @@ impl Quotas {
             let per_second = limit("max.connection.creation.rate").unwrap_or(i32::MAX);
             (point.name.as_str().into(), (size(max), rate(per_second)))
         });
+
         let several = config.listeners.len() > 1;
         Self {
             total: size(config.max_connections),
@@ -132,10 +133,12 @@ impl Limits {
         if self.total >= self.quotas.total && !self.quotas.is_protected(listener) {
             return Err(None);
         }
+
         if per_second < UNLIMITED {
             let rate = self.listener_rates.entry(listener.into()).or_default();
             rate.may_accept(per_second, now_us).map_err(Some)?;
         }
+
         let per_second = self.quotas.per_second;
         self.rate.may_accept(per_second, now_us).map_err(Some)
     }
@@ -154,12 +157,14 @@ impl Limits {
             self.address_rates.retain(|_, rate| rate.sum(window, now_ms) > 0.0);
             self.most_addresses = FEW_ADDRESSES.max(self.address_rates.len() * 2);
         }
+
         let rate = self.address_rates.entry(address).or_default();
         rate.record(window, 1.0, now_ms);
         let delay = rate.excess_ms(window, per_second.into(), now_ms);
         if delay == 0 {
             return None;
         }
+
         rate.record(window, -1.0, now_ms);
         self.rate.refund(self.quotas.per_second);
         let of_listener = self.quotas.listeners.get(listener);
@@ -182,6 +187,7 @@ impl Limits {
             }
             return Err(TooMany { address, max });
         }
+
         *count += 1;
         self.total += 1;
         *self.per_listener.entry(listener.clone()).or_insert(0) += 1;
@@ -231,6 +237,7 @@ impl Rate {
         if per_second == 0 {
             return Err(SECOND_US);
         }
+
         let cost = SECOND_US / per_second;
         let gained = now_us.saturating_sub(self.last_us);
         self.available_us = self.available_us.saturating_add(gained).min(SECOND_US);
@@ -238,6 +245,7 @@ impl Rate {
         if self.available_us < cost {
             return Err(cost - self.available_us);
         }
+
         self.available_us -= cost;
         Ok(())
     }

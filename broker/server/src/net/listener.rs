@@ -87,6 +87,7 @@ impl NetSettings {
                 limit_bytes()
             )
         });
+
         Self {
             lowered_note,
             max_request,
@@ -184,6 +185,7 @@ impl Net {
             })?;
             bound.push((point.clone(), listener));
         }
+
         let threads =
             Threads::start(THREADS, network_thread_count(config)).map_err(BindError::Threads)?;
         Ok(Self { bound, entrances: Entrances::new(), settings, threads: Arc::new(threads) })
@@ -223,6 +225,7 @@ impl Net {
             refused: AtomicUsize::new(0),
             lowered_note: s.lowered_note.clone().inspect(|note| info!("{note}")),
         });
+
         tokio::spawn(super::trim::trim_regularly(Arc::downgrade(&shared.threads)));
         let connections = Arc::downgrade(&shared);
         let is_short = move || {
@@ -233,6 +236,7 @@ impl Net {
         let memory = Memory::new(s.memory, Arc::new(is_short));
         let (size, free) = memory.pool();
         broker.metrics.listeners.set_memory(size, free);
+
         let rules = Arc::new(Rules {
             max_request: s.max_request,
             max_in_progress: s.max_in_progress,
@@ -241,22 +245,26 @@ impl Net {
             max_read_ahead: max_read_ahead(limit_bytes()),
             readers: Readers::default(),
         });
+
         for (point, listener) in self.bound {
             let entrance = self.entrances.get(&point.name).cloned();
             if entrance.is_none() && (point.protocol.has_tls() || point.protocol.has_sasl()) {
                 error!("listener {point} stays closed: its key stores and users were not read");
                 continue;
             }
+
             let host = match point.host.as_str() {
                 "" => "0.0.0.0",
                 host => host,
             };
             info!("Awaiting socket connections on {host}:{}.", port_of(&listener));
+
             let name: Arc<str> = point.name.as_str().into();
             let meters = broker.metrics.listeners.register(&name);
             if let Some(entrance) = &entrance {
                 entrance.watch_certificates(broker, &meters);
             }
+
             let acceptor = Acceptor {
                 entrance,
                 meters,
@@ -318,6 +326,7 @@ impl Acceptor {
                     continue;
                 }
             };
+
             match accepted {
                 Ok((stream, address)) => self.spawn_connection(stream, address),
                 Err(e) => {
@@ -355,6 +364,7 @@ impl Acceptor {
                     continue;
                 }
             }
+
             tokio::select! {
                 () = closed => {}
                 _ = reconfigured.changed() => self.reconfigure(),
@@ -365,6 +375,7 @@ impl Acceptor {
     fn reconfigure(&self) {
         let config = self.broker.config();
         self.shared.apply(&config);
+
         // the first of several listeners that is notified does it
         let threads = &self.shared.threads;
         let count = network_thread_count(&config);
@@ -396,10 +407,12 @@ impl Acceptor {
         let Some(seat) = self.shared.threads.next_slot() else {
             return;
         };
+
         // it is served by another thread than this one
         let Ok(stream) = stream.into_std() else {
             return;
         };
+
         let ip = address.ip().to_canonical();
         let address = SocketAddr::new(ip, address.port());
         let descriptors = &self.shared.descriptors;
@@ -412,10 +425,12 @@ impl Acceptor {
             }
             return;
         }
+
         if let Some(delay) = self.throttle_delay(ip) {
             self.shared.refuse_after(stream, delay);
             return;
         }
+
         let opened = self.shared.lock().open(&self.name, ip);
         if let Err(too_many) = opened {
             let why = too_many.to_string();
@@ -424,6 +439,7 @@ impl Acceptor {
             }
             return;
         }
+
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_nodelay(true);
         let _ = socket.set_keepalive(true);
@@ -431,6 +447,7 @@ impl Acceptor {
         let entrance = self.entrance.clone();
         let activity = self.shared.open().insert(protected);
         self.shared.evict_excess();
+
         let broker = self.broker.clone();
         let rules = self.rules.clone();
         let name = self.name.clone();
@@ -458,10 +475,12 @@ impl Acceptor {
                 }
                 Err(e) => CloseReason::Io(e),
             };
+
             shared.lock().close(&name, ip);
             shared.open().remove(&activity);
             shared.closed.notify_waiters();
             drop(open);
+
             match end {
                 CloseReason::Closed
                 | CloseReason::Idle

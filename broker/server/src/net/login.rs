@@ -120,6 +120,7 @@ impl Logins {
             }
             Err(End::Refused(refusal)) => refusal,
         };
+
         let name = &self.listener.name;
         let protocol = self.listener.protocol;
         let why = format!("{}: {}", login.describe_attempt(), refusal.why);
@@ -131,6 +132,7 @@ impl Logins {
                 peer.address
             );
         }
+
         sleep(self.delay).await;
         if let Some(answer) = refusal.answer {
             // a client that is gone needs no reason
@@ -139,6 +141,7 @@ impl Logins {
         if let Some(tls) = &mut wire.tls {
             tls.close(wire.stream);
         }
+
         finish(wire.stream).await;
         None
     }
@@ -163,6 +166,7 @@ impl Logins {
                 let sent = timeout(MESSAGE_TIMEOUT, wire.send(&answer)).await;
                 sent.map_err(|_| refusal_end(LoginError::NotReading))??;
             }
+
             if let Some(granted) = granted {
                 return Ok(granted);
             }
@@ -194,6 +198,7 @@ impl Wire<'_> {
                     long = LONG_MESSAGES.acquire().await.ok();
                 }
             }
+
             self.stream.readable().await?;
             let read = match &mut self.tls {
                 Some(tls) => tls.read(self.stream, self.received),
@@ -204,6 +209,7 @@ impl Wire<'_> {
                     self.stream.try_read_buf(&mut self.received.bytes)
                 }
             };
+
             match read {
                 Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error.into()),
@@ -220,6 +226,7 @@ impl Wire<'_> {
             }
             return Ok(());
         }
+
         while !bytes.is_empty() {
             self.stream.writable().await?;
             match self.stream.try_write(bytes) {

@@ -74,6 +74,7 @@ impl Memory {
                 taken = self.bytes.clone().acquire_many_owned(size) => taken,
             }
         });
+
         loop {
             match timeout(REPORT_INTERVAL, acquire.as_mut()).await {
                 Ok(reserved) => return reserved.ok(),

@@ -143,10 +143,12 @@ impl Outbox {
             self.tls = Some(tls);
             return written;
         }
+
         let is_region = |segment: &Segment| matches!(segment, Segment::Region(_));
         if !self.corked && self.segments.iter().any(is_region) {
             self.set_cork(stream, true)?;
         }
+
         self.write_all(stream)?;
         if self.corked && self.segments.is_empty() {
             self.set_cork(stream, false)?;
@@ -160,6 +162,7 @@ impl Outbox {
             if self.segments.is_empty() || self.is_loading() {
                 break;
             }
+
             self.sealed = PLAIN.with_borrow_mut(|plain| {
                 plain.clear();
                 self.take_plaintext(plain)?;
@@ -186,6 +189,7 @@ impl Outbox {
                 }
                 Some(Segment::Region(region)) => region,
             };
+
             let file = file_of(region)?;
             let position = region.position;
             let len = region.len.min(SENDFILE);
@@ -195,6 +199,7 @@ impl Outbox {
                 self.loading = Some((len, self.readers.load(file, position, len)));
                 break;
             }
+
             let begin = plain.len();
             plain.resize(begin + room.min(len).min(self.warm), 0);
             let read = file.read_at(&mut plain[begin..], position)?;
@@ -235,10 +240,12 @@ impl Outbox {
             self.advance_bytes(written);
             return Ok(Some(written));
         };
+
         let file = file_of(region)?;
         let position = region.position;
         let len = region.len.min(SENDFILE);
         let in_memory = region.in_memory;
+
         // a socket that takes nothing is no reason to look at the file
         let sent = stream.try_io(Interest::WRITABLE, || {
             self.probe_page_cache(&file, position, len, in_memory);
@@ -247,10 +254,12 @@ impl Outbox {
                 warm => send(stream, &file, position, len.min(warm)),
             }
         })?;
+
         if self.warm == 0 {
             self.loading = Some((len, self.readers.load(file, position, len)));
             return Ok(None);
         }
+
         self.advance_region(sent);
         Ok(Some(sent))
     }

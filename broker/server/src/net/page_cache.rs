@@ -83,6 +83,7 @@ fn read(file: &File, position: u64, len: usize) -> io::Result<()> {
         let will_need = PosixFadviseAdvice::POSIX_FADV_WILLNEED;
         let _ = posix_fadvise(file, offset, len, will_need);
     }
+
     let mut buffer = vec![0; PROBE_STEP_BYTES.min(len)];
     let end = position + len as u64;
     let mut at = position;

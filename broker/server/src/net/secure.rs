@@ -79,12 +79,14 @@ impl Secure {
             Err(Refusal::Silent) => return None,
             Err(refusal) => refusal.to_string(),
         };
+
         if self.acceptor.may_complain(client, &why) {
             warn!(
                 "connection of {client} closed: {why} (listener {}, for clients with security.protocol={})",
                 self.listener, self.protocol
             );
         }
+
         finish(stream).await;
         None
     }
@@ -98,6 +100,7 @@ impl Secure {
             "" => canonical_host_name().ok(),
             host => Some(host.to_owned()),
         });
+
         let is_missing = |host: &String| !own.iter().any(|own: &Summary| own.matches_host(host));
         let line = |host: String| {
             format!(
@@ -145,6 +148,7 @@ impl Secure {
                 format_date(own.not_after)
             )
         };
+
         let mut lines: Vec<String> = live.certificates().iter().map(line).collect();
         if !self.protocol.has_sasl() && live.settings().client_auth != ClientAuth::Need {
             lines.push(open_listener(&self.listener));

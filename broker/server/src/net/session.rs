@@ -51,6 +51,7 @@ impl Session {
             self.handshake_at = Some(Instant::now());
             return Err(CloseReason::Reauthenticates);
         }
+
         if read_at.saturating_duration_since(self.begun) < self.lifetime {
             Ok(())
         } else {

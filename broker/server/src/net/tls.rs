@@ -43,6 +43,7 @@ impl Tls {
         if self.has_ended {
             return Ok(0);
         }
+
         BUFFERS.with_borrow_mut(|(received, plain)| {
             received.resize(MAX_READ_BYTES, 0);
             plain.clear();
@@ -56,9 +57,11 @@ impl Tls {
                     Ok(())
                 }
             });
+
             if got == 0 {
                 return read.map(|()| 0);
             }
+
             let progress = self.records.receive(&mut received[..got], plain, &mut self.sealed);
             // an answer of TLS itself, or the reason of an error
             self.flush(stream)?;
@@ -67,6 +70,7 @@ impl Tls {
             if self.has_ended && plain.is_empty() {
                 return Ok(0);
             }
+
             buffer.make_room(plain.len());
             buffer.bytes.extend_from_slice(plain);
             Ok(got)

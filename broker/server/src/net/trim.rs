@@ -24,6 +24,7 @@ pub(super) async fn trim_regularly(threads: Weak<Threads>) {
         if anonymous_bytes().is_some_and(|bytes| bytes <= ignored) {
             continue;
         }
+
         // The threads of shards and fetchers wake by themselves.
         request_heap_trims();
         for number in 0..threads.count() {

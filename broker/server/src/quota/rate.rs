@@ -48,6 +48,7 @@ impl Rate {
         if self.samples.is_empty() {
             self.samples.push(Sample::new(now_ms));
         }
+
         if now_ms.saturating_sub(self.samples[self.current].begun_ms) >= window.length_ms {
             let places = usize::try_from(window.samples).unwrap_or(usize::MAX - 1) + 1;
             self.current = (self.current + 1) % places;
@@ -56,6 +57,7 @@ impl Rate {
                 None => self.samples.push(Sample::new(now_ms)),
             }
         }
+
         let sample = &mut self.samples[self.current];
         sample.sum += value;
         sample.last_ms = now_ms;

@@ -85,6 +85,7 @@ impl Table {
             }
             _ => return Vec::new(),
         };
+
         let mut wrong = Vec::new();
         let limits = Kind::ALL.map(|kind| {
             let text = config.get(kind.key())?;
@@ -94,6 +95,7 @@ impl Table {
             }
             value
         });
+
         let entity = Entity { user, client };
         if limits.iter().any(Option::is_some) {
             self.levels |= level;
@@ -121,6 +123,7 @@ impl Table {
             USERS_CLIENTS => return client,
             _ => {}
         }
+
         let has = |user, client| self.get(kind, user, client).is_some();
         let default = || Some(Name::Default);
         if has(Name::of(user), Name::of(id)) || has(Name::of(user), default()) {

@@ -107,6 +107,7 @@ impl Usage {
         if !known.is_some_and(|of_user| of_user.contains_key(counted.id)) {
             self.evicted += evict_accounts(accounts, now_ms) as u64;
         }
+
         let of_user = accounts.entry(counted.user.to_owned()).or_default();
         let account = of_user.entry(counted.id.to_owned()).or_default();
         account.last_ms = now_ms;
@@ -165,10 +166,12 @@ impl Usage {
             account.rate.record(window, count, now_ms);
             return Ok(0);
         };
+
         let overdrawn_ms = account.bucket.excess_ms(window, limit, now_ms);
         if is_strict && overdrawn_ms > 0 {
             return Err(overdrawn_ms);
         }
+
         account.rate.record(window, count, now_ms);
         account.bucket.take_tokens(window, limit, count, now_ms);
         if is_strict { Ok(0) } else { Ok(account.bucket.excess_ms(window, limit, now_ms)) }

@@ -84,10 +84,12 @@ pub(super) fn apply(
             current,
         });
     }
+
     let mut compared = true;
     let mut comparison = None;
     let has_room = partition.has_room();
     let log = &mut partition.log;
+
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
     let later_epoch = match work {
         Work::Append { .. } | Work::CheckRoom | Work::NoteRequested(_) => None,
@@ -151,6 +153,7 @@ pub(super) fn apply(
             }
         }
     }
+
     let log = &partition.log;
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
@@ -174,6 +177,7 @@ fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
     let high_watermark = log.high_watermark();
     let end = log.log_end();
     log.truncate_to(offset, now_ms)?;
+
     if offset < high_watermark {
         warn!(
             "Truncating {} to offset {offset} below high watermark {high_watermark}: its leader does not have \
@@ -181,6 +185,7 @@ fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
             log.name()
         );
     }
+
     debug_assert!(log.log_end() <= end, "{}: a cut adds nothing", log.name());
     Ok(())
 }

@@ -103,6 +103,7 @@ impl StopOrder {
             .ungrouped_partitions
             .iter()
             .map(|p| one(&p.topic_name, p.partition_index, epoch, all));
+
         let v1 = request.topics.iter().flat_map(|topic| {
             topic.partition_indexes.iter().map(move |index| one(&topic.name, *index, epoch, all))
         });
@@ -179,6 +180,7 @@ impl Fence {
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
+
         let Some(known) = self.hosted.get(partition) else {
             let waiting = self.waiting.get(partition);
             let last = waiting.map(|last| (last.state.leader_epoch, last.topic_id));
@@ -188,11 +190,13 @@ impl Fence {
             if last.is_some_and(|(last, _)| state.leader_epoch < last) {
                 return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
             }
+
             let is_here = state.replicas.contains(&self.id);
             return is_here
                 .then_some(AssignmentAction::Opens)
                 .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         };
+
         let gives_id = !topic_id.is_zero() && known.topic_id.is_zero();
         if !topic_id.is_zero() && !gives_id && *topic_id != known.topic_id {
             return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
@@ -200,6 +204,7 @@ impl Fence {
         if state.leader_epoch < known.leader_epoch {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
+
         // a new assignment always has a new epoch
         if state.leader_epoch == known.leader_epoch && !gives_id {
             return Ok(AssignmentAction::Repeats);
@@ -231,6 +236,7 @@ impl Fence {
         self.refused_logs.remove(&assigned.partition);
         self.hosted.insert(assigned.partition.clone(), hosted);
         self.listed.insert(assigned.partition.clone(), assigned.topic_id);
+
         let Assignment { adding, removing, .. } = &assigned.state;
         if !adding.is_empty() || !removing.is_empty() {
             let reassigned = Arc::make_mut(&mut self.reassigned);
@@ -287,6 +293,7 @@ impl Fence {
             .topic_states
             .iter()
             .map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+
         for (name, topic_id, states) in ungrouped.chain(grouped) {
             let topic: Arc<str> = (**name).into();
             for state in states.iter().filter(|state| state.replicas.contains(&self.id.get())) {
@@ -313,6 +320,7 @@ impl Fence {
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
+
         let known = self.hosted.get(partition).copied();
         let waiting = self.waiting.get(partition);
         let current = known.map(|known| known.leader_epoch);

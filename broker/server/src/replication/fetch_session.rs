@@ -54,6 +54,7 @@ impl FetchSession {
         } else {
             request.session_epoch = NONE;
         }
+
         for (topic, (topic_id, partitions)) in changes.wanted {
             request.topics.push(FetchTopic {
                 topic: Str::from(&*topic),
@@ -62,9 +63,11 @@ impl FetchSession {
                 ..FetchTopic::default()
             });
         }
+
         if is_new {
             return;
         }
+
         for (topic, (topic_id, partitions)) in changes.forgotten {
             request.forgotten_topics_data.push(ForgottenTopic {
                 topic: Str::from(&*topic),

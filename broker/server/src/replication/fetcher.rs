@@ -235,6 +235,7 @@ impl Fetcher {
             // the time without a leader has lines of its own
             self.behind = Behind::default();
         }
+
         // the first may come from a leader that has just gone, and the controller will send the next one
         match self.failures {
             2 => warn!("{} cannot fetch: {error}; retrying", self.name),
@@ -258,6 +259,7 @@ impl Fetcher {
             }
             Err(_) => {}
         }
+
         loop {
             match self.orders.try_recv() {
                 Ok(orders) => self.apply_orders(orders),
@@ -265,6 +267,7 @@ impl Fetcher {
                 Err(mpsc::error::TryRecvError::Disconnected) => return false,
             };
         }
+
         self.followers.longest_pause = millis(self.peers.config().replica_fetch_backoff_ms);
         self.followers.resume(Instant::now());
         true
@@ -294,6 +297,7 @@ impl Fetcher {
                 }
             }
         }
+
         self.has_new_partitions |= come || gone;
         come
     }
@@ -303,11 +307,13 @@ impl Fetcher {
         if std::mem::take(&mut self.has_new_partitions) {
             self.followers.refresh_topic_ids();
         }
+
         if self.followers.is_empty() {
             self.link = None;
             self.behind = Behind::default();
             return Ok(false);
         }
+
         let leader = self.connect().await?;
         self.followers.watch_room(self.shards.room_generation());
         self.followers.begin_session();
@@ -315,6 +321,7 @@ impl Fetcher {
             self.query_offsets(todo.asked, &mut todo.works).await?;
             self.apply(todo.works).await?;
         }
+
         let max_bytes = self.peers.config().replica_fetch_max_bytes;
         let throttle = &self.shards.throttles().follower;
         let changes = self.followers.session_changes(leader, max_bytes, throttle, Instant::now());
@@ -322,6 +329,7 @@ impl Fetcher {
         if let Some(changes) = changes {
             self.fetch(changes).await?;
         }
+
         self.report_lag();
         Ok(is_fetching)
     }
@@ -332,6 +340,7 @@ impl Fetcher {
         if !self.behind.is_due(now) {
             return;
         }
+
         let longest = self.peers.config().replica_lag_time_max_ms;
         let longest = Duration::from_millis(u64::try_from(longest).unwrap_or(0));
         let lacking = self.followers.lag_summary(&self.shards.throttles().follower);
@@ -374,6 +383,7 @@ impl Fetcher {
             security: config.peer_security.clone(),
             ..Options::default()
         };
+
         let connection = Connection::connect(&host, port, options).await?;
         let protocol = Protocol::from_config(&config);
         Ok(Link {
@@ -392,6 +402,7 @@ impl Fetcher {
         let Some(link) = self.link.as_ref().filter(|_| !asked.is_empty()) else {
             return Ok(());
         };
+
         let replica = self.identity.replica;
         let versions = (link.epochs, link.offsets);
         let answers =
@@ -410,6 +421,7 @@ impl Fetcher {
         let Some(link) = &self.link else {
             return Ok(());
         };
+
         let version = if self.followers.all_have_topic_ids() {
             link.fetch
         } else {
@@ -422,6 +434,7 @@ impl Fetcher {
             max_bytes: config.replica_fetch_bytes(proto_runtime::process::memory::limit_bytes()),
             ..FetchRequest::default()
         };
+
         if version >= WITH_BROKER_EPOCH {
             request.replica_state = ReplicaState {
                 replica_id: self.identity.replica.get(),
@@ -431,6 +444,7 @@ impl Fetcher {
         } else {
             request.replica_id = self.identity.replica.get();
         }
+
         let session = &self.followers.session;
         session.fill_request(version, changes, &mut request);
         let connection = link.connection.clone();
@@ -439,11 +453,13 @@ impl Fetcher {
             .await_response(async move { connection.call_with_version(version, &request).await });
         let answer = answer.await?;
         self.was_interrupted = false;
+
         let answered = Instant::now();
         self.rate.count(answered);
         let session = &mut self.followers.session;
         let continued = session.on_response(answer.error_code, answer.session_id);
         continued.map_err(FetchError::Session)?;
+
         let works = self.read(answer, version);
         self.apply(works).await?;
         self.behind.record_fetch(answered - asked, answered.elapsed());
@@ -514,6 +530,7 @@ impl Fetcher {
         if works.is_empty() {
             return Ok(());
         }
+
         let now_ms = now_ms();
         let run = move |hosted: &mut Partition, (epoch, work)| apply(hosted, epoch, work, now_ms);
         let syncs_first = self.shards.syncs_first();
@@ -522,6 +539,7 @@ impl Fetcher {
             && !syncs_first;
         let mut items = Vec::new();
         let mut steps = Vec::new();
+
         for (partition, work) in works {
             let Some(epoch) = self.followers.leader_epoch(&partition) else { continue };
             let step = Step::from_work(&work);
@@ -540,9 +558,11 @@ impl Fetcher {
                 }
             }
         }
+
         if items.is_empty() {
             return Ok(());
         }
+
         let mut done = self.shards.run_on_each(items, run).await?;
         if syncs_first {
             // the next fetch tells the leader what is safe here
@@ -551,6 +571,7 @@ impl Fetcher {
             let both = done.into_iter().zip(synced);
             done = both.map(|(done, synced)| synced.and(done)).collect();
         }
+
         let now = Instant::now();
         for ((partition, step), done) in steps.into_iter().zip(done) {
             self.followers.on_step_done(partition, step, done, now);

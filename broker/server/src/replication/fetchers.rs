@@ -116,10 +116,12 @@ impl Fetchers {
         if state.count == count || state.is_over {
             return;
         }
+
         info!("Fetchers for each leader: {count}, before {}", state.count);
         state.count = count;
         state.fetchers.clear();
         state.sizes.clear();
+
         let mut orders = Orders::new();
         for (partition, following) in std::mem::take(&mut state.followed) {
             state.join(partition, following, &mut orders);
@@ -140,6 +142,7 @@ impl Fetchers {
             };
             fetchers.map(ask).collect()
         };
+
         let until = Instant::now() + REPORT;
         let mut reports = Vec::new();
         for (name, report) in asked {
@@ -152,6 +155,7 @@ impl Fetchers {
             };
             reports.push((name, report));
         }
+
         self.lock().last_reports = reports.iter().cloned().collect();
         reports
     }
@@ -194,6 +198,7 @@ impl Fetchers {
                 (self.threads.next_slot(), RunBy::Shard)
             }
         };
+
         let peers = self.peers.clone();
         let shards = self.shards.clone();
         let fetcher = Fetcher::new(identity, peers, shards, run_by, orders);

@@ -274,6 +274,7 @@ impl Followers {
         let Some(followed) = self.partitions.get_mut(partition) else {
             return;
         };
+
         followed.failures = followed.failures.saturating_add(1);
         followed.paused = true;
         if followed.failures == PERSISTENT_FAILURES {
@@ -281,6 +282,7 @@ impl Followers {
         } else {
             debug!("{} partition {partition}: {why}", self.name);
         }
+
         let until = now + backoff_after(followed.failures, self.longest_pause);
         self.paused.insert((until, partition.clone()));
     }
@@ -336,14 +338,17 @@ impl Followers {
         if self.due.is_empty() {
             return None;
         }
+
         let mut todo = Todo::default();
         // a partition may be due for several reasons
         self.due.sort_unstable();
         self.due.dedup();
+
         for partition in self.due.drain(..) {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
             };
+
             let question = match followed.next_action(leader) {
                 None => {
                     todo.works.push((partition, Work::Look));
@@ -391,11 +396,13 @@ impl Followers {
                 self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
         }
+
         self.ready = ready;
         debug_assert!(self.in_session <= self.partitions.len());
         if self.in_session == 0 {
             return None;
         }
+
         let by_id = self.all_have_topic_ids();
         for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
             let back = self.partitions.get(&partition);
@@ -422,6 +429,7 @@ impl Followers {
         else {
             return;
         };
+
         let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
             (false, _) => NO_ROOM_MAX_BYTES,
             (true, NO_ROOM_MAX_BYTES) => NO_ROOM_MAX_BYTES + 1,
@@ -436,9 +444,11 @@ impl Followers {
             partition_max_bytes,
             ..FetchPartition::default()
         };
+
         if followed.requested.as_ref() == Some(&request) {
             return;
         }
+
         self.in_session += usize::from(followed.requested.is_none());
         followed.requested = Some(request.clone());
         changes.add_partition(&partition.topic, followed.topic_id, request);
@@ -457,11 +467,13 @@ impl Followers {
         if followed.search_step() == SearchStep::Compare(asked) {
             return self.read_for_search(partition, asked, &data, now);
         }
+
         let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
         let notes = FetchNotes::from_tags(&data.unknown_tags);
         if let (Some(end), Some(epochs)) = (notes.missing_until, &notes.epochs_to_skip) {
             return Some(Work::Skip { offsets: asked..end, epochs: epochs.clone() });
         }
+
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -481,11 +493,13 @@ impl Followers {
                 return None;
             }
         }
+
         if data.diverging_epoch.end_offset >= 0 {
             let end =
                 EpochEnd::from_wire(data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
             return Some(Work::CutByEpoch(end));
         }
+
         let fetched = data.records.bytes().cloned().unwrap_or_default();
         let records = match valid_batch_prefix(&fetched) {
             Ok(records) if records.is_empty() && !fetched.is_empty() && followed.has_room => {
@@ -499,6 +513,7 @@ impl Followers {
                 return None;
             }
         };
+
         let seen = (data.high_watermark, data.log_start_offset);
         let requested_start = followed.requested_start(&notes, data.log_start_offset);
         followed.is_missing_records |= !fetched.is_empty();
@@ -506,6 +521,7 @@ impl Followers {
             followed.failures = 0;
             return None;
         }
+
         followed.seen = seen;
         Some(Work::Append {
             from: asked,
@@ -543,6 +559,7 @@ impl Followers {
                 return None;
             }
         }
+
         followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
         // A session would leave out a second answer without records.
         self.delay_until(partition, now);
@@ -560,6 +577,7 @@ impl Followers {
         let Some(followed) = self.partitions.get_mut(&partition) else {
             return;
         };
+
         let done = match done {
             Ok(done) => done,
             Err(LogError::DiskFull { .. }) => {
@@ -588,6 +606,7 @@ impl Followers {
                 return self.pause(&partition, &error, now);
             }
         };
+
         if let Some(later) = done.later_epoch {
             error!(
                 "{} partition {partition} is not fetched and keeps its records: its log has the leader epoch {later}, and \
@@ -602,9 +621,11 @@ impl Followers {
             followed.failures = PERSISTENT_FAILURES;
             return self.remove_from_session(&partition);
         }
+
         followed.has_room = done.has_room;
         followed.is_room_check_due = false;
         followed.is_missing_records &= !done.has_room;
+
         match (step, &mut followed.search) {
             (Step::Compare(offset), Some(search)) => {
                 search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
@@ -615,6 +636,7 @@ impl Followers {
             }
             _ => {}
         }
+
         followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
         match (step, &mut followed.follower) {
             (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
@@ -625,6 +647,7 @@ impl Followers {
             (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
             (_, follower) => *follower = Some(Follower::new(followed.leader_epoch, done.log)),
         }
+
         // The leader would answer at once, with records that are dropped. It first has to learn that there is no room.
         let is_behind = followed.is_missing_records || followed.lag().is_some_and(|lag| lag > 0);
         let requested = followed.requested.as_ref();

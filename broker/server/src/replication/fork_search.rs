@@ -73,6 +73,7 @@ impl ForkSearch {
         if let Some(hole) = &self.hole {
             return SearchStep::Compare(hole.end);
         }
+
         match (self.low < self.high, self.high < self.log.end) {
             (true, false) => SearchStep::Compare(self.high - 1),
             (true, true) => SearchStep::Compare(self.low + (self.high - self.low) / 2),
@@ -117,10 +118,12 @@ pub(super) fn compare_batches(offset: i64, own: &BatchHeader, leaders: &BatchHea
     if next > offset {
         return Comparison::MissingUntil(next);
     }
+
     // A batch of an older format does not show whether compaction has changed it.
     if own.magic.min(leaders.magic) < 2 && own.crc != leaders.crc {
         return Comparison::MissingUntil(offset + 1);
     }
+
     let origin = |batch: &BatchHeader| {
         let offsets = (batch.offset, batch.last_offset_delta);
         (offsets, batch.leader_epoch, batch.producer_id, batch.base_sequence)

@@ -62,16 +62,19 @@ impl Behind {
             let seconds = now.duration_since(since).as_secs();
             return Some(Line::CaughtUp(format!("has caught up after {seconds} s")));
         };
+
         let passed = now.duration_since(*self.since.get_or_insert(now));
         if self.is_reported || passed < longest {
             return None;
         }
+
         self.is_reported = true;
         let (partition, most) = &lacking.worst;
         let lacks = match lacking.partitions {
             1 => format!("{partition} lacks {most} records"),
             count => format!("{count} partitions lack up to {most} records ({partition})"),
         };
+
         let seconds = passed.as_secs();
         let why = self.describe_cause(lacking);
         Some(Line::Behind(format!("has been behind for {seconds} s: {lacks}. {why}")))
@@ -81,6 +84,7 @@ impl Behind {
         if lacking.is_held_back {
             return "follower.replication.throttled.rate holds it back".into();
         }
+
         let waiting = self.waiting.as_millis();
         let writing = self.writing.as_millis();
         let share = |part: u128| part * 100 / (waiting + writing).max(1);
@@ -90,6 +94,7 @@ impl Behind {
                 share(writing)
             );
         }
+
         format!(
             "{} % of this time it waits for the leader: the network or that broker is too slow, or \
              leader.replication.throttled.rate holds it back",

@@ -82,6 +82,7 @@ async fn ask_epochs(
         },
         ..OffsetForLeaderPartition::default()
     });
+
     let topics = topics.into_iter().map(|(topic, partitions)| OffsetForLeaderTopic {
         topic: Str::from(&*topic),
         partitions,
@@ -94,6 +95,7 @@ async fn ask_epochs(
     };
     let answer = connection.call_with_version(version, &request).await?;
     let mut answers = Vec::new();
+
     for topic in answer.topics {
         for end in topic.partitions {
             let work = match end.error_code {

@@ -193,6 +193,7 @@ impl ReplicaManager {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
         }
+
         let all = AssignedRole::from_request(request);
         let errors = all.iter().map(|assigned| LeaderAndIsrPartitionError {
             topic_name: Str::from(&*assigned.partition.topic),
@@ -204,10 +205,12 @@ impl ReplicaManager {
         for (error, code) in errors.iter_mut().zip(codes) {
             error.error_code = code;
         }
+
         let mut errors = errors.into_iter();
         let mut response = LeaderAndIsrResponse::default();
         let ungrouped = request.ungrouped_partition_states.len();
         response.partition_errors = errors.by_ref().take(ungrouped).collect();
+
         for topic in &request.topic_states {
             let count = topic.partition_states.len();
             // up to version 4 the errors are not grouped by topic: the caller's version decides
@@ -233,8 +236,10 @@ impl ReplicaManager {
         if due.is_empty() {
             return;
         }
+
         let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
         self.assign_roles(due, config, true).await;
+
         // changes of configurations have passed them by meanwhile
         let configs = partitions.into_iter().map(|partition| {
             let config = config(&partition.topic);
@@ -284,11 +289,13 @@ impl ReplicaManager {
                 Err(code) => codes[at] = code,
             }
         }
+
         self.answer_repeated(repeated, &mut codes).await;
         let created = self.filter_unloaded(to_open.iter().map(|(_, one)| &one.partition)).await;
         let opening = to_open.iter().map(|(_, one)| self.open(one, config, is_retry));
         let opened = join_bounded(opening.collect()).await;
         self.update_inventory(Inventory::add, created).await;
+
         for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
             match opened {
                 Ok(true) => taken.push((at, assigned)),
@@ -296,12 +303,14 @@ impl ReplicaManager {
                 Err(code) => codes[at] = code,
             }
         }
+
         taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
         let items = taken.iter().map(|(_, one)| {
             // a log that the start has opened has the settings of that time
             let settings = (!self.is_hosted(&one.partition)).then(|| config(&one.partition.topic));
             (one.partition.clone(), (one.state.clone(), settings))
         });
+
         let id = self.id;
         let became =
             self.shards.run_on_each(items.collect(), move |partition, (state, settings)| {
@@ -310,10 +319,12 @@ impl ReplicaManager {
                 }
                 apply_role(partition, id, &state)
             });
+
         let Ok(became) = became.await else {
             taken.iter().for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
             return codes;
         };
+
         let mut following = Vec::new();
         for ((at, mut assigned), became) in taken.into_iter().zip(became) {
             self.withheld().remove(&assigned.partition);
@@ -336,6 +347,7 @@ impl ReplicaManager {
                 }
             }
         }
+
         if let Some(fetchers) = self.fetchers.get() {
             fetchers.follow(following);
         }
@@ -352,6 +364,7 @@ impl ReplicaManager {
         if repeated.is_empty() {
             return;
         }
+
         let items = repeated.iter().map(|(_, partition)| (partition.clone(), ()));
         let usable =
             self.shards.run_on_each(items.collect(), |partition, ()| partition.log.check_usable());
@@ -378,12 +391,15 @@ impl ReplicaManager {
         if logs.take_loaded(partition, id.as_deref()) {
             return Ok(true);
         }
+
         if let Some(id) = &id {
             self.select_folder(logs, assigned, id).await?;
         }
+
         if self.shards.recovery().is_pending(partition) {
             return Ok(false);
         }
+
         let config = config(&partition.topic);
         let opened = logs.create(partition.clone(), id.as_deref(), state.is_new, config);
         match opened.await {
@@ -421,6 +437,7 @@ impl ReplicaManager {
                 _ => {}
             }
         }
+
         let following = Following {
             leader: if leads { BrokerId::NONE } else { leader },
             leader_epoch,
@@ -436,17 +453,20 @@ impl ReplicaManager {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return StopReplicaResponse { error_code, ..StopReplicaResponse::default() };
         }
+
         let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
         if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
             logs.forget_deleted().await;
         }
+
         let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);
         let done: Vec<&StopOrder> = done.map(|(one, _)| one).collect();
         for one in &done {
             self.withheld().remove(&one.partition);
         }
+
         let gone = done.iter().filter(|one| one.delete).map(|one| one.partition.clone()).collect();
         self.update_inventory(Inventory::remove, gone).await;
         let errors = stopped.into_iter().zip(codes);
@@ -466,6 +486,7 @@ impl ReplicaManager {
             Err(code) => return code,
         };
         self.end_role(stopped, known);
+
         if !delete {
             let nobody = Assignment {
                 leader: BrokerId::NONE,
@@ -482,6 +503,7 @@ impl ReplicaManager {
                 ErrorCode::KAFKA_STORAGE_ERROR
             };
         }
+
         let logs = self.logs.read().await;
         let Some(logs) = logs.as_ref() else {
             return ErrorCode::KAFKA_STORAGE_ERROR;
@@ -528,6 +550,7 @@ pub fn apply_role(
         }
         return Err(error);
     }
+
     let taken = |has_led| Ok(TakenRole { has_led, is_withheld: false });
     if state.leader == id
         && partition.log.latest_epoch() > Some(state.leader_epoch)
@@ -536,6 +559,7 @@ pub fn apply_role(
         partition.become_follower(&Assignment { leader: BrokerId::NONE, ..state.clone() });
         return Ok(TakenRole { has_led: led, is_withheld: true });
     }
+
     if state.leader == id {
         partition.become_leader(state)?;
         debug_assert!(
@@ -549,6 +573,7 @@ pub fn apply_role(
         };
         return taken(led && leader.since() < state.leader_epoch);
     }
+
     partition.become_follower(state);
     taken(led)
 }

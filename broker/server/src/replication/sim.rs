@@ -106,6 +106,7 @@ impl SimFetcher {
         if self.followers.is_empty() {
             return Vec::new();
         }
+
         self.followers.watch_room(shard.room_generation());
         self.followers.begin_session();
         while let Some(todo) = self.followers.next_work(self.leader) {
@@ -116,11 +117,13 @@ impl SimFetcher {
                 return asked.into_iter().map(to_request).collect();
             }
         }
+
         let now = self.instant_at(now_ms);
         let changes = self.followers.session_changes(self.leader, MAX_BYTES, &self.throttle, now);
         let Some(changes) = changes else {
             return Vec::new();
         };
+
         let version = if self.leader.compares_on_fetch { VERSION } else { VERSION_WITHOUT_EPOCHS };
         let mut request =
             FetchRequest { replica_id: self.replica.get(), ..FetchRequest::default() };
@@ -136,6 +139,7 @@ impl SimFetcher {
         if session.on_response(answer.error_code, answer.session_id).is_err() {
             return;
         }
+
         let mut works = Vec::new();
         for topic in answer.responses {
             for data in topic.partitions {
@@ -177,6 +181,7 @@ impl SimFetcher {
             let Some(epoch) = self.followers.leader_epoch(&partition) else {
                 continue;
             };
+
             let step = Step::from_work(&work);
             let time = i64::try_from(now_ms).unwrap_or(i64::MAX);
             let syncs = shard.syncs_first();

@@ -123,6 +123,7 @@ impl ReplicaManager {
         let Some(logs) = logs.as_ref().filter(|_| !self.is_hosted(partition)) else {
             return Identity::Same;
         };
+
         let id_text = topic_id.to_string();
         match logs.loaded_topic_id(partition) {
             Some(None) => Identity::WithoutId,
@@ -160,6 +161,7 @@ impl ReplicaManager {
                 kept.display()
             );
         }
+
         logs.forget_deleted().await;
         or_storage_error(partition, "taken back", logs.take_back(partition, stray).await)?;
         let opened = logs.create(partition.clone(), Some(&topic_id), false, config).await;
@@ -209,6 +211,7 @@ impl ReplicaManager {
             None if hosted_id.is_some() => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
             None => None,
         };
+
         // Any other replica starts empty: its leader may have written another history since.
         let is_relied_on = is_relied_on(state, self.id());
         let former = if is_relied_on {
@@ -216,6 +219,7 @@ impl ReplicaManager {
         } else {
             None
         };
+
         if let Some((stored, why)) = other {
             // An empty log must not stand in for committed records.
             if is_relied_on && former.is_none() {
@@ -226,10 +230,12 @@ impl ReplicaManager {
                 );
                 return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
             }
+
             self.forget_role(partition);
             set_aside(logs, partition, &why).await?;
             logs.forget_deleted().await;
         }
+
         match former {
             Some(stray) => {
                 or_storage_error(partition, "taken back", logs.take_back(partition, stray).await)
@@ -257,6 +263,7 @@ impl ReplicaManager {
                 info!("{partition} is deleted");
             }
         }
+
         self.lock().record_deleted(partition);
         Ok(())
     }

@@ -144,6 +144,7 @@ impl AccessControl {
                 None => unreadable.push(acls_path(&resource)),
             }
         }
+
         let generation = former.generation + 1;
         self.authorizer.store(Arc::new(Authorizer {
             acls,
@@ -164,9 +165,11 @@ fn warn_of_unmatched(former: &Acls, found: &[Found]) {
             is_new.then_some((resource, warning))
         })
     });
+
     let Some((resource, warning)) = warnings.next() else {
         return;
     };
+
     let others = match warnings.count() {
         0 => String::new(),
         count => format!(" (and {count} more ACLs with such mistakes)"),

@@ -227,6 +227,7 @@ impl Broker {
                 warn!("threads of log.cleaner.threads cannot be started: {e}");
             }
         }
+
         self.config.store(Arc::new(config));
         self.reconfigured.send_replace(());
         if let Some(fetchers) = self.replicas.fetchers() {
@@ -341,9 +342,11 @@ impl Broker {
         if wait_ms > 0 {
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
         }
+
         let topics = self.read_settings_for_roles(request).await;
         let response =
             self.replicas.apply_leader_and_isr(request, &|topic| self.log_config(topic)).await;
+
         // a change of settings during the request has passed these logs by
         topics.iter().for_each(|topic| self.stored_settings.mark_outdated(topic));
         self.roles_changed.notify_one();

@@ -62,6 +62,7 @@ async fn observe(
         security: config.peer_security.clone(),
         ..Options::default()
     };
+
     let interval = Duration::from_millis(detector.borrow().ping_interval_ms());
     let ping = ApiVersionsRequest::default();
     loop {
@@ -77,6 +78,7 @@ async fn observe(
                         break;
                     }
                 }
+
                 let is_orderly = connection.was_closed_in_order();
                 detector.send_modify(|d| d.on_closed(is_orderly, clock.uptime_ms()));
             }
@@ -108,11 +110,13 @@ async fn replace_when_suspected(
             }
             continue;
         }
+
         let why = match lease::replace(client, id, epoch, &required_wait_ms).await {
             Ok(true) => return,
             Ok(false) => "it still uses ZooKeeper. Check the network between the brokers".into(),
             Err(e) => format!("its registration cannot be marked: {e}"),
         };
+
         // the watch of a broker that has shut down ends meanwhile
         sleep(SUSPICION_BACKOFF).await;
         if required_wait_ms().is_some() && !std::mem::replace(&mut has_warned, true) {

@@ -49,6 +49,7 @@ impl Connections {
         if let Some(known) = self.lock().get(&id).filter(|known| !known.is_closed()) {
             return Ok(known.clone());
         }
+
         let (host, port) = broker.address_of(BrokerId(id)).ok_or(Unreachable::NoAddress)?;
         let config = broker.config();
         let timeouts = Timeouts::from_config(&config);

@@ -81,10 +81,12 @@ impl BrokerTransport for Channels {
             self.channels.entry(broker.id).or_insert_with(own);
             return;
         }
+
         let config = self.broker.config();
         let listener = &config.inter_broker_listener;
         let timeouts = Timeouts::from_config(&config);
         self.watch(broker.clone());
+
         let security = config.peer_security.clone();
         match Channel::open(broker, listener, timeouts, security, events) {
             Some(channel) => drop(self.channels.insert(broker.id, channel)),

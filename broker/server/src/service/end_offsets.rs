@@ -41,6 +41,7 @@ pub(crate) async fn fetch_end_offsets(
             by_leader.entry(state.leader).or_default().push(at);
         }
     }
+
     let mut answers = JoinSet::new();
     for (leader, partitions) in by_leader {
         let broker = broker.clone();
@@ -96,6 +97,7 @@ pub(crate) async fn list_offsets(
             ..ListOffsetsPartition::default()
         });
     }
+
     let topics = topics.into_iter().map(|(name, partitions)| ListOffsetsTopic {
         name: Str::from(&*name),
         partitions,
@@ -109,6 +111,7 @@ pub(crate) async fn list_offsets(
     let Ok(answer) = connection.call(&request).await else {
         return Vec::new();
     };
+
     let mut ends = Vec::new();
     for topic in answer.topics {
         let name: Arc<str> = topic.name.as_str().into();

@@ -50,6 +50,7 @@ async fn has_served_topic(client: &ZkClient) -> Result<bool, Error> {
     let deleted: HashSet<String> = deleted.into_iter().collect();
     let mut topics = access::children(client, paths::TOPICS, false).await?;
     topics.retain(|topic| !deleted.contains(topic));
+
     for topic in topics {
         let node = access::get_readable(client, &paths::topic(&topic), false).await?;
         let Some(Ok(assignment)) = node.map(|(data, _)| TopicAssignment::decode(&data)) else {

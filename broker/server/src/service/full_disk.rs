@@ -30,10 +30,12 @@ async fn run(broker: Arc<Broker>) {
         let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
             continue;
         };
+
         let mut offers = broker.replicas.withdrawals_without_log();
         if has_offers || broker.shards().has_full_dir() || broker.shards().has_damage_handover() {
             offers.extend(broker.replicas.offer_withdrawals().await);
         }
+
         offers.retain(|(partition, offer)| may_apply(&broker, partition, offer));
         has_offers = !offers.is_empty();
         match withdraw(&client, BrokerId(broker.id), offers).await {

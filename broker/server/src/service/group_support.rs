@@ -94,11 +94,13 @@ impl Broker {
                 "Broker {own} does not serve {protocol}: its server.properties has new.group.protocols.enable=false."
             ));
         }
+
         if self.group_support.registered.load().is_none() {
             return Some(format!(
                 "Broker {own} cannot serve {protocol} before it has read the registrations of all brokers from ZooKeeper."
             ));
         }
+
         let id = *self.brokers_without(protocol).first()?;
         Some(format!(
             "Broker {id} does not serve {protocol}, and every broker of the cluster has to. It is Apache Kafka or an \

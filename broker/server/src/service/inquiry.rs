@@ -41,6 +41,7 @@ pub(crate) async fn reply(broker: &Arc<Broker>, inquiry: &Inquiry) -> Option<Rep
     if audience(broker) == Audience::Off {
         return None;
     }
+
     let mut reply = Reply::default();
     let curves = &broker.curves;
     let step = broker.uptime_ms() / STEP_MS;
@@ -61,6 +62,7 @@ pub(crate) async fn reply(broker: &Arc<Broker>, inquiry: &Inquiry) -> Option<Rep
         Inquiry::TopicCurves(topic) => reply.curves = read(&TRAFFIC, topic),
         Inquiry::GroupCurves(group) => reply.curves = read(&[Measure::Lag], group),
     }
+
     reply.now_ms = now_ms();
     Some(reply)
 }

@@ -83,6 +83,7 @@ impl IsrReport {
                 format!("Broker {broker} left the ISR of {partitions}: {}", removal_reason(&worst));
             (sentence, partitions)
         });
+
         let added = std::mem::take(&mut self.added).into_iter();
         let added = added.map(|(broker, partitions)| {
             (format!("Broker {broker} caught up and joined the ISR of {partitions}."), partitions)
@@ -128,6 +129,7 @@ fn removal_reason(worst: &ReplicaLag) -> String {
     if worst.is_full {
         return "its disk is full.".into();
     }
+
     let time = |ms: i64| match seconds(ms) {
         Some(_) => format!("for {}", text::format_duration(ms.unsigned_abs())),
         None => "since this broker became the leader".to_owned(),
@@ -135,6 +137,7 @@ fn removal_reason(worst: &ReplicaLag) -> String {
     let behind = worst.records.filter(|records| *records > 0);
     let behind = behind
         .map_or_else(String::new, |records| format!(", and was up to {records} records behind"));
+
     if is_silent(worst) {
         format!(
             "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader?",
@@ -154,6 +157,7 @@ fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String
     let Some((partition, worst)) = worst else {
         return String::new();
     };
+
     let (what, whom) = match all.len() {
         1 => (partition.to_string(), "goes"),
         count => (partition_count_text(count), "go"),
@@ -163,6 +167,7 @@ fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String
             "the disk of broker {broker} is full: {what} {whom} on without it until it has room"
         );
     }
+
     let lacks = worst.records.filter(|records| *records > 0);
     let lacks = lacks.map_or_else(String::new, |records| {
         let most = if all.len() > 1 {
@@ -172,6 +177,7 @@ fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String
         };
         format!("; it lacks {most}")
     });
+
     if is_silent {
         let since = match seconds(worst.silent_ms) {
             None => String::new(),
@@ -183,6 +189,7 @@ fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String
              cannot reach this broker"
         );
     }
+
     let since = seconds(worst.behind_ms).unwrap_or(0);
     format!(
         "broker {broker} fetches, but has not caught up for {since} s: {what} {whom} on without it{lacks}. Its disk or \

@@ -98,10 +98,12 @@ impl IsrSender {
                     () = tokio::time::sleep_until(due), if self.report_due.is_some() => {}
                 }
             }
+
             while events.len() < MAX_CHANGES {
                 let Ok(one) = inbox.try_recv() else { break };
                 events.push(one);
             }
+
             for one in events.drain(..) {
                 match one {
                     IsrEvent::Wanted(one) => {
@@ -115,9 +117,11 @@ impl IsrSender {
                     IsrEvent::Left(partition, gone) => self.report.record_left(&partition, &gone),
                 }
             }
+
             if wanted.is_empty() {
                 continue;
             }
+
             match self.submit_changes(&wanted).await {
                 Ok(answers) => {
                     is_failing = false;
@@ -135,6 +139,7 @@ impl IsrSender {
                     self.controller = None;
                 }
             }
+
             if !wanted.is_empty() {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
@@ -146,6 +151,7 @@ impl IsrSender {
         if self.report.is_empty() && !self.report.has_events() {
             return;
         }
+
         let now = Instant::now();
         if now >= *self.report_due.get_or_insert(now + REPORT_WINDOW) {
             self.report_due = None;
@@ -177,10 +183,12 @@ impl IsrSender {
             let answered = self.broker.shards().run_on(partition.clone(), move |hosted| {
                 Ok(hosted.on_isr_answer(&proposal, answer))
             });
+
             // a partition that is gone wants nothing
             let Ok(Ok(outcome)) = answered.await else {
                 continue;
             };
+
             match outcome {
                 IsrChangeResult::Changed(change) => {
                     match change {
@@ -234,6 +242,7 @@ impl IsrSender {
             version: one.proposal.partition_epoch,
             keeps_refused: false,
         });
+
         let (answer, answered) = oneshot::channel();
         let command = ControllerRequest::ChangeIsr {
             leader: BrokerId(self.broker.id),
@@ -260,6 +269,7 @@ impl IsrSender {
         if !wanted.iter().all(has_id) {
             version = version.min(1);
         }
+
         let request = AlterPartitionRequest {
             broker_id: self.broker.id,
             broker_epoch: self.broker.epoch().get(),
@@ -288,6 +298,7 @@ impl IsrSender {
                 return Ok(connection.clone());
             }
         }
+
         let timeouts = Timeouts::from_config(&config);
         let options = Options {
             client_id: self.broker.id.to_string().as_str().into(),
@@ -312,6 +323,7 @@ impl IsrSender {
         let prefix = format!("{}/isr_change_", paths::ISR_CHANGES);
         let acl = [OwnedAcl::OPEN];
         let mode = CreateMode::PersistentSequential;
+
         // one more than is needed does no harm
         access::retry(|| client.create(&prefix, Some(&note), &acl, mode))
             .await
@@ -333,6 +345,7 @@ async fn write_one(
         let Some((data, stat)) = access::get(client, &path, false).await? else {
             return Ok(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         };
+
         let now = LeaderAndIsr::decode(&data)?.into_typed();
         if (now.leader, now.leader_epoch) != (proposal.leader, proposal.leader_epoch) {
             return Ok(Err(ErrorCode::FENCED_LEADER_EPOCH));
@@ -343,6 +356,7 @@ async fn write_one(
         if PartitionEpoch(stat.version) != proposal.partition_epoch {
             return Ok(Err(ErrorCode::INVALID_UPDATE_VERSION));
         }
+
         // the rest stays, above all the epoch of the controller that has chosen this leader
         let next = LeaderAndIsr { isr: proposal.isr.clone(), ..now };
         let data = next.encode();
@@ -378,6 +392,7 @@ fn request_topics(
             partition_epoch: proposal.partition_epoch.get(),
             ..RequestPartitionData::default()
         };
+
         if version < 3 {
             data.new_isr = BrokerId::numbers(&proposal.isr);
         } else {
@@ -419,6 +434,7 @@ fn match_answers(
             found.insert((key.clone(), one.partition_index), answer);
         }
     }
+
     let answer = |one: &RequestedIsrChange| {
         let topic = &one.partition.topic;
         let key = key(&Str::from(&**topic), image.topic_id(topic));

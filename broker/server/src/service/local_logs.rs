@@ -56,6 +56,7 @@ impl LocalLogs for BrokerLogs {
         let Ok(summaries) = summaries.await else {
             return vec![LocalLog::Failed; partitions.len()];
         };
+
         let mut described = Vec::with_capacity(partitions.len());
         for ((partition, topic_id), summary) in partitions.iter().zip(summaries) {
             let identity = match topic_id {
@@ -132,6 +133,7 @@ impl BrokerLogs {
                 join_names(missing)
             );
         }
+
         // what may lie on a disk that has failed does not begin
         if !begun.is_empty() && !self.has_failed_dir() {
             warn!(

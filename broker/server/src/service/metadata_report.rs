@@ -32,6 +32,7 @@ pub(super) fn change_events(
     let Some(controller) = now.controller_id else {
         return Vec::new();
     };
+
     let ask = |id: i32, kind, what: String| {
         let sentence = format!("{what}. Ask {} for the reason.", broker_name(now, id));
         Event::new(kind, &sentence).with_broker_to_ask(id)
@@ -44,6 +45,7 @@ pub(super) fn change_events(
         let what = format!("Broker {controller} is the controller in epoch {epoch}{former}");
         events.push(ask(controller, Kind::Controller, what));
     }
+
     for ((decider, change), partitions) in changes_by_decider(me, controller, before, now, updated)
     {
         let (kind, what) = match change {
@@ -81,16 +83,19 @@ fn changes_by_decider(
             }
             continue;
         };
+
         for (index, new) in &topic.partitions {
             let Some(old) = old_topic.partitions.get(index) else {
                 continue;
             };
+
             // A leader changes the ISR within its epoch.
             let is_same_epoch = old.leader_epoch == new.leader_epoch;
             let decider = if is_same_epoch { new.leader } else { controller };
             if decider == me || decider < 0 {
                 continue;
             }
+
             let from = old.leader;
             let to = new.leader;
             let moved = (from != to).then_some(Change::Leader { from, to });

@@ -198,12 +198,14 @@ impl Execution<'_> {
                 if !self.replicas_of(&partition)?.contains(&leader) {
                     return Err(RecoveryError::NotAssigned(leader));
                 }
+
                 let decision = Decision::Elect {
                     leader,
                     latest_epoch: LeaderEpoch(*latest_epoch),
                     is_in_sync: *is_in_sync,
                 };
                 self.decide(&partition, &decision, *leader_epoch).await?;
+
                 let sentence = format!(
                     "An operator has made broker {leader} the leader of {name} with {COMMAND}."
                 );

@@ -64,12 +64,14 @@ impl StoredSettings {
         if before == why {
             return;
         }
+
         let Some(why) = why else {
             if before.is_some_and(|why| settings::remedy(entity, why).is_some()) {
                 info!("/config/{entity} can be read again, and its settings apply");
             }
             return;
         };
+
         self.has_unknown.notify_one();
         if let Some(remedy) = settings::remedy(entity, why) {
             let whose = if entity.starts_with("topics/") { "this topic" } else { "any topic" };
@@ -122,10 +124,12 @@ impl Broker {
         if next.is_none() && why == unknown {
             return;
         }
+
         // first the values, so that no log deletes by the former ones
         if let Some(next) = next {
             self.set_topic_overrides(topic, next);
         }
+
         self.stored_settings.set_unknown(&topic_entity(topic), why);
         self.stored_settings.mark_outdated(topic);
     }
@@ -181,6 +185,7 @@ impl Broker {
         let new = all.filter(|partition| !self.replicas.is_hosted(partition));
         let new = new.filter(|partition| partition.is_valid_folder_name());
         let topics: BTreeSet<Arc<str>> = new.map(|partition| partition.topic).collect();
+
         // the controller's first request can arrive just before the new session is handed to the broker
         for _ in 0..SESSION_POLLS {
             if topics.is_empty() || self.zk.client().is_ok() {
@@ -188,6 +193,7 @@ impl Broker {
             }
             pause(SESSION_POLL_INTERVAL).await;
         }
+
         let reads = topics.iter().map(|topic| self.read_settings_for_role(topic));
         join_bounded(reads.collect()).await;
         topics

@@ -90,12 +90,14 @@ impl TokenStore {
             let Some((data, stat)) = node else {
                 continue;
             };
+
             let Some(token) = DelegationToken::decode(&data).filter(|token| token.id == id) else {
                 error!(
                     "{TOKENS}/{id} is not a delegation token that this version reads: no client can log in with it"
                 );
                 continue;
             };
+
             let stored = StoredToken {
                 token,
                 hmac: self.rules.hmac(&id),
@@ -138,6 +140,7 @@ impl TokenStore {
                 Op::SetData { path, data, version }
             }
         };
+
         match self.write(client, &stored.token.id, change).await {
             Ok(()) => Ok(true),
             Err(Error::Multi { index: 0, code: ErrorCode::NoNode }) => Ok(expires_ms.is_none()),

@@ -50,6 +50,7 @@ pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: M
             markers.partitions.push(partition);
         }
     }
+
     if !markers.partitions.is_empty() {
         // its task ends with the broker
         let _ = queue.send(markers);
@@ -63,12 +64,14 @@ pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceive
         let Some(strong) = broker.upgrade() else {
             return;
         };
+
         // a broker that has just started knows no partitions, and none of them is deleted
         strong.cluster_known.wait().await;
         let (leaders, failed) = group_by_leader(&strong.metadata.load(), &markers);
         if !failed.is_empty() {
             notify_coordinator(&strong, &markers, failed);
         }
+
         for (leader, markers) in leaders {
             let begin = || {
                 let (queue, waiting) = mpsc::unbounded_channel();
@@ -94,11 +97,13 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
         let Ok(place) = places.clone().acquire_owned().await else {
             return;
         };
+
         let mut all = Vec::new();
         let count = waiting.recv_many(&mut all, MAX_TXNS_PER_REQUEST).await;
         let Some(broker) = broker.upgrade().filter(|_| count > 0) else {
             return;
         };
+
         tokio::spawn(async move {
             let request = build_request(&all);
             let answers = if leader == broker.id {

@@ -36,6 +36,7 @@ pub(crate) async fn verify(
     let codes = answer.unwrap_or_else(|code| vec![code; partitions.len()]);
     let meters = &broker.metrics.verification;
     meters.times.record(begun.elapsed());
+
     let failed = codes.iter().filter(|code| code.is_some()).count();
     meters.failures.add(failed as u64);
     let codes = codes.into_iter().map(|code| match code {
@@ -61,11 +62,13 @@ async fn ask_coordinator(
     if coordinator < 0 {
         return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
+
     if let Some(transactions) = broker.transactions.get().filter(|_| coordinator == broker.id) {
         return transactions.with_machine(|machine, _| {
             machine.verify_partitions(transactional_id, producer, partitions)
         });
     }
+
     let connection = broker.txn_connections.get_or_connect(broker, coordinator).await;
     let connection = connection.map_err(|why| report_no_answer(coordinator, &why))?;
     let version = connection.version_of::<AddPartitionsToTxnRequest>();
@@ -73,12 +76,14 @@ async fn ask_coordinator(
     if version < OF_BROKERS {
         return Ok(vec![ErrorCode::NONE; partitions.len()]);
     }
+
     let request = verify_request(transactional_id, producer, partitions);
     let answer = connection.call_with_version(version, &request).await;
     let answer = answer.map_err(|why| report_no_answer(coordinator, &why))?;
     if answer.error_code != ErrorCode::NONE {
         return Err(answer.error_code);
     }
+
     let mut codes = BTreeMap::new();
     for topic in answer.results_by_transaction.into_iter().flat_map(|one| one.topic_results) {
         for one in topic.results_by_partition {
@@ -86,6 +91,7 @@ async fn ask_coordinator(
             codes.insert(at, ErrorCode(one.partition_error_code));
         }
     }
+
     let code = |at| codes.get(at).copied();
     let codes = partitions.iter().map(|at| code(at).unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR));
     Ok(codes.collect())
@@ -108,6 +114,7 @@ fn verify_request(
     for at in partitions {
         topics.entry(&at.topic).or_default().push(at.partition);
     }
+
     let topics = topics.into_iter().map(|(name, partitions)| AddPartitionsToTxnTopic {
         name: Str::from(name),
         partitions,

@@ -107,6 +107,7 @@ async fn describe_topic(
         let topic = text::format_name(topic);
         return answer.add(Note::topic(&topic, "does not exist, or is being deleted"));
     };
+
     let count = text::format_count(known.partitions.len(), "partition");
     let states: Vec<_> = known
         .partitions
@@ -126,11 +127,13 @@ async fn describe_topic(
             answer.add(Note::segments(broker.id, &kept));
         }
     }
+
     if states.iter().any(|state| state.leader < 0) {
         answer.add_note(&format!(
             "{COMMAND} shows what a partition without a leader waits for, and the choices."
         ));
     }
+
     if states.is_empty() {
         answer.add(Note::topic(topic, &format!("has only {count}")));
     } else if states.len() > MAX_DESCRIBED_PARTITIONS {

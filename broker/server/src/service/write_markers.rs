@@ -42,6 +42,7 @@ pub(crate) async fn write_markers(
         };
         let batch = control_batch(marker, now_ms(), producer.id, producer.epoch).map(Bytes::from);
         let mut topics = Vec::with_capacity(wanted.topics.len());
+
         for (t, topic) in wanted.topics.iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
             for (p, &partition_index) in topic.partition_indexes.iter().enumerate() {
@@ -68,24 +69,28 @@ pub(crate) async fn write_markers(
                         });
                     }
                 }
+
                 partitions.push(WritableTxnMarkerPartitionResult {
                     partition_index,
                     error_code,
                     ..WritableTxnMarkerPartitionResult::default()
                 });
             }
+
             topics.push(WritableTxnMarkerTopicResult {
                 name: topic.name.clone(),
                 partitions,
                 ..WritableTxnMarkerTopicResult::default()
             });
         }
+
         results.push(WritableTxnMarkerResult {
             producer_id: wanted.producer_id,
             topics,
             ..WritableTxnMarkerResult::default()
         });
     }
+
     let mut fill = |(m, t, p): Place, code: ErrorCode| {
         results[m].topics[t].partitions[p].error_code = code;
     };
@@ -96,6 +101,7 @@ pub(crate) async fn write_markers(
         let code = code.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         fill(place, coordinator_safe_code(code));
     }
+
     for (place, ended) in of_groups {
         let code = match ended.await {
             Ok(Reply::Ended(code)) => code,
@@ -119,12 +125,14 @@ pub(super) fn try_append_marker(
     if known.is_none_or(|known| known.leader != broker.id) || &*partition.topic == OFFSETS_TOPIC {
         return false;
     }
+
     let marker =
         EndTxnMarker { commit: markers.commit, coordinator_epoch: markers.coordinator_epoch };
     let Producer { id, epoch } = markers.producer;
     let Ok(batch) = control_batch(marker, now_ms(), id, epoch) else {
         return false;
     };
+
     let done = Box::new(move |appended: Vec<Appended>| {
         let code = appended.first().map(code_of);
         done(code.unwrap_or(ErrorCode::NOT_LEADER_OR_FOLLOWER));
@@ -170,6 +178,7 @@ fn group_by_producer(results: Vec<WritableTxnMarkerResult>) -> Vec<WritableTxnMa
             topics.entry(topic.name).or_default().extend(codes);
         }
     }
+
     let partition = |(partition_index, error_code)| WritableTxnMarkerPartitionResult {
         partition_index,
         error_code,
@@ -192,6 +201,7 @@ async fn append(broker: &Broker, items: Vec<AppendItem>) -> Vec<Appended> {
     if items.is_empty() {
         return Vec::new();
     }
+
     let within = Some(commit_timeout(broker));
     let shards = broker.shards();
     let pending = match shards.submit_append(items, Origin::Coordinator, within) {

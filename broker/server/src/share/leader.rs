@@ -80,6 +80,7 @@ impl ShareLeader {
                 }
             }
         }
+
         if cfg!(debug_assertions) {
             self.check_invariants();
         }
@@ -94,6 +95,7 @@ impl ShareLeader {
         if self.groups.len().max(self.session_count) > MAX_CHECKED_ITEMS {
             return;
         }
+
         let mut sessions = 0;
         let mut partitions = 0;
         let mut states = 0;
@@ -103,6 +105,7 @@ impl ShareLeader {
             partitions += group.sessions.values().map(|one| one.partitions.len()).sum::<usize>();
             states += group.partitions.len();
         }
+
         debug_assert_eq!(sessions, self.session_count);
         debug_assert_eq!(partitions, self.session_partition_count);
         debug_assert_eq!(states, self.state_count);
@@ -173,10 +176,12 @@ impl ShareLeader {
         if request.epoch == OPENING_EPOCH {
             self.open(&request)?;
         }
+
         let not_found = || Refusal::from(ErrorCode::SHARE_SESSION_NOT_FOUND);
         let id = self.session_id(&request).ok_or_else(not_found)?;
         let group = self.groups.get_mut(&id.group).ok_or_else(not_found)?;
         group.settings = request.settings;
+
         let session = group.session(&id).ok_or_else(not_found)?;
         session.advance(request.epoch)?;
         let room = MAX_SESSION_PARTITIONS - self.session_partition_count;
@@ -187,6 +192,7 @@ impl ShareLeader {
         for key in request.forgotten {
             session.partitions.remove(key);
         }
+
         self.session_partition_count += session.partitions.len();
         self.session_partition_count -= before;
         if added.len() > room {
@@ -196,6 +202,7 @@ impl ShareLeader {
             );
             return Err(Refusal::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, why));
         }
+
         // the group may have been empty and reset before this member joined
         for key in added {
             self.update(now_ms, &id.group, key, SharePartition::store);
@@ -218,6 +225,7 @@ impl ShareLeader {
             );
             return Err(Refusal::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, why));
         }
+
         let session = Session::new(self.ctx.next_number(), request.connection);
         let group = self.groups.entry(request.group.into()).or_default();
         match group.sessions.insert(request.member.into(), session) {
@@ -235,6 +243,7 @@ impl ShareLeader {
         let Some(count) = group.session(id).map(|session| session.partitions.len()) else {
             return;
         };
+
         group.sessions.remove(&id.member);
         self.session_count -= 1;
         self.session_partition_count -= count;
@@ -250,6 +259,7 @@ impl ShareLeader {
                 self.remove_partition(&id.group, key);
             }
         }
+
         self.ctx.wake(&id.group);
         self.remove_if_unused(&id.group);
     }
@@ -266,6 +276,7 @@ impl ShareLeader {
                 number: session.number,
             }));
         }
+
         for id in ended {
             self.close(now_ms, &id);
         }

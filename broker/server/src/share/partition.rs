@@ -205,10 +205,12 @@ impl SharePartition {
         if window.advance_to(slice.log_start) | window.skip_gaps(slice) {
             self.wanted = number;
         }
+
         let acquired = window.reserve(slice, limit, (member, number), &self.settings);
         if acquired.is_empty() {
             return None;
         }
+
         self.waiters.push(Waiter { ticket: number, deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS });
         self.wanted = number;
         Some((acquired, self.ticket(number)))
@@ -339,6 +341,7 @@ impl SharePartition {
         if self.link != Link::Reading(id) {
             return;
         }
+
         match result {
             Ok(found) => {
                 if !self.is_continued_by(&found) {
@@ -365,13 +368,16 @@ impl SharePartition {
         if self.link != Link::Writing(id) {
             return;
         }
+
         // The write may still be committed. The read after the pause shows whether it was.
         if !is_stored {
             return self.pause(ctx);
         }
+
         if let (Some(stored), Some(state)) = (self.stored.take(), self.attempted.take()) {
             self.set_stored(OpenedState { state, ..stored }, ctx);
         }
+
         self.confirmed = id.0;
         self.failures = 0;
         if let Some(window) = &mut self.window {
@@ -437,6 +443,7 @@ impl SharePartition {
         if self.window.as_mut().is_some_and(expire) {
             self.store(ctx);
         }
+
         let why = "The group's coordinator has not stored the state of the partition in time.";
         let late = Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, why);
         self.answer(Err(late), ctx, |waiter| waiter.deadline_ms <= now_ms);
@@ -444,6 +451,7 @@ impl SharePartition {
             self.link = Link::Closed;
             ctx.wake(&self.group);
         }
+
         self.flush(ctx);
         self.idle_at_ms().is_none_or(|at_ms| at_ms > now_ms)
     }
@@ -460,10 +468,12 @@ impl SharePartition {
             Link::Writing(id) => debug_assert!(self.attempted.is_some() && id.0 > self.confirmed),
             Link::Reading(_) | Link::Pausing { .. } => {}
         }
+
         for Waiter { ticket, .. } in &self.waiters {
             debug_assert!(*ticket > self.confirmed, "a stored ticket is answered");
             debug_assert!(*ticket <= self.wanted, "a write is due for each ticket");
         }
+
         if let Some(window) = &self.window {
             window.check_invariants(|ticket| self.waiters.iter().any(|one| one.ticket == ticket));
         }
@@ -478,10 +488,12 @@ impl SharePartition {
             (Position::At(before), Position::At(offset)) => offset < before,
             (before, _) => before != position,
         };
+
         self.announced = position;
         if is_news {
             ctx.wake(&self.group);
         }
+
         let pause = match self.link {
             Link::Pausing { until_ms } => Some(until_ms),
             _ => None,
@@ -489,6 +501,7 @@ impl SharePartition {
         let waiter = self.waiters.first().map(|waiter| waiter.deadline_ms);
         let deadlines = [pause, waiter, self.next_expiry_ms(), self.idle_at_ms()];
         let due_ms = deadlines.into_iter().flatten().min().unwrap_or(u64::MAX);
+
         // a timer that is too early stays, so most requests do not touch the timers
         if due_ms < self.timer_ms {
             self.timer_ms = due_ms;

@@ -74,16 +74,19 @@ pub fn scan(
     let mut byte_count = 0;
     let mut chunk = Bytes::new();
     let mut size = plan.first_batch_len;
+
     for _ in 0..MAX_SCANNED_BATCHES {
         let left = (end - position) as usize;
         if left == 0 || record_count >= limit.max_records {
             break;
         }
+
         if chunk.len() < V2_OVERHEAD.min(left) {
             let is_small = size <= SMALL_BATCH_BYTES;
             let wanted = if is_small { CHUNK_BYTES } else { V2_OVERHEAD };
             chunk = read(position, wanted.min(left))?;
         }
+
         // the plan may end inside a batch; damage is left to the read that begins there
         let header = BatchHeader::parse(&chunk).ok().flatten();
         let is_whole = |header: &BatchHeader| header.size <= left && header.next_offset() > offset;
@@ -94,12 +97,14 @@ pub fn scan(
             }
             break;
         };
+
         size = header.size;
         if header.next_offset() > first_offset {
             byte_count += size;
             if byte_count > limit.max_bytes && !(batches.is_empty() && limit.min_one_batch) {
                 break;
             }
+
             // a compressed message of the old formats has only the offset of its last record
             let is_wrapper = header.magic < 2 && header.is_compressed();
             let start = if is_wrapper { offset } else { header.offset };
@@ -109,13 +114,16 @@ pub fn scan(
             if is_deliverable {
                 record_count += offsets.end - offsets.start;
             }
+
             positions.push(position);
             batches.push(LogBatch { offsets, is_deliverable });
         }
+
         offset = header.next_offset();
         position += size as u64;
         chunk = chunk.slice(size.min(chunk.len())..);
     }
+
     positions.push(position);
     if plan.first_batch_len == 0 {
         // compaction has left no batch up to the end of what the group may see
@@ -126,6 +134,7 @@ pub fn scan(
             plan.offsets.high_watermark
         });
     }
+
     let slice = LogSlice {
         log_start: plan.offsets.log_start,
         offsets: first_offset..offset.max(first_offset),

@@ -86,9 +86,11 @@ impl Window {
                 _ => runs.push(StateRun { len, delivery_count }),
             }
         }
+
         if runs.last().is_some_and(|run| run.delivery_count == Some(0)) {
             runs.pop();
         }
+
         let start_offset = self.start;
         ShareState { start_offset, runs }
     }
@@ -156,6 +158,7 @@ impl Window {
         debug_assert!(self.runs.first().is_none_or(|run| run.state != State::Ended));
         debug_assert!(self.runs.last().is_none_or(|run| run.state != State::Available(0)));
         debug_assert!(self.runs.windows(2).all(|two| two[0].state != two[1].state));
+
         for (offsets, state) in self.ranges() {
             debug_assert!(!offsets.is_empty(), "each run has offsets");
             match state {
@@ -193,6 +196,7 @@ impl Window {
         let Some((last, _)) = edits.last() else {
             return Ok(false);
         };
+
         // Offsets after the last run were never delivered, and an edit may reach them.
         let after = Run { end: last.end, state: State::Available(0) };
         let mut runs = Vec::with_capacity(self.runs.len() + 2);
@@ -214,6 +218,7 @@ impl Window {
                 runs.push(Run { end: at, state });
             }
         }
+
         self.runs = runs;
         self.normalize();
         Ok(is_changed)
@@ -258,6 +263,7 @@ impl Window {
             }
             at = at.max(offsets.end);
         }
+
         let end = |state: &State, _: &()| match state {
             State::Available(_) => Ok(State::Ended),
             other => Ok(other.clone()),
@@ -309,11 +315,13 @@ impl Window {
                 let Some((run, count)) = available.peek().cloned() else {
                     return acquired;
                 };
+
                 let first = run.start.max(at);
                 // The rest of this batch has no available record.
                 if first >= batch.offsets.end {
                     break;
                 }
+
                 let is_new = count == 0;
                 // The lock limit does not hold back a further delivery: the start offset waits for that record.
                 let is_over = left <= 0 || is_new && first >= lock_limit;
@@ -321,6 +329,7 @@ impl Window {
                 if is_over && (limit.is_exact || !is_begun) {
                     return acquired;
                 }
+
                 let suspects = isolated_len(run.end - first, count, settings);
                 if let Some(len) = suspects.filter(|_| !is_isolating) {
                     // Records that have failed often get their own fetch, so that the earlier ones do not fail with them.
@@ -330,16 +339,19 @@ impl Window {
                     stop = stop.min(first + len);
                     is_isolating = true;
                 }
+
                 at = run.end.min(batch.offsets.end).min(stop);
                 if limit.is_exact {
                     // The member has asked for an exact limit, so its records may end inside a batch.
                     at = at.min(first.saturating_add(left));
                     at = if is_new { at.min(lock_limit) } else { at };
                 }
+
                 // The fetch has reached the end of the isolated records, or of all that may be in flight.
                 if at <= first {
                     return acquired;
                 }
+
                 let delivery_count = count.saturating_add(1);
                 // One range of the answer may span several batches.
                 match acquired.last_mut() {
@@ -350,6 +362,7 @@ impl Window {
                     }
                     _ => acquired.push(Acquired { offsets: first..at, delivery_count }),
                 }
+
                 left -= (at - first);
                 is_begun = true;
             }
@@ -460,17 +473,20 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
         if batch.first_offset <= previous || batch.last_offset < batch.first_offset {
             return invalid("The acknowledged offsets are not in ascending order.");
         }
+
         let more_types = batch.types.len() as i64 - 1;
         let span = batch.last_offset - batch.first_offset;
         if more_types != 0 && more_types != span {
             return invalid("An acknowledgement needs one type, or one for each offset.");
         }
+
         let known = AckBatch::GAP..=AckBatch::RENEW;
         if !batch.types.iter().all(|kind| known.contains(kind)) {
             return invalid("The type of an acknowledgement is unknown.");
         }
         previous = batch.last_offset;
     }
+
     if previous >= window.end {
         // Java's broker has the same two codes
         return if window.is_empty() {
@@ -479,6 +495,7 @@ fn ack_ranges(batches: &[AckBatch], window: Range<i64>) -> Result<Vec<(Range<i64
             invalid("The acknowledged offsets reach past the acquired records.")
         };
     }
+
     let mut ranges = Vec::new();
     for batch in batches {
         let mut at = batch.first_offset;

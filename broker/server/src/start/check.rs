@@ -24,12 +24,14 @@ pub fn check(file: &Path, overrides: &[String]) -> (Report, Vec<String>) {
         for warning in &mut report.warnings {
             warning.message = hide(&warning.message);
         }
+
         let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}"));
         let verdict = format!("{}: right, for a broker.", file.display());
         let rest = report.values.iter().map(ToString::to_string).chain(users?).chain([verdict]);
         let lines = warnings.chain(rest.map(|line| hide(&line)));
         Ok(lines.map(|line| escape::line(&line).into_owned()).collect())
     });
+
     let lines = checked.unwrap_or_else(|error| {
         let message = without_hidden(&error.message).into_owned();
         report.errors.push(Problem { message, ..error });

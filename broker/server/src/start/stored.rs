@@ -34,6 +34,7 @@ pub(super) async fn load(
             Unknown::Refused
         )));
     }
+
     let [default, mut own] = layers.map(Result::unwrap_or_default);
     let is_changed = config.settings.replace_old_secret(&mut own);
     if is_changed.map_err(to_start_error)? {
@@ -43,14 +44,17 @@ pub(super) async fn load(
         written.map_err(to_start_error)?;
         info!("Stored passwords are now encrypted with {}", stored::SECRET);
     }
+
     let mut config = configs::with_dynamic(config, [default.clone(), own.clone()]);
     for line in config.adopt_stored(&default, &own).map_err(to_start_error)? {
         warn!(target: proto_runtime::logging::STARTUP, "/config/brokers/{id}: {line}");
     }
+
     let names = config.settings.stored_names().join(", ");
     if !names.is_empty() {
         info!("/config/brokers/{id} outranks server.properties in {names}");
     }
+
     config.check_listeners().map_err(to_start_error)?;
     config.check_java_restrictions().map_err(to_start_error)?;
     config.peer_security = config.read_peer_security().map_err(to_start_error)?;

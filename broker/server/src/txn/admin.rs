@@ -15,6 +15,7 @@ impl TransactionCoordinator {
         if transactional_id.is_empty() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         let found = self.find(transactional_id)?;
         let state = &found.ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND)?.state;
         Ok(Description {
@@ -31,6 +32,7 @@ impl TransactionCoordinator {
         if self.partitions.is_loading() {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
+
         let passes = |transaction: &Transaction| {
             let state = &transaction.state;
             let status = state.status.name();
@@ -39,6 +41,7 @@ impl TransactionCoordinator {
                 && (filter.producer_ids.is_empty() || filter.producer_ids.contains(&id))
                 && (filter.duration_ms < 0 || now.wall_ms - state.started_ms > filter.duration_ms)
         };
+
         Ok(self
             .transactions
             .iter()

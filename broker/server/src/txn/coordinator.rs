@@ -177,6 +177,7 @@ impl TransactionCoordinator {
         if !(1..=self.config.transaction_max_timeout_ms).contains(&request.timeout_ms) {
             return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
         }
+
         let partition = self.partitions.owned_partition_for(id)?;
         let now_ms = self.now.wall_ms;
         if !self.transactions.contains_key(id) {
@@ -189,20 +190,24 @@ impl TransactionCoordinator {
             let transaction = Transaction::new(partition, state);
             self.transactions.insert(id.clone(), transaction);
         }
+
         let Some(transaction) = self.transactions.get_mut(id) else {
             return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
         };
         if transaction.is_busy() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         if let Some(own) = request.goes_on {
             transaction.check_resuming_producer(own)?;
         }
+
         // The previous producer has left a transaction open. The new one retries until that is aborted.
         if transaction.state.status == Status::Ongoing {
             self.fence_and_abort(id, Asker::Init(token));
             return Ok(());
         }
+
         let (producer, former) = transaction.next_producer(request.goes_on, new_id)?;
         let next = transaction.state.initialized(producer, request, now_ms);
         self.write(id, next, Step::Init { token, former });
@@ -252,6 +257,7 @@ impl TransactionCoordinator {
         if transaction.is_busy() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         let is_there = |at| state.partitions.contains(at);
         if state.status == Status::Ongoing && added.partitions.iter().all(is_there) {
             return Ok(Adding::AlreadyAdded);
@@ -269,11 +275,13 @@ impl TransactionCoordinator {
         if mutants::is_active(Mutant::TakeLateRecords) {
             return Ok(vec![ErrorCode::NONE; partitions.len()]);
         }
+
         let transaction = self.find_for_producer(transactional_id, producer)?;
         // The markers are on their way. A record after its marker would open a transaction that never ends.
         if transaction.state.status.pending_decision().is_some() {
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
+
         let code = |at| {
             if transaction.state.partitions.contains(at) {
                 ErrorCode::NONE
@@ -341,10 +349,12 @@ impl TransactionCoordinator {
         let Some(transaction) = self.transactions.get_mut(id) else {
             return self.answer(&step, Err(ErrorCode::NOT_COORDINATOR));
         };
+
         transaction.is_writing = false;
         if result.is_ok() {
             transaction.state = next;
         }
+
         let producer = transaction.state.producer;
         let partition = transaction.partition;
         match (&step, result) {
@@ -493,6 +503,7 @@ impl Machine for TransactionCoordinator {
         let Some(loading) = self.partitions.load_in_progress(partition, epoch) else {
             return false;
         };
+
         for stored in stored {
             // the coordinator's own records are in no transaction
             let Stored::Record(record, _, None) = stored else {
@@ -511,6 +522,7 @@ impl Machine for TransactionCoordinator {
         let Some(loading) = self.partitions.finish_load(partition, epoch) else {
             return;
         };
+
         for (id, state) in loading {
             let is_decided = state.status.pending_decision().is_some();
             let transaction = Transaction::new(partition, state);
@@ -532,6 +544,7 @@ impl Machine for TransactionCoordinator {
             }
             stays
         });
+
         for then in self.out.cancel_appends(partition) {
             if let Then::Written { step, .. } = then {
                 self.answer(&step, Err(moved));

@@ -53,6 +53,7 @@ pub(crate) fn start(
         Box::new(log),
         Box::new(others),
     );
+
     let count = config.transaction_state_log_num_partitions;
     transactions.with_machine(|machine, _| {
         machine.set_partition_count(count);

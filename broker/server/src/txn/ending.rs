@@ -47,6 +47,7 @@ impl TransactionCoordinator {
         let Some(transaction) = self.transactions.get(id) else {
             return;
         };
+
         let state = &transaction.state;
         let epoch = self.partitions.check(transaction.partition);
         let (Some(commit), Ok(LeaderEpoch(coordinator_epoch))) =
@@ -54,9 +55,11 @@ impl TransactionCoordinator {
         else {
             return;
         };
+
         if state.partitions.is_empty() {
             return self.complete_transaction(id);
         }
+
         let markers = Markers {
             transactional_id: id.clone(),
             coordinator_epoch,
@@ -98,10 +101,12 @@ impl TransactionCoordinator {
         if !self.needs_markers(markers) {
             return;
         }
+
         let id = &markers.transactional_id;
         let Some(transaction) = self.transactions.get_mut(id) else {
             return;
         };
+
         let is_gone = now.mono_ms.saturating_sub(markers.since_ms) >= GONE_MS;
         let mut again = Vec::new();
         for (at, result) in results {
@@ -121,6 +126,7 @@ impl TransactionCoordinator {
                     continue;
                 }
             };
+
             transaction.state.partitions.remove(&at);
             if let Some(why) = note {
                 self.out.push_effect(Order::Log(format!(
@@ -128,6 +134,7 @@ impl TransactionCoordinator {
                 )));
             }
         }
+
         let is_done = transaction.state.partitions.is_empty();
         if !again.is_empty() {
             let due = now.mono_ms + backoff_ms(markers.failed);

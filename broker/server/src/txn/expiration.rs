@@ -59,6 +59,7 @@ impl TransactionCoordinator {
             let state = &transaction.state;
             state.status != Status::Ongoing && clock.age_ms(state.updated_ms) >= kept_ms
         });
+
         let mut batch = Vec::new();
         let mut size = 0;
         let mut of_partition = -1;
@@ -67,6 +68,7 @@ impl TransactionCoordinator {
             .filter_map(|id| Some((self.transactions.get(&id)?.partition, id)))
             .collect();
         sorted.sort();
+
         for (partition, id) in sorted {
             if partition != of_partition || size + id.len() > TOMBSTONES {
                 self.write_tombstones(of_partition, std::mem::take(&mut batch));
@@ -76,6 +78,7 @@ impl TransactionCoordinator {
             size += id.len();
             batch.push(id);
         }
+
         self.write_tombstones(of_partition, batch);
         self.schedule_expiry_check();
     }

@@ -10,11 +10,13 @@ impl TransactionCoordinator {
         if self.transactions.len() > MAX_CHECKED_ITEMS {
             return;
         }
+
         for (id, transaction) in &self.transactions {
             debug_assert!(
                 self.partitions.check(transaction.partition).is_ok(),
                 "this broker coordinates {id}"
             );
+
             let is_own = |then: &Then| match then {
                 Then::Written { transactional_id, .. } => transactional_id == id,
                 Then::Removed(ids) => ids.contains(id),

@@ -24,6 +24,7 @@ pub fn group_by_leader(image: &ClusterImage, markers: &Markers) -> (Vec<(i32, Ma
             Some(known) => leaders.entry(known.leader).or_default().push(at.clone()),
         }
     }
+
     let part = |partitions| Markers { partitions, ..markers.clone() };
     let leaders = leaders.into_iter().map(|(id, of_it)| (id, part(of_it)));
     (leaders.collect(), failed)
@@ -36,6 +37,7 @@ pub(crate) fn build_request(all: &[Markers]) -> WriteTxnMarkersRequest {
         for at in &markers.partitions {
             topics.entry(&at.topic).or_default().push(at.partition);
         }
+
         let topics = topics.into_iter().map(|(name, partition_indexes)| WritableTxnMarkerTopic {
             name: Str::from(name),
             partition_indexes,
@@ -68,6 +70,7 @@ pub(crate) fn results_of(
             }
         }
     }
+
     let results = all.iter().map(|markers| {
         let results = markers.partitions.iter().map(|at| {
             let code = codes.get(&(markers.producer.id, at.clone()));

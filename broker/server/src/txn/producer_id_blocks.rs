@@ -74,6 +74,7 @@ async fn try_reserve(client: &ZkClient, broker: i32, gap: i64) -> Result<Option<
         let Some(block) = next_block(&data) else {
             return Ok(None);
         };
+
         let last = block.end().checked_add(gap).unwrap_or(*block.end());
         let first = last - (BLOCK_SIZE - 1);
         let json = json::encode_producer_id_block(broker, first, last);
@@ -110,6 +111,7 @@ fn next_block(data: &[u8]) -> Option<Block> {
     if data.is_empty() {
         return Some(0..=BLOCK_SIZE - 1);
     }
+
     match json::decode_producer_id_block(data) {
         Ok((_, _, last)) if !(-1..=i64::MAX - BLOCK_SIZE).contains(&last) => {
             warn!("{}: no producer id is left after {last}", paths::PRODUCER_ID_BLOCK);

@@ -55,6 +55,7 @@ impl ProducerIds {
         if let Some(id) = left.next() {
             return Some(id);
         }
+
         // Others wait here meanwhile: one block serves them all, and one failure is that of all.
         if self.failures.load(Ordering::Relaxed) != failures {
             return None;
@@ -63,6 +64,7 @@ impl ProducerIds {
             self.failures.fetch_add(1, Ordering::Relaxed);
             return None;
         };
+
         *left = block;
         left.next()
     }

@@ -47,6 +47,7 @@ fn encode_state(state: &State) -> Result<Bytes, EncodeError> {
     for at in &state.partitions {
         topics.entry(&at.topic).or_default().push(at.partition);
     }
+
     let partitions = topics.into_iter().map(|(topic, partition_ids)| PartitionsSchema {
         topic: Str::from(topic),
         partition_ids,
@@ -73,6 +74,7 @@ fn decode_state(bytes: &Bytes) -> Result<State, StoredError> {
         message: "TransactionLogValue",
         error: ReadError::Invalid("transaction status"),
     })?;
+
     let mut state = State::new(
         value.producer_id,
         value.transaction_timeout_ms,
@@ -81,6 +83,7 @@ fn decode_state(bytes: &Bytes) -> Result<State, StoredError> {
     state.producer = Producer { id: value.producer_id, epoch: value.producer_epoch };
     state.status = status;
     state.started_ms = value.transaction_start_timestamp_ms;
+
     for topic in value.transaction_partitions.into_iter().flatten() {
         let name: Arc<str> = topic.topic.as_str().into();
         state.partitions.extend(

@@ -165,6 +165,7 @@ impl Transaction {
             let last = goes_on.map_or(NO_EPOCH, |_| now.epoch);
             return Ok((Producer { id, epoch: 0 }, former(last)));
         }
+
         let next = || Producer { id: now.id, epoch: now.epoch.saturating_add(1) };
         match goes_on {
             None => Ok((next(), former(NO_EPOCH))),

@@ -132,6 +132,7 @@ impl Stored {
     fn read_and_convert(&self, magic: u8) -> Result<Vec<u8>, ConvertError> {
         let mut stored = vec![0; self.len];
         self.file.read_exact_at(&mut stored, self.position)?;
+
         // what cannot be rewritten is refused when it is the first that the client asks for
         let end = match convertible_len(&stored)? {
             0 => stored.len(),
@@ -143,6 +144,7 @@ impl Stored {
             })
         };
         let mut converted = convert(&stored[..end])?;
+
         if converted.is_empty() && self.first_batch > stored.len() {
             stored.resize(self.first_batch, 0);
             self.file.read_exact_at(&mut stored, self.position)?;
@@ -151,6 +153,7 @@ impl Stored {
             // larger than their fetch size, and report that.
             converted.truncate(self.len);
         }
+
         Ok(if converted.is_empty() && !stored.is_empty() {
             oversized_message_stub(self.len)
         } else {

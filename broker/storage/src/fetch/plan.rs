@@ -37,9 +37,11 @@ impl Budget {
         } else {
             offered.min(allowed)
         };
+
         if given > 0 {
             self.at_least_one = false;
         }
+
         self.left = self.left.saturating_sub(given);
         given
     }

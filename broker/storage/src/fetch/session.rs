@@ -158,6 +158,7 @@ impl CachedPartition {
             self.log_start = answer.log_start_offset;
             is_new = true;
         }
+
         if answer.error_code != ErrorCode::NONE {
             // so that the partition is sent again once the error is gone
             self.high_watermark = -1;
@@ -190,6 +191,7 @@ impl Session {
         let slot = *self.index.entry(key).or_insert(self.slots.vacant_key());
         wanted.slot = slot;
         self.active.insert(slot);
+
         if let Some(cached) = self.slots.get_mut(slot) {
             // the name of an id stays what it was when the session learnt it
             wanted.topic = cached.wanted.topic.take().or(wanted.topic);
@@ -223,12 +225,14 @@ impl Session {
         if self.is_unanswered || self.conditions != conditions {
             self.active = self.slots.iter().map(|(slot, _)| slot).collect();
         }
+
         self.is_unanswered = true;
         self.conditions = conditions;
         let cancelled = forgotten.into_iter().chain(self.active.iter().copied());
         let (round, changed) = self.subscription.begin_round(cancelled);
         let known = changed.into_iter().filter(|slot| self.slots.contains(*slot));
         self.active.extend(known);
+
         let wanted = self.active.iter().map(|slot| {
             let wanted = &mut self.slots[*slot].wanted;
             if wanted.topic.is_none() {
@@ -246,10 +250,12 @@ impl Session {
         let Some(cached) = self.slots.get_mut(slot) else {
             return true;
         };
+
         if answer.stays_active() {
             self.active.insert(slot);
         } else {
             self.active.remove(&slot);
+
         };
         if !answer.data.records.is_empty() {
             self.last_turn += 1;
@@ -407,12 +413,15 @@ impl FetchSessions {
             };
             return BegunFetch::full(context, wanted);
         }
+
         if !may_stay {
             lock(&self.cache).remove(id);
         }
+
         let Some(session) = lock(&self.cache).get(id) else {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
+
         let mut state = lock(&session);
         // The id of an evicted session may be given again. One follower's offsets must not count as another's.
         if state.conditions.follower_id() != conditions.follower_id() {
@@ -424,10 +433,12 @@ impl FetchSessions {
         if state.conditions.by_id() != by_id {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
+
         let sessionless = (!request.forgotten_topics_data.is_empty()).then(|| wanted.clone());
         for wanted in wanted.drain(..) {
             state.add_partition(wanted);
         }
+
         let forgotten =
             forgotten_partitions(request, by_id).filter_map(|key| state.remove_partition(&key));
         let forgotten = forgotten.collect();
@@ -436,6 +447,7 @@ impl FetchSessions {
             lock(&self.cache).remove(id);
             return BegunFetch::full(|_| Context::Sessionless, sessionless.unwrap_or_default());
         }
+
         state.epoch = next_epoch(epoch);
         let size = state.slots.len();
         let epoch = state.epoch;
@@ -444,6 +456,7 @@ impl FetchSessions {
         if !lock(&self.cache).touch(id, size, now_ms) {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
+
         BegunFetch {
             context: Context::Incremental { session, epoch },
             round,
@@ -493,6 +506,7 @@ impl FetchSessions {
         if !cache.make_room(now_ms, privileged, answers.len()) {
             return NO_SESSION;
         }
+
         let id = cache.new_id(self.random);
         let cached = answers.iter().zip(1..).map(|(answer, turn)| {
             let cached = CachedPartition {
@@ -503,6 +517,7 @@ impl FetchSessions {
             };
             (answer.wanted.slot, cached)
         });
+
         let keys = answers.iter().map(|one| (one.wanted.key(), one.wanted.slot));
         let active = answers.iter().filter(|answer| answer.stays_active());
         let session = Session {
@@ -545,9 +560,11 @@ fn requested_partitions(request: &FetchRequest, by_id: bool, image: &ClusterImag
         let new = |asked| Wanted::new(name.clone(), id, asked);
         all.extend(topic.partitions.iter().map(new));
     }
+
     if all.len() < 2 {
         return all;
     }
+
     // a partition that is named again is read once
     let each: IndexMap<_, _> = all.into_iter().map(|one| (one.key(), one)).collect();
     each.into_values().collect()

@@ -93,11 +93,13 @@ impl Cache {
         let Some(entry) = self.entries.get_mut(&id) else {
             return true;
         };
+
         let partitions = self.partitions - entry.size + size;
         if partitions > self.most_partitions {
             self.remove(id);
             return false;
         }
+
         self.partitions = partitions;
         self.last_used.remove(&(entry.used_ms, id));
         let old = (entry.privileged, entry.size, id);
@@ -106,6 +108,7 @@ impl Cache {
         entry.used_ms = now_ms;
         entry.size = size;
         self.last_used.insert((now_ms, id));
+
         let key = (entry.privileged, size, id);
         let settled = now_ms.saturating_sub(entry.created_ms) > EVICTION_MS;
         if !entry.privileged || settled {
@@ -123,6 +126,7 @@ impl Cache {
         if size > self.most_partitions {
             return false;
         }
+
         while self.partitions + size > self.most_partitions {
             let idle = |(used_ms, _): &&(u64, i32)| now_ms.saturating_sub(*used_ms) > EVICTION_MS;
             let Some(&(_, oldest)) = self.last_used.first().filter(idle) else {
@@ -131,17 +135,20 @@ impl Cache {
             self.remove(oldest);
             self.evictions += 1;
         }
+
         if self.entries.len() < self.slots {
             return true;
         }
         let Some(&(used_ms, oldest)) = self.last_used.first() else {
             return false;
         };
+
         if now_ms.saturating_sub(used_ms) > EVICTION_MS {
             self.remove(oldest);
             self.evictions += 1;
             return true;
         }
+
         let evictable =
             if privileged { &self.evictable_by_privileged } else { &self.evictable_by_all };
         match evictable.first().copied() {

@@ -123,6 +123,7 @@ impl Log {
                 converted: None,
             });
         };
+
         batch.assign_offset(self.log_end, leader_epoch.get());
         let log_append_time = match self.config.timestamp_type {
             TimestampType::LogAppendTime => batch.header.max_timestamp,
@@ -131,6 +132,7 @@ impl Log {
         let converted = batch.converted.then_some(batch.records.len());
         let header = batch.header;
         self.check_fits(header.size)?;
+
         let marker = if header.is_control() {
             let whole = [&batch.head[..], &batch.records].concat();
             marker_of(&Batch { header, bytes: &whole })?
@@ -147,6 +149,7 @@ impl Log {
                 converted,
             });
         }
+
         let content = Content::Parts(batch.head, batch.records);
         let taken = self.append_batch(&header, content, marker, now_ms);
         self.check_append_result(taken, now_ms)?;
@@ -200,6 +203,7 @@ impl Log {
             self.check_fits(header.size)?;
             next = header.next_offset();
         }
+
         let mut batches = Batches::new(records);
         let mut at = 0;
         while let Some(batch) = batches.next() {
@@ -210,6 +214,7 @@ impl Log {
             let taken = self.append_batch(&batch.header, content, marker, now_ms);
             self.check_append_result(taken, now_ms)?;
         }
+
         self.write_staged(now_ms)?;
         Ok(self.log_end)
     }
@@ -221,6 +226,7 @@ impl Log {
         let Some(batch) = Batch::first(records)? else {
             return Ok(());
         };
+
         let first = first_offset(&batch.header);
         let last = batch.header.last_offset();
         if first < self.log_end && last >= self.log_end {
@@ -262,6 +268,7 @@ impl Log {
         } else if let Some(epoch) = LeaderEpoch(header.leader_epoch).known() {
             self.epochs.assign(epoch, header.offset);
         }
+
         // A new segment begins where the log ends, also before a gap. So a gap between two segments shows that one was lost.
         let roll_at = header.last_offset() - i64::from(i32::MAX);
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;

@@ -88,6 +88,7 @@ pub(crate) fn read_partition_metadata(dir: &Path) -> io::Result<Result<Option<St
     let Some(bytes) = file::read_if_exists(&dir.join(PARTITION_METADATA))? else {
         return Ok(Ok(None));
     };
+
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines();
     let field = |line: Option<&str>, name: &str| -> Option<String> {

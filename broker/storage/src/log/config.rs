@@ -112,6 +112,7 @@ impl LogConfig {
             Some(Compression::Zstd) => Some(topic.compression_zstd_level),
             _ => None,
         };
+
         let timestamp_type = if topic.log_append_time {
             TimestampType::LogAppendTime
         } else {

@@ -174,6 +174,7 @@ impl DataFile {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
+
         let file = OpenOptions::new()
             .read(true)
             .write(!self.is_foreign)
@@ -244,6 +245,7 @@ impl DataFile {
                 self.piece = Some((bytes.clone(), part));
             }
         }
+
         self.len += size;
         Ok(())
     }
@@ -257,6 +259,7 @@ impl DataFile {
         if self.unwritten.is_empty() {
             return Ok(());
         }
+
         let mut batches = std::mem::take(&mut self.unwritten);
         let mut slices = [IoSlice::new(&[]); 2 * MAX_BATCHES_PER_WRITE];
         let mut len = 0;
@@ -265,6 +268,7 @@ impl DataFile {
             slots[0] = IoSlice::new(head);
             slots[1] = IoSlice::new(records);
         }
+
         let written = self.write_at(self.len - len, &mut slices[..2 * batches.len()]);
         batches.clear();
         self.unwritten = batches;
@@ -335,6 +339,7 @@ impl DataFile {
         if self.file.is_none() {
             self.open_from_memory(position, out.len())?;
         }
+
         let file = self.handle()?;
         let mut done = 0;
         while done < out.len() {
@@ -390,6 +395,7 @@ impl DataFile {
                 sectors::copy_readable(&file, range, &copy)
             })
             .map_err(|e| with_path_context(to, "write", e))?;
+
         if copied == len {
             Ok(())
         } else {
@@ -675,12 +681,14 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
                 Err(e) => return Err(with_path_context(&path, "stat", e)),
             };
         }
+
         if if dirs { kind.is_dir() } else { kind.is_file() } {
             if let Ok(name) = entry.file_name().into_string() {
                 names.push(name);
             }
         }
     }
+
     names.sort();
     Ok(names)
 }

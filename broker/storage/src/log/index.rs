@@ -92,6 +92,7 @@ impl<const N: usize> Entries<N> {
                 near_from = low;
                 self.get_all(low, &mut near[..(high - low) * N], disk)?;
             }
+
             let entry = match near_from {
                 usize::MAX => self.get(mid, disk)?,
                 from => entry_at(&near, mid - from),

@@ -90,9 +90,11 @@ impl Log {
             (Some(old), None) => file::remove_if_exists(&path(old)).map(drop),
             _ => return Ok(true),
         };
+
         if self.is_out_of_room(&stored) {
             return Ok(false);
         }
+
         self.poison_on_error(stored)?;
         self.shared.offset = offset;
         self.dir_changed = true;
@@ -160,6 +162,7 @@ impl Log {
             if end_offset > last_stable || self.is_last_and_empty(i) {
                 break;
             }
+
             // a producer whose clock is ahead must not displace all other topics
             let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
             let modified_ms = self.segments[i].modified_ms();

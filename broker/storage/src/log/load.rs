@@ -67,6 +67,7 @@ impl Log {
             Err(what) => (LeaderEpochs::default(), Some(what)),
         };
         let stored_epochs = epochs.clone();
+
         let mut log = Self {
             producers: ProducerState::new(&name, dir, &names),
             name,
@@ -95,16 +96,19 @@ impl Log {
             flush_jobs: Vec::new(),
             flush_times: None,
         };
+
         let recovery = Recovery { stored_epochs: stored_epochs.entries(), now_ms, observer };
         log.open_segments(&names, clean, &recovery)?;
         if !clean {
             remove_unfinished_cut(dir);
             log.recover_unflushed(whole, &recovery)?;
         }
+
         let log_end = log.recover_log_end(clean, &recovery)?;
         let log_start = log.log_start;
         log.log_end = log_end;
         log.room.written_end = log_end;
+
         if clean && log_end < recovery_point {
             tracing::warn!(
                 "[{}] The log ends at offset {log_end}, but ended at {recovery_point} when the broker was stopped: files are missing in {} or have lost their end. Put them back while the broker is stopped, or those records are lost",
@@ -112,11 +116,13 @@ impl Log {
                 dir.display()
             );
         }
+
         log.recovery_point = if clean { log_end } else { recovery_point.min(log_end) };
         log.flush_asked = log.recovery_point;
         log.log_start = log_start.max(log.segments[0].base_offset);
         log.high_watermark = log.log_start;
         log.find_lost_start(log_start, stored_epochs.earliest());
+
         if let Some(what) = &epochs_damaged {
             tracing::warn!(
                 "[{}] leader-epoch-checkpoint {what}; rebuilding it from the log",
@@ -124,6 +130,7 @@ impl Log {
             );
             log.rebuild_epochs()?;
         }
+
         log.epochs.truncate_from_end(log_end);
         log.epochs.truncate_from_start(log_start.min(log.shared_start()));
         if epochs_damaged.is_some() {
@@ -132,12 +139,14 @@ impl Log {
             // What differs is written by the next flush, and found again by recovery until then.
             log.epochs.compare_with_stored(&stored_epochs);
         }
+
         let bases: BTreeSet<i64> = log.segments.iter().map(|s| s.base_offset).collect();
         // What recovery has just read need not be read again, unless some of it is deleted.
         let is_known = !clean
             && log.producers.map_end_offset() == log_end
             && bases.last().is_some_and(|base| log.log_start <= *base);
         log.producers.remove_stray_snapshots(&bases)?;
+
         if is_known {
             log.producers.forget_unreplicated();
             log.producers.truncate_and_reload(log.log_start, log_end)?;
@@ -147,6 +156,7 @@ impl Log {
             log.producers.forget_all();
             log.rebuild_producers(log.log_start, log_end, clean, now_ms)?;
         }
+
         log.active_segment().create_files()?;
         log.set_cleaned_to(cleaned_to);
         log.find_suspects(&names)?;
@@ -174,6 +184,7 @@ impl Log {
                 file::remove_if_exists(&self.dir.join(name))?;
             }
         }
+
         for &base in &bases {
             let mut segment = Segment::open(&self.dir, base, recovery.now_ms)?;
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.

@@ -83,22 +83,27 @@ impl Output {
         if self.segment.size() + bytes.len() as u64 > MAX_SEGMENT_BYTES {
             return Err(io::Error::other("the new segment has more than 2 GB"));
         }
+
         for (header, part) in self.batches.drain(..) {
             let piece = Content::Piece(&bytes, part);
             self.segment.append(&header, piece, self.interval)?;
         }
+
         self.segment.write_buffered()?;
         if let Some(range) = self.segment.take_write_back() {
             range.start();
         }
+
         for txn in self.aborted.drain(..) {
             self.segment.append_aborted(txn)?;
         }
+
         self.unsynced += bytes.len() as u64;
         if self.unsynced >= SYNC_EACH {
             file::sync(&*self.segment.handle()?)?;
             self.unsynced = 0;
         }
+
         let written = bytes.len();
         // The segment no longer refers to the buffer, so this takes it back without a copy.
         self.bytes = bytes.into();

@@ -167,10 +167,12 @@ impl FlushJob {
             // a sync that fails has lost data, for want of room too
             file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;
         }
+
         self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
         if let Some(path) = &self.snapshot {
             file::sync_path(path)?;
         }
+
         self.dir.as_deref().map_or(Ok(()), file::sync_dir)?;
         if let Some(times) = &self.times {
             times.record(begun.elapsed());
@@ -413,6 +415,7 @@ impl Log {
             // entry. It is good enough as it is.
             return Ok(());
         }
+
         // Premise: a file with the name of the new segment has no records. Other records are kept.
         let data = self.dir.join(file_name(base, ".log"));
         if file::DataFile::at_path(data.clone())?.len() > 0 {
@@ -424,6 +427,7 @@ impl Log {
             );
             file::rename_if_exists(&data, &kept)?;
         }
+
         for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
             let path = self.dir.join(file_name(base, suffix));
             if file::remove_if_exists(&path)? {
@@ -433,21 +437,25 @@ impl Log {
                 );
             }
         }
+
         let next = Segment::create(&self.dir, base, now_ms)?;
         let files = match self.seal_segments() {
             Ok(files) => files,
             // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
             Err(error) => return next.remove().and(Err(error)),
         };
+
         self.flush_asked = base;
         // A truncation in a gap of compaction leaves the log's end above its last batch.
         if self.active_segment().next_offset().is_ok_and(|end| end == Some(base)) {
             self.active_segment().write_end_note();
         }
+
         let note = self.commit_note();
         self.segments.push_back(next);
         self.renew_commit_note(note);
         self.producers.set_map_end_offset(base);
+
         let snapshot = self.producers.take_snapshot()?;
         let ticket = self.flush_ticket(base);
         self.flush_jobs.push(FlushJob {
@@ -458,6 +466,7 @@ impl Log {
             ticket,
             times: self.flush_times.clone(),
         });
+
         // A flush that overtakes this job must see to the directory as well.
         self.dir_changed = true;
         tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
@@ -493,6 +502,7 @@ impl Log {
         if self.recovery_point >= self.log_end {
             return Ok(None);
         }
+
         self.flush_jobs.clear(); // this one covers them
         let from = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let active = self.segments.len() - 1;
@@ -501,6 +511,7 @@ impl Log {
             let more = self.segments[i].files_to_sync();
             files.extend(self.poison_on_error(more)?);
         }
+
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
         let data = self.segments[active].handle();
         files.push(self.poison_on_error(data)?);
@@ -534,6 +545,7 @@ impl Log {
         if let Some(refused) = self.disk_full_flush_error(&result) {
             return Err(refused);
         }
+
         self.poison_on_error(result)?;
         self.check_usable()?;
         if ticket.lineage == self.lineage {
@@ -610,12 +622,14 @@ impl Log {
         self.set_aside = other.set_aside;
         self.start.requested = other.start.requested;
         self.producers.count_as(&other.producers);
+
         for entry in other.epochs.entries() {
             // a leader that wrote nothing in its epoch has left an entry
             if self.latest_epoch().is_none_or(|own| own < entry.epoch) {
                 self.epochs.assign(entry.epoch, entry.start_offset);
             }
         }
+
         self.room.broker = other.room.broker;
         self.set_high_watermark(other.high_watermark);
         self.advance_log_start(other.log_start)?;
@@ -634,6 +648,7 @@ impl Log {
         for old in &mut self.files_to_delete {
             old.path = dir.join(old.path.file_name().unwrap_or_default());
         }
+
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
             self.dir_changed = true;
             // where that fails, the log takes nothing more and says so

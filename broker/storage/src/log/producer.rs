@@ -213,17 +213,20 @@ impl ProducerState {
         if !batch.has_producer_id() {
             return Ok(None);
         }
+
         let none = Producer::default();
         let known = self.producers.get(&batch.producer_id);
         if known.is_none() && origin == Origin::Client && !self.share.all().has_room() {
             return Err(LogError::TooManyProducers { partition: self.partition.clone() });
         }
+
         let known = known.unwrap_or(&none);
         if origin == Origin::Client {
             if let Some(duplicate) = known.duplicate_of(batch) {
                 return Ok(Some(duplicate));
             }
         }
+
         let id = batch.producer_id;
         let offset = batch.offset;
         let partition = &self.partition;
@@ -233,6 +236,7 @@ impl ProducerState {
                 batch.producer_epoch, known.epoch
             )));
         }
+
         if let Some(marker) = marker {
             if marker.coordinator_epoch < known.coordinator_epoch {
                 return Err(LogError::CoordinatorFenced(format!(
@@ -242,9 +246,11 @@ impl ProducerState {
             }
             return Ok(None);
         }
+
         if origin == Origin::Client {
             self.check_sequence(known, batch)?;
         }
+
         if known.txn_first_offset.is_some() && !batch.is_transactional() {
             return Err(LogError::InvalidTxnState(format!(
                 "Expected transactional write from producer {id} at offset {offset} in partition {partition}"
@@ -258,6 +264,7 @@ impl ProducerState {
         let offset = batch.offset;
         let partition = &self.partition;
         let first = batch.base_sequence;
+
         // Without a current epoch (all its records were deleted) any sequence is taken, but for one whose batch before that
         // has been here.
         if known.epoch == NO_PRODUCER_EPOCH {
@@ -270,6 +277,7 @@ impl ProducerState {
                 )))
             });
         }
+
         if batch.producer_epoch != known.epoch {
             if first == 0 {
                 return Ok(());
@@ -279,10 +287,12 @@ impl ProducerState {
                 batch.producer_epoch, known.epoch
             )));
         }
+
         let last = known.last_sequence();
         if i64::from(first) == i64::from(last) + 1 || (first == 0 && last == i32::MAX) {
             return Ok(());
         }
+
         Err(LogError::OutOfOrderSequence(format!(
             "Out of order sequence number for producer {id} at offset {offset} in partition {partition}: {first} (incoming seq. number), {last} (current end sequence number)"
         )))
@@ -326,11 +336,13 @@ impl ProducerState {
         if !batch.has_producer_id() {
             return None;
         }
+
         let id = batch.producer_id;
         self.verifying.remove(&id);
         if !self.producers.contains_key(&id) {
             self.share.set(self.producers.len() + 1);
         }
+
         let producer = self.producers.entry(id).or_default();
         producer.seen_ms = now_ms;
         if batch.is_control() {
@@ -342,6 +354,7 @@ impl ProducerState {
             producer.last_timestamp = timestamp;
             return Some(self.complete_txn(id, first_offset?, batch.offset, !marker.commit));
         }
+
         producer.set_epoch(batch.producer_epoch);
         if producer.batches.is_empty() {
             producer.searchable_from = batch.offset;
@@ -349,6 +362,7 @@ impl ProducerState {
         if producer.batches.len() == MAX_BATCHES_PER_PRODUCER {
             producer.batches.pop_front();
         }
+
         producer.batches.push_back(BatchMeta {
             last_sequence: batch.last_sequence(),
             last_offset: batch.last_offset(),
@@ -458,6 +472,7 @@ impl ProducerState {
             self.on_log_start_offset(start);
             return Ok(());
         }
+
         self.clear();
         while let Some(offset) = self.snapshots.last().copied() {
             match self.read_snapshot(offset)? {
@@ -483,6 +498,7 @@ impl ProducerState {
                 }
             }
         }
+
         self.last_snapshot_offset = start;
         self.map_end_offset = start;
         Ok(())
@@ -524,12 +540,14 @@ impl ProducerState {
         if self.map_end_offset <= self.last_snapshot_offset {
             return Ok(None);
         }
+
         let path = snapshot_path(&self.dir, self.map_end_offset);
         match file::write_plain(&path, &self.encode_snapshot()) {
             // without it a start reads more of the log
             Err(e) if file::is_full(&e) => return file::remove_if_exists(&path).map(|_| None),
             written => written?,
         }
+
         self.snapshots.insert(self.map_end_offset);
         self.last_snapshot_offset = self.map_end_offset;
         Ok(Some(path))

@@ -395,6 +395,7 @@ impl Log {
             if header.max_timestamp < timestamp || header.last_offset() < from_offset {
                 continue;
             }
+
             if disk == Disk::Never && header.offset >= from_offset && is_slow_to_decompress(&header)
             {
                 return Err(LogError::DeferredSearch(Box::new(Search {
@@ -406,10 +407,12 @@ impl Log {
                     limit,
                 })));
             }
+
             scanner.seek(position);
             let Some((_, batch)) = scanner.next_batch()? else {
                 return Ok(None);
             };
+
             let found = first_at(&batch, timestamp, from_offset, scratch, limit)?;
             if found.is_some() {
                 return Ok(found);
@@ -434,6 +437,7 @@ impl Log {
         if self.active_segment().size() > 0 {
             times.push((self.log_end, now_ms));
         }
+
         let count = match timestamp {
             -1 => times.len(),
             -2 => 1,
@@ -441,6 +445,7 @@ impl Log {
                 times.iter().rposition(|(_, modified)| *modified <= timestamp).map_or(0, |i| i + 1)
             }
         };
+
         times[0].0 = self.first_offset();
         let mut found: Vec<i64> = times[..count].iter().rev().take(max).map(|t| t.0).collect();
         found.sort_by(|a, b| b.cmp(a));

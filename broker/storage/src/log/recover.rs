@@ -246,6 +246,7 @@ impl Log {
                 kept.display()
             );
         }
+
         segment.truncate_data(end.position)?;
         Ok(cut)
     }
@@ -387,6 +388,7 @@ impl Log {
         if segment.size() == 0 {
             return segment.remove();
         }
+
         let base = segment.base_offset;
         let kept = segment.keep_as_damaged()?;
         tracing::warn!(
@@ -439,6 +441,7 @@ impl Log {
             if end >= self.log_start {
                 return Ok(end);
             }
+
             if clean {
                 // Nothing was lost, so it is the checkpoint that is wrong.
                 tracing::warn!(
@@ -449,17 +452,20 @@ impl Log {
                 self.log_start = self.segments[0].base_offset;
                 return Ok(end);
             }
+
             tracing::warn!(
                 "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
                 self.name,
                 self.log_start
             );
+
             // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
             for segment in self.segments.drain(..) {
                 segment.keep_as_damaged()?;
             }
             self.epochs.clear();
         }
+
         self.segments.push_back(Segment::open(&self.dir, self.log_start, recovery.now_ms)?);
         Ok(self.log_start)
     }

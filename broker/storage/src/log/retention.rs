@@ -56,6 +56,7 @@ impl Log {
                 requested_start: self.start.requested,
             });
         }
+
         self.shorten_lost_start(offset)?;
         if self.shared.offset.is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start).then_some(offset))?;
@@ -123,6 +124,7 @@ impl Log {
             size -= self.segments[count].size();
             count += 1;
         }
+
         let reason = match limit {
             Limit::LogStart => "log start offset",
             Limit::Bytes(_) => "log retention size",
@@ -190,6 +192,7 @@ impl Log {
                 return Ok(if is_replicated { Kept::Due } else { Kept::Unreplicated });
             }
         }
+
         Ok(if self.is_last_and_empty(0) {
             Kept::Empty
         } else if !self.config.delete {
@@ -221,18 +224,22 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
+
         debug_assert!(self.is_replicated(count - 1), "{}: uncommitted", self.name);
         if count == self.segments.len() {
             self.roll_for_deletion(now_ms)?;
         }
+
         let count = count.min(self.segments.len() - 1);
         let Some(next) = self.segments.get(count) else {
             return Ok(0);
         };
+
         let start = next.base_offset.min(self.high_watermark);
         self.record_start(start)?;
         self.damage.lost_start = None;
         self.raise_own_start(start);
+
         let old: Vec<Segment> = self.segments.drain(..count).collect();
         for segment in old {
             let base = segment.base_offset;
@@ -255,6 +262,7 @@ impl Log {
         if !self.is_out_of_room(&rolled) {
             return self.poison_on_error(rolled);
         }
+
         let created = Segment::create(&self.dir, self.log_end, now_ms);
         if !self.is_out_of_room(&created) {
             let next = self.poison_on_error(created)?;

@@ -56,6 +56,7 @@ impl RetentionReport {
                 Limit::Bytes(bytes) => format!("the log was larger than retention.bytes={bytes}"),
                 Limit::Age(ms) => format!("all their records were older than {}", retention_ms(ms)),
             };
+
             let mut sentence = format!(
                 "Retention deleted {} ({} bytes) of {}: {why}.",
                 text::format_count(deleted.segments, "segment"),
@@ -65,6 +66,7 @@ impl RetentionReport {
             if deleted.partitions.len() == 1 {
                 sentence += &format!(" The log starts at offset {}.", deleted.log_start);
             }
+
             history::record(
                 Event::new(Kind::Retention, &sentence).with_partitions(deleted.partitions),
             );
@@ -87,6 +89,7 @@ impl Log {
             ..0 => "retention.bytes sets no limit".to_owned(),
             bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
         };
+
         let why = match kept {
             Kept::Empty => return Ok(format!("{name} has no records.")),
             Kept::Due => "it is due, and the next check deletes it (log.retention.check.interval.ms)".to_owned(),
@@ -106,6 +109,7 @@ impl Log {
                         "its newest record is from {newest}, which is older than {limit}, but {doubt}"
                     )));
                 }
+
                 let remark = if corrected_ms > newest_ms {
                     ". The clock of this machine has jumped forward since that record, and the jump does not count"
                 } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {

@@ -209,6 +209,7 @@ impl<'a> Scanner<'a> {
         if self.position >= self.end {
             return Ok(None);
         }
+
         let need = (self.end - self.position).min(V2_OVERHEAD as u64) as usize;
         let bytes = self.fill_buffer(need, self.piece.unwrap_or(CHUNK))?;
         let Some(header) = BatchHeader::parse(bytes)? else {
@@ -217,6 +218,7 @@ impl<'a> Scanner<'a> {
         if self.position + header.size as u64 > self.end {
             return Ok(None);
         }
+
         let at = self.position;
         self.position += header.size as u64;
         Ok(Some((at, header)))

@@ -198,6 +198,7 @@ pub mod simulated {
             if all.is_empty() {
                 return Ok(());
             }
+
             let inode = file.metadata()?.ino();
             let is_hit = |bad: &BadSector| {
                 bad.inode == inode

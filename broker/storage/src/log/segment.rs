@@ -312,13 +312,16 @@ impl Segment {
             Content::Piece(bytes, piece) => self.log.append_piece(bytes, piece)?,
             Content::Parts(head, records) => self.log.append_soon(head, records)?,
         }
+
         if position == 0 {
             self.rolling_timestamp = Some(header.max_timestamp);
         }
+
         self.index_batch(header, position, interval)?;
         if self.recent.len() == MAX_RECENT_POSITIONS {
             self.recent.pop_front();
         }
+
         self.recent.push_back(BatchPosition::new(position, header));
         Ok(())
     }
@@ -353,12 +356,14 @@ impl Segment {
         if header.max_timestamp > newest.0 && header.count > 0 {
             self.max_timestamp = Some((header.max_timestamp, header.last_offset()));
         }
+
         if self.bytes_since_index > interval {
             let (timestamp, offset) = self.newest_timestamp(Disk::Wait)?;
             self.offsets.append(header.last_offset(), position)?;
             self.times.maybe_append(timestamp, offset)?;
             self.bytes_since_index = 0;
         }
+
         self.bytes_since_index += header.size as u64;
         Ok(())
     }
@@ -408,6 +413,7 @@ impl Segment {
                     return Ok(Some((position, header)));
                 }
             }
+
             // A damaged size that reaches beyond the file does not hide the batches behind it.
             let end = scanner.position();
             if end >= self.log.len() {
@@ -416,6 +422,7 @@ impl Segment {
             let Some(behind) = self.offsets.offset_at_or_after(end + 1, disk)? else {
                 return Ok(None);
             };
+
             let next_start = self.offsets.lookup(behind, disk)?;
             // A damaged index may lead back.
             if next_start <= start {
@@ -554,15 +561,18 @@ impl Segment {
         self.offsets.truncate_to(offset)?;
         self.times.truncate_to(offset)?;
         self.txns.truncate_to(offset)?;
+
         match (cut, head) {
             (Some(cut), Some(head)) => self.log.truncate_by_exchange(cut.position, head)?,
             (Some(cut), None) => self.log.truncate(cut.position)?,
             (None, _) => {}
         }
+
         if self.log.len() == 0 {
             self.created_ms = now_ms;
             self.rolling_timestamp = None;
         }
+
         self.recent.retain(|b| b.last_offset < offset);
         self.forget_damage_from(offset);
         self.bytes_since_index = 0;
@@ -581,6 +591,7 @@ impl Segment {
                 at = header.last_offset();
             }
         }
+
         self.max_timestamp = Some((newest, at));
         Ok(())
     }

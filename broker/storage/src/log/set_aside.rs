@@ -104,6 +104,7 @@ impl Log {
         {
             return Ok(None);
         }
+
         let scope = self.find_scope(offset, is_full_cut);
         let scope = self.poison_on_error(scope)?;
         let note = Note {
@@ -113,11 +114,13 @@ impl Log {
             time_ms: now_ms,
             cause,
         };
+
         let error = match self.write_cut(&scope, note) {
             Ok(prepared) => return Ok(Some(prepared)),
             Err(error) => error,
         };
         remove_unfinished_cut(&self.dir);
+
         let name = &self.name;
         let first = note.first_offset;
         let last = note.end_offset - 1;
@@ -192,6 +195,7 @@ impl Log {
         remove_unfinished_cut(&self.dir);
         file::require_space(&self.dir, CUT_OVERHEAD_BYTES)?;
         file::create_dir(&unfinished)?;
+
         let mut written = vec![unfinished.join(NOTE_FILE)];
         let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
         let mut first_moved = scope.whole.start;
@@ -208,12 +212,14 @@ impl Log {
             prepared.bytes += segment.size() - position;
             written.push(unfinished.join(name));
         }
+
         for segment in self.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
             // A rename over this empty file needs no room in the folder.
             file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
             prepared.whole.push(segment.base_offset);
             prepared.bytes += segment.size();
         }
+
         file::write_plain(&written[0], note.to_text().as_bytes())?;
         let first_unflushed = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
@@ -221,11 +227,13 @@ impl Log {
             // a sync of the log that fails has lost data, for want of room too
             file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
         }
+
         written.iter().try_for_each(|path| file::sync_path(path))?;
         file::sync_dir(&unfinished)?;
         if !file::rename_if_exists(&unfinished, &prepared.dir)? {
             return Err(io::Error::other(format!("{} was removed", unfinished.display())));
         }
+
         file::sync_dir(&parent)?;
         if last.is_none() {
             file::sync_dir(&self.dir)?;
@@ -239,6 +247,7 @@ impl Log {
         let Some(prepared) = prepared else {
             return Ok(());
         };
+
         let synced = prepared.sync_renames(&self.dir);
         self.poison_on_error(synced)?;
         let name = &self.name;
@@ -250,6 +259,7 @@ impl Log {
             tracing::info!("[{name}] The uncommitted {offsets} are set aside in {place}");
             return Ok(());
         }
+
         let what = match note.cause {
             Cause::LeadersStart => "has deleted records that this replica's retention would keep",
             Cause::Truncation | Cause::Repair => "does not have committed records of this replica",
@@ -297,6 +307,7 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
             file::copy(&cut.path, &target)?;
             continue;
         }
+
         let names = match file::list(&cut.path, false) {
             // the limits have removed it meanwhile
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -306,6 +317,7 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
         names.iter().try_for_each(|name| file::copy(&cut.path.join(name), &target.join(name)))?;
         file::sync_dir(&target)?;
     }
+
     if !cuts.is_empty() {
         file::sync_path(&to.join(FOLDER))?;
         file::sync_dir(to)?;

@@ -69,6 +69,7 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     if !names.iter().any(is_left) {
         return Ok(names);
     }
+
     let first_cleaned =
         names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
     for name in names.iter().filter(|name| is_own(name)) {
@@ -85,6 +86,7 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
             file::remove_if_exists(&dir.join(name))?;
         }
     }
+
     let names = file::list(dir, false)?;
     let swaps: Vec<&String> = names.iter().filter(|n| is_own(n) && n.ends_with(".swap")).collect();
     let logs: Vec<i64> = swaps
@@ -92,6 +94,7 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
         .filter(|n| n.ends_with(".log.swap"))
         .filter_map(|n| base_offset_of(n))
         .collect();
+
     if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
         // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
         let mut end = *last;
@@ -101,12 +104,14 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
             end = if is_whole { next } else { next.max(base + 1) };
             are_whole &= is_whole;
         }
+
         for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED))
         {
             let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base))
             else {
                 continue;
             };
+
             if !are_whole && name.ends_with(".log") {
                 let path = dir.join(name);
                 let kept = damaged_path(&path, base, 0);
@@ -125,6 +130,7 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
             }
         }
     }
+
     for name in swaps {
         let path = dir.join(name);
         file::rename_if_exists(&path, &with_suffix_removed(&path, ".swap"))?;
@@ -144,6 +150,7 @@ fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<(i64, bool)> {
             Err(ScanError::Io(error)) => return Err(error),
         }
     }
+
     let position = scanner.position();
     Ok((end, position == data.len()))
 }

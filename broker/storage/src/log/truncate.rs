@@ -70,6 +70,7 @@ impl Log {
         {
             removed.extend(self.segments.pop_back());
         }
+
         for segment in removed {
             let base = segment.base_offset;
             let done = self
@@ -77,11 +78,13 @@ impl Log {
                 .and_then(|()| self.producers.remove_snapshot(base));
             self.poison_on_error(done)?;
         }
+
         // A power cut must not bring later segments back behind a shortened one.
         let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
         self.poison_on_error(synced)?;
         let head = aside.as_ref().and_then(Prepared::head);
         let cut = self.active_segment().truncate_to(offset, head, now_ms).map_err(to_io_error);
+
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
         let offset = self.poison_on_error(cut)?;
@@ -94,10 +97,12 @@ impl Log {
         self.damage.on_truncated(offset);
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.epochs.truncate_from_end(offset);
+
         // Records of an earlier epoch may follow: by the file they must not belong to the one that is cut off.
         self.write_epochs_after_cut()?;
         self.room.written_end = offset;
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
+
         // transactions that ended below it are over, and are known again by their records only
         self.set_high_watermark(self.high_watermark.min(offset));
         self.renew_commit_note(note);
@@ -133,12 +138,14 @@ impl Log {
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
         self.lineage.truncations += 1;
         self.dir_changed = true;
+
         let old: Vec<Segment> = self.segments.drain(..).collect();
         // An old segment may have the new one's name, so that one goes first.
         let mut result = Ok(());
         for segment in old {
             result = result.and_then(|()| self.remove_segment(segment, aside.as_ref()));
         }
+
         let opened = result.and_then(|()| {
             let created = Segment::create(&self.dir, offset, now_ms);
             if !self.is_out_of_room(&created) {
@@ -148,6 +155,7 @@ impl Log {
             self.files_to_delete.drain(..).for_each(|old| old.remove());
             Segment::create(&self.dir, offset, now_ms)
         });
+
         let segment = match opened {
             Ok(segment) => segment,
             Err(e) => {
@@ -158,6 +166,7 @@ impl Log {
                 return Err(e.into());
             }
         };
+
         self.segments.push_back(segment);
         self.log_start = offset;
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
@@ -169,6 +178,7 @@ impl Log {
         self.epochs.clear();
         self.assert_offsets();
         self.write_epochs_after_cut()?;
+
         let done = self.producers.truncate_fully(offset);
         self.poison_on_error(done)?;
         self.finish_set_aside(aside)

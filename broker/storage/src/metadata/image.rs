@@ -233,6 +233,7 @@ fn to_node(broker: &UpdateMetadataBroker) -> Node {
             security_protocol: point.security_protocol,
         })
         .collect();
+
     if end_points.is_empty() && !broker.v0_host.is_empty() {
         let host = broker.v0_host.detach();
         let port = broker.v0_port;

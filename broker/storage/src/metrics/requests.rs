@@ -161,6 +161,7 @@ impl RequestTimer {
             (None, Some(since)) => us(since, self.ready),
             (None, None) => 0,
         };
+
         [
             us(self.read, now),
             us(self.read, self.begun),
@@ -233,9 +234,11 @@ impl RequestMetrics {
         let Some(api) = self.apis.get(at) else {
             return;
         };
+
         if let Some(version) = api.versions.get(usize::from(timed.version)) {
             version.add(1);
         }
+
         let now_ms = self.at_ms(now);
         for (at, (part, value)) in api.parts.iter().zip(timed.parts(now)).enumerate() {
             if at == 0 || value > 0 {
@@ -249,6 +252,7 @@ impl RequestMetrics {
         let Some(meters) = self.apis.get(api as usize) else {
             return;
         };
+
         let errors = meters.errors.get_or_init(|| Box::new([const { Counter::new() }; ERRORS]));
         let place = |code: ErrorCode| usize::try_from(code.0 + 1).ok();
         let count = |code, times| {
@@ -289,6 +293,7 @@ impl RequestMetrics {
         if count == 0 {
             return None;
         }
+
         let of_version = |v: usize| meters.iter().map(|m| m.versions[v].get()).sum::<u64>();
         let versions = (0..VERSIONS).map(|v| (v, of_version(v)));
         let mut recent = 0;
@@ -297,15 +302,18 @@ impl RequestMetrics {
             for meters in &meters {
                 meters.parts[part].add_recent(now, &mut values);
             }
+
             match part {
                 0 => recent = values.count(),
                 _ => values.record_many(0, recent.saturating_sub(values.count())),
             }
+
             let sum: u64 = meters.iter().map(|m| m.parts[part].sum()).sum();
             let is_size = matches!(part, REQUEST_BYTES_PART | TEMPORARY_MEMORY_PART);
             // Times are shown in milliseconds.
             Distribution::new(sum, &values, if is_size { 1.0 } else { 1000.0 })
         });
+
         let parts = parts.collect();
         Some(ApiMetrics {
             request,

@@ -83,6 +83,7 @@ impl Follower {
             last_epoch: last_epoch.filter(|_| compares),
             log_start: start,
         };
+
         match (self.state, last_epoch) {
             (State::OutOfRange, _) => Next::AskBounds,
             (State::Fetching, _) => fetch,
@@ -156,6 +157,7 @@ pub fn cut_by_epoch(
     let Some(end) = leader.end else {
         return Cut { offset: high_watermark, compared: true };
     };
+
     let (offset, compared) = match (leader.epoch, own_end) {
         // This log does not have that epoch: the logs diverge before it, at an offset that is not known yet (KIP-279).
         (Some(epoch), Some((own, own_end)))

@@ -137,12 +137,14 @@ impl Isr {
             ChangeKind::Join(replica) => isr.push(*replica),
             ChangeKind::Leave(gone) => isr.retain(|id| gone.iter().all(|one| one.replica != *id)),
         }
+
         debug_assert_eq!(
             isr.contains(&leader),
             self.committed.contains(&leader),
             "the leader stays in its ISR"
         );
         debug_assert_ne!(isr, self.committed, "a change of the ISR changes nothing");
+
         let proposal =
             IsrChange { leader, leader_epoch, partition_epoch: self.partition_epoch, isr, change };
         self.pending = Some(proposal.clone());
@@ -169,6 +171,7 @@ impl Isr {
                 _ => IsrChangeResult::Late,
             };
         }
+
         match answer {
             Ok(now) if now.leader_epoch != proposal.leader_epoch => IsrChangeResult::Unknown,
             Ok(now) if now.partition_epoch < self.partition_epoch => IsrChangeResult::Unknown,

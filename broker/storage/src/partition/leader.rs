@@ -151,6 +151,7 @@ impl Leader {
         if !newer {
             return Vec::new();
         }
+
         debug_assert_eq!(assigned.leader, self.id);
         let Assignment { replicas, isr, .. } = assigned;
         let gone = |f: &&Follower| {
@@ -164,6 +165,7 @@ impl Leader {
             *self = Self::new(assigned, log_end, now_ms);
             return gone;
         }
+
         self.isr = Isr::new(assigned.isr.clone(), assigned.partition_epoch);
         self.sync_followers(assigned, now_ms);
         if assigned.leader_epoch > self.epoch {
@@ -177,6 +179,7 @@ impl Leader {
                 follower.caught_up_ms = since;
             }
         }
+
         debug_assert!(self.since <= self.epoch, "leader epochs never fall");
         gone
     }
@@ -231,6 +234,7 @@ impl Leader {
         if at.broker_epoch.known().is_some_and(|epoch| epoch < follower.broker_epoch) {
             return Err(RejectedFetch::FormerRun);
         }
+
         // Under steady load a follower never reaches the end, but where it was at the last fetch.
         let caught_up_ms = if at.offset >= log_end {
             now_ms
@@ -239,6 +243,7 @@ impl Leader {
         } else {
             LONG_AGO_MS
         };
+
         follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
         follower.broker_epoch = at.broker_epoch;
         follower.log_end = at.offset;

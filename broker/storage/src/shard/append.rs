@@ -63,6 +63,7 @@ impl Worker {
             results.push((result, took.unwrap_or_default()));
             self.unwritten.bytes += item.records.len();
         }
+
         self.trim_scratch();
         self.unwritten.appends.push(Taken { items, results, commit_within, reply });
         let StagedAppends { appends, bytes } = &self.unwritten;
@@ -76,9 +77,11 @@ impl Worker {
         if self.unwritten.is_empty() {
             return;
         }
+
         let now = now_ms();
         let mut appends = std::mem::take(&mut self.unwritten.appends);
         self.unwritten.bytes = 0;
+
         for taken in appends.drain(..) {
             let waiter = taken.commit_within.map(|_| self.waiting_appends.next_id());
             let each = taken.items.into_iter().zip(taken.results).enumerate();
@@ -86,6 +89,7 @@ impl Worker {
                 let place = waiter.map(|waiter| (waiter, at));
                 self.finish_append(&item, result, took, place, now)
             });
+
             // the records' memory is free before the connection gets the result
             let done: Vec<Appended> = done.collect();
             match taken.commit_within {
@@ -96,6 +100,7 @@ impl Worker {
                 _ => self.finished_appends.push((taken.reply, done)),
             }
         }
+
         // with its room, for the next ones
         self.unwritten.appends = appends;
         self.wake_waiters();
@@ -119,6 +124,7 @@ impl Worker {
                 waited: Duration::ZERO,
             };
         };
+
         let result = result.and_then(|info| partition.write_staged(now).map(|()| info));
         let appended = partition.append_result(result, took, place);
         finish_operation(partition, &self.flusher, &self.own, &self.events, &mut self.to_wake);

@@ -168,11 +168,13 @@ impl Cleaner {
         if !Self::should_run(&state, thread) {
             return Err(CleanError::GivenUp);
         }
+
         state.io_bytes += bytes as u64;
         let rate = state.settings.bytes_per_second.max(1.0);
         let Ok(takes) = Duration::try_from_secs_f64(bytes as f64 / rate) else {
             return Ok(());
         };
+
         let now = Instant::now();
         let until = state.paid_until.map_or(now, |until| until.max(now)) + takes;
         state.paid_until = Some(until);
@@ -208,11 +210,13 @@ impl Shards {
         if !settings.enabled || state.is_over {
             return Ok(());
         }
+
         state.handles.retain(|handle| !handle.is_finished());
         for number in 0..settings.threads {
             if state.running.contains(&number) {
                 continue;
             }
+
             // dropping all logs must not wait for a sleeping thread
             let shards = self.downgrade();
             let thread = std::thread::Builder::new().name(format!("log-cleaner-{number}"));
@@ -241,6 +245,7 @@ impl Shards {
             *count += 1;
             *bytes += aside.bytes;
         }
+
         CleanerMetrics {
             dead_threads: wanted.saturating_sub(state.running.len()),
             last: state.last.values().copied().collect(),
@@ -281,6 +286,7 @@ impl Thread {
             self.cleaner().lock().busy.remove(partition);
             cleaned
         });
+
         let context = self.shards.context();
         drop(self.shards);
         let cleaner = &context.cleaner;
@@ -290,6 +296,7 @@ impl Thread {
             state.last.remove(&self.number);
             return false;
         }
+
         if !went_well {
             let backoff = state.settings.backoff;
             cleaner.pause(state, backoff);
@@ -319,6 +326,7 @@ impl Thread {
             let reply = reply.clone();
             let _ = shard.blocking_send(Command::LogSummary { reply });
         }
+
         drop(reply);
         let logs: Vec<(TopicPartition, LogSummary)> = answers.into_iter().flatten().collect();
         let clock = self.shards.clock().read(now_ms());
@@ -329,6 +337,7 @@ impl Thread {
                 found.push((partition, survey, dirt));
             }
         }
+
         found.sort_by(|(.., a), (.., b)| a.ratio().total_cmp(&b.ratio()));
         let mut state = self.cleaner().lock();
         state.last_run = Some(Instant::now());
@@ -377,6 +386,7 @@ impl Thread {
             if !dirt.is_due(survey.config.min_cleanable_ratio) {
                 return Ok(None);
             }
+
             let job = Job { survey: survey.clone(), dirt, producers, clock };
             let means = self.cleaner().lock().settings.buffers_per_thread();
             let mut around = CompactionHost {
@@ -438,12 +448,14 @@ impl Thread {
             stats.records.kept,
             took.as_secs_f64()
         );
+
         if stats.without_key > 0 {
             tracing::warn!(
                 "{partition} had {} records without a key, which compaction removes",
                 stats.without_key
             );
         }
+
         let mut state = self.cleaner().lock();
         state.last.insert(self.number, (stats, took));
     }
@@ -459,6 +471,7 @@ impl Thread {
         if matches!(why, CleanError::GivenUp) {
             return;
         }
+
         let before = survey.clone();
         let asked = self.shards.blocking_run_on(partition, move |hosted| {
             Ok(hosted.log.matches_summary(&before, done_to))
@@ -467,6 +480,7 @@ impl Thread {
             // files that were read have gone meanwhile, by retention or a truncation
             return;
         }
+
         match why {
             CleanError::Io(e) if file::is_full(&e) => {
                 tracing::warn!("{partition} cannot be compacted until there is room: {e}");

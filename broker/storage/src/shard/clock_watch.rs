@@ -50,6 +50,7 @@ impl ClockNote {
         if let Some(written_ms) = dirs.iter().filter_map(|dir| last_write_ms(dir)).max() {
             guard.compare_with_last_write(0, wall_ms, written_ms);
         }
+
         guard.observe(0, wall_ms);
         let note = guard.to_note(0);
         if note.as_bytes() != stored {
@@ -116,12 +117,14 @@ impl ClockWatch {
         if mutants::is_active(Mutant::TrustClockStep) {
             return AgeClock::trusted(wall_ms);
         }
+
         let (mut state, mono_ms) = self.lock();
         let change = state.guard.observe(mono_ms, wall_ms);
         state.has_changed |= change.is_some();
         let clock = state.guard.age_clock(mono_ms, wall_ms);
         let has_doubts = state.guard.has_doubts();
         drop(state);
+
         match change {
             Some(ClockChange::Forward) => {
                 warn!("{}", record_doubt(&clock).unwrap_or_default());
@@ -178,6 +181,7 @@ impl ClockWatch {
         if !state.has_changed && !is_stopping && mono_ms - state.saved_ms < SAVE_EVERY_MS {
             return;
         }
+
         state.has_changed = false;
         state.saved_ms = mono_ms;
         let note = state.guard.to_note(mono_ms);

@@ -193,6 +193,7 @@ impl Worker {
         if waiting.requests.len() < MIN_WAITERS_TO_SWEEP.max(waiting.after_sweep * 2) {
             return;
         }
+
         // a client may ask for a wait of weeks, and disconnect
         waiting.requests.retain(|id, (request, due)| {
             let is_gone = request.reply.is_closed();
@@ -211,6 +212,7 @@ impl Worker {
         if waiting.deadlines.is_empty() {
             return;
         }
+
         let now = Instant::now();
         let before = waiting.requests.len();
         while waiting.next_deadline().is_some_and(|due| due <= now) {
@@ -219,6 +221,7 @@ impl Worker {
                 request.reply();
             }
         }
+
         if waiting.requests.len() < before {
             self.forget_dismissed_appends();
         }

@@ -120,12 +120,14 @@ pub(super) fn write_checkpoints(
             // A start that is in the first segment's name needs no entry.
             _ => (l.offsets.log_start > l.first_segment).then_some(l.offsets.log_start),
         };
+
         let offsets: Offsets =
             here.clone().filter_map(|l| Some((l.partition.clone(), of(l)?))).collect();
         if name == checkpoint::HIGH_WATERMARK {
             bytes += written.store_marks(dir, offsets)?;
             continue;
         }
+
         let key = (dir.to_owned(), name);
         // the file is not created while no log has been the sole member of its ISR
         let has_none = name == checkpoint::ALONE && offsets.is_empty();
@@ -248,6 +250,7 @@ pub(super) fn run_control_loop(
     let mut marks = again(settings.high_watermark_checkpoint_interval);
     let mut producers = again(settings.producer_expiration_check_interval);
     let mut crowd = again(Duration::from_secs(30));
+
     let mut room = if space.is_enabled() {
         Timer::new(Duration::ZERO, space::MAX_CHECK_INTERVAL)
     } else {
@@ -260,6 +263,7 @@ pub(super) fn run_control_loop(
     let mut retained = None;
     let mut written =
         Written { takers_of_notes: settings.notes_commits.then_some(shards), ..Written::default() };
+
     loop {
         let timers = [
             &retention,
@@ -398,6 +402,7 @@ pub(super) fn run_control_loop(
             if names.contains(&checkpoint::RECOVERY_POINT) {
                 fail_removed_logs(&logs, dirs, shards);
             }
+
             let mut bytes = 0;
             for dir in dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir)) {
                 match write_checkpoints(dir, &logs, &names, &mut written) {
@@ -414,9 +419,11 @@ pub(super) fn run_control_loop(
                     }
                 }
             }
+
             if names.contains(&checkpoint::ALONE) {
                 alone.on_written(Instant::now(), logs.len());
             }
+
             let pause = Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
             for timer in [&mut recovery, &mut starts, &mut marks] {
                 timer.postpone(now, pause);
@@ -452,6 +459,7 @@ fn fail_removed_logs(logs: &[LogCheckpoint], dirs: &Dirs, shards: &Shards) {
         let Some(dir) = log.dir.parent().filter(|dir| !dirs.has_failed(dir)) else {
             continue;
         };
+
         tracing::error!(
             "{} was removed by hand or by a program that empties folders (such as systemd-tmpfiles in /tmp): its records are lost. Delete topics with kafka-topics.sh --delete, and set log.dirs to a folder that no program cleans up",
             log.dir.display()

@@ -51,6 +51,7 @@ pub(super) fn advice_for(error: &io::Error) -> String {
         let command = Runner::of_this_process().open_files_command("NUMBER");
         return format!("a partition needs one open file or more, so raise their limit: {command}");
     }
+
     let advice = match error.kind() {
         io::ErrorKind::PermissionDenied => {
             let advice = Runner::of_this_process().folder_access_advice(Service::Kafka);
@@ -145,6 +146,7 @@ impl LogDirs {
             let real = path.canonicalize().unwrap_or_else(|_| path.clone());
             let name = std::path::absolute(path).unwrap_or_else(|_| real.clone());
             this.names.push((real, name));
+
             match added {
                 Ok(()) => {}
                 Err(StartError::Io(error)) => {
@@ -155,9 +157,11 @@ impl LogDirs {
                 Err(other) => return Err(other),
             }
         }
+
         if this.dirs.is_empty() && !failures.is_empty() {
             return Err(failures.swap_remove(0));
         }
+
         for failure in failures {
             tracing::error!("{failure}. The broker runs without it, and without its partitions");
         }
@@ -173,12 +177,14 @@ impl LogDirs {
                 path.display()
             )));
         }
+
         if [RESTORE_COPYING, RESTORE_COPIED].iter().any(|name| path.join(name).is_dir()) {
             return Err(StartError::Load(format!(
                 "{} has an unfinished restore. Run kafka-backup.sh --restore-logs again to finish it",
                 path.display()
             )));
         }
+
         let lock = lock(&path)?;
         let meta = match file::read_if_exists(&path.join(META))? {
             Some(bytes) => MetaProperties::parse(&path.join(META), &bytes)?,
@@ -267,6 +273,7 @@ impl LogDirs {
                 _ => Some(stored),
             }
         })?;
+
         match stored {
             Some(stored) if configured >= 0 && stored != configured => {
                 Err(StartError::OtherBroker { configured, stored })
@@ -302,6 +309,7 @@ impl LogDirs {
         let Some(stored) = self.cluster_id()?.filter(|stored| stored != cluster_id) else {
             return Ok(());
         };
+
         let partitions = self.partition_count();
         let since =
             self.paths().filter_map(|p| modified_ms(&p.join(META))).min().unwrap_or(i64::MAX);
@@ -400,6 +408,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
         .read(true)
         .write(true)
         .open(&path)?;
+
     let whole = libc::flock {
         l_type: libc::F_WRLCK as _,
         l_whence: libc::SEEK_SET as _,
@@ -407,6 +416,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
         l_len: 0,
         l_pid: 0,
     };
+
     match fcntl(&lock, FcntlArg::F_SETLK(&whole)) {
         Ok(_) => Ok(lock),
         Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {

@@ -72,6 +72,7 @@ impl Shards {
             self.send(shard, run).await?;
             answers.push(answer);
         }
+
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
             results.push(answer.await.map_err(|_| ShardGone)?);

@@ -127,25 +127,30 @@ impl Worker {
                 read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
+
             let result = partition.read(&mut read.item, tries.disk_access(), &mut budget);
             // the position of a follower may have committed records
             if partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());
             }
+
             if let Some(range) = result.as_ref().err().and_then(LogError::not_cached) {
                 cold.push(range.clone());
                 again.push(read);
                 continue;
             }
+
             let is_idle = partition.is_idle(&read.item, &result);
             if read.deliver(Found { result, is_idle }, &mut self.ready_fetches) {
                 partition.reads.push(read);
             }
         }
+
         if again.is_empty() {
             let waker = pending.and_then(PendingShard::finish);
             return self.ready_fetches.extend(waker);
         }
+
         let again = Command::Subscribe { reads: again, pending, tries: tries.incremented() };
         self.load_first(cold, again);
     }
@@ -166,11 +171,13 @@ impl Worker {
                 }
             }
         }
+
         self.concerned_reads = reads;
         // Sessions know of an append before its producer does: a fetch that follows the answer finds the records.
         for (reply, appended) in self.finished_appends.drain(..) {
             reply.send(appended);
         }
+
         // one answer has all partitions that were written together
         self.ready_fetches.drain(..).for_each(|fetch| fetch.wake());
     }

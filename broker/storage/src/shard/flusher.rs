@@ -65,6 +65,7 @@ fn run_flusher(inbox: mpsc::Receiver<DiskTask>, helpers: usize) {
                 }
             });
         }
+
         for task in inbox {
             match task {
                 DiskTask::Flush(task) if task.is_urgent && helpers > 0 => drop(urgent.send(task)),

@@ -50,6 +50,7 @@ pub(super) fn is_log(folder: &Path) -> io::Result<bool> {
     if folder.join(TOPIC_ID_FILE).exists() || folder.join(EPOCHS_FILE).exists() {
         return Ok(true);
     }
+
     let is_of_log = |name: &str| {
         parse_segment_name(name).is_some()
             || [TOPIC_ID_FILE, EPOCHS_FILE].iter().any(|file| name.starts_with(file))
@@ -172,6 +173,7 @@ fn visit_batches_from(
 ) -> io::Result<()> {
     const OFFSET_AND_LENGTH_BYTES: u64 = 12;
     const ATTRIBUTES_AND_DELTA_BYTES: i64 = 6;
+
     let mut file = File::open(path)?;
     let mut left = file.metadata()?.len().saturating_sub(position);
     file.seek(SeekFrom::Start(position))?;
@@ -179,6 +181,7 @@ fn visit_batches_from(
     let mut offset = [0; 8];
     let mut length = [0; 4];
     let mut rest = [0; 9];
+
     while left >= OFFSET_AND_LENGTH_BYTES + rest.len() as u64 {
         reader.read_exact(&mut offset)?;
         reader.read_exact(&mut length)?;
@@ -235,10 +238,12 @@ pub(super) fn has_records_of(log: &Path, copy: &Path) -> io::Result<bool> {
     if read_topic_id(log)?.zip(read_topic_id(copy)?).is_some_and(|(one, other)| one != other) {
         return Ok(false);
     }
+
     let segments = list_segments(log)?;
     let Some((_, path)) = segments.iter().rfind(|(base, _)| *base <= last.offset) else {
         return Ok(!segments.is_empty());
     };
+
     let mut is_found = false;
     visit_batches(path, |batch| {
         is_found = batch == last;

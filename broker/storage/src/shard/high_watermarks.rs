@@ -45,6 +45,7 @@ impl StoredMarks {
         if self.is_overdue(now) || !marks.keys().eq(self.in_file.keys()) {
             return None;
         }
+
         let mut changed = Vec::new();
         for ((partition, mark), in_file) in marks.iter().zip(self.in_file.values()) {
             if mark < in_file {
@@ -71,6 +72,7 @@ impl StoredMarks {
         let Some((shards, stamp)) = shards.zip(CheckpointStamp::read(dir)) else {
             return changed.is_empty();
         };
+
         changed.into_iter().all(|partition| {
             self.in_notes.insert(partition.clone(), marks[partition]);
             let noted = shards.blocking_run_on(partition, move |hosted| {

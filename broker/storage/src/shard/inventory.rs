@@ -106,6 +106,7 @@ impl Listing {
         let Some(text) = text.strip_prefix("version 1\n") else {
             return (listing, None);
         };
+
         let mut count = 0;
         for line in text.split_inclusive('\n') {
             if line.strip_suffix('\n').and_then(|line| listing.apply(line)).is_none() {
@@ -155,6 +156,7 @@ impl Listing {
         if let Some(cluster) = &self.cluster {
             let _ = writeln!(text, "cluster {cluster}");
         }
+
         let _ = writeln!(text, "run {}\nnext {}", self.run, self.next);
         text.extend(self.has.iter().map(|partition| line_for("has", partition)));
         text.extend(self.missing.iter().map(|partition| line_for("missing", partition)));
@@ -196,6 +198,7 @@ impl Disk {
             listing = Listing::default();
             lines = None;
         }
+
         // Apache's broker leaves the note of a restore where it is.
         listing.is_restored &= !facts.is_own;
         facts.is_own |= listing.broker.is_some();
@@ -207,6 +210,7 @@ impl Disk {
         let folders = folders.collect();
         let read = |name| checkpoint::read_offsets(&facts.path, name).ok()?.ok();
         let synced = read(checkpoint::RECOVERY_POINT).unwrap_or_default();
+
         // Apache's broker and earlier releases list their partitions only in the checkpoints.
         let committed = read(checkpoint::HIGH_WATERMARK).unwrap_or_default();
         for partition in synced.keys().chain(committed.keys()).filter(|_| facts.is_own) {
@@ -233,11 +237,13 @@ impl Disk {
         for line in text.lines() {
             self.listing.apply(line);
         }
+
         let needed = self.listing.has.len() + self.listing.missing.len() + self.listing.marks.len();
         let lines = self.lines.take().map(|lines| lines + text.lines().count());
         let Some(lines) = lines.filter(|lines| *lines <= needed + MAX_SPARE_LINES) else {
             return self.rewrite();
         };
+
         let mut file = OpenOptions::new().append(true).open(self.path())?;
         file.write_all(text.as_bytes())?;
         file.sync_data()?;
@@ -391,6 +397,7 @@ impl Inventory {
                 listed.insert(partition.clone());
             }
         }
+
         let mut marks_by_disk = vec![BTreeMap::new(); disks.len()];
         for (partition, mark) in marks {
             let at = disks.iter().position(|disk| disk.folders.contains(&partition)).unwrap_or(0);
@@ -398,6 +405,7 @@ impl Inventory {
                 marks.insert(partition, mark);
             }
         }
+
         for ((disk, missing), marks) in disks.iter_mut().zip(by_disk).zip(marks_by_disk) {
             let broker = Some(self.id);
             let has = disk.folders.clone();
@@ -406,6 +414,7 @@ impl Inventory {
             disk.facts.is_own = true;
             disk.facts.may_lack_records = false;
             disk.synced.clear();
+
             if disk.listing != settled || disk.lines.is_none() {
                 disk.listing = settled;
                 let result = disk.rewrite();
@@ -423,6 +432,7 @@ impl Inventory {
             if disks.iter().any(|disk| disk.folders.contains(partition)) {
                 continue;
             }
+
             let is_in = |disk: &Disk| disk.facts.path.join(partition.to_string()).is_dir();
             let Some(home) = disks.iter().position(is_in) else { continue };
             let was_missing = self.missing().remove(partition);

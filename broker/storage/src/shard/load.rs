@@ -112,6 +112,7 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
             }
         }
     }
+
     remove_replaced(&mut jobs, dirs)?;
     refuse_duplicates(&jobs)?;
     Ok((jobs, interrupted))
@@ -136,6 +137,7 @@ fn remove_replaced(jobs: &mut Vec<Job>, dirs: &Dirs) -> std::io::Result<()> {
             file::remove_if_exists(&job.dir.join(REPLACED_BY))?;
         }
     }
+
     jobs.retain(|job| !replaced.contains(&job.dir));
     Ok(())
 }
@@ -149,6 +151,7 @@ fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
     let Some((one, two)) = twice.first() else {
         return Ok(());
     };
+
     let more = match twice.len() - 1 {
         0 => String::new(),
         more => format!(", and {more} more partitions are there twice"),
@@ -187,12 +190,14 @@ fn jobs_for_dir(
         checkpoint::RECOVERY_POINT,
         "all its logs are recovered from their start",
     )?;
+
     let starts = read_checkpoint(dir, checkpoint::LOG_START, "logs start at their first segment")?;
     let marks = read_checkpoint(
         dir,
         checkpoint::HIGH_WATERMARK,
         "high watermarks start at the logs' start",
     )?;
+
     let stamp = CheckpointStamp::read(dir).filter(|_| !clean);
     let cleaned = read_checkpoint(dir, checkpoint::CLEANED, "all logs are compacted again")?;
     let alone = read_checkpoint(
@@ -200,6 +205,7 @@ fn jobs_for_dir(
         checkpoint::ALONE,
         "after a power cut, brokers that were in sync before this one was alone may lead",
     )?;
+
     for name in file::list(dir, true)? {
         let folder = dir.join(&name);
         match parse_dir(&name) {
@@ -218,6 +224,7 @@ fn jobs_for_dir(
                 let note = file::read_if_exists(&folder.join(REPLACED_BY))?;
                 let replaced_by = note.map(|by| String::from_utf8(by).unwrap_or_default().into());
                 let to_check = if clean { 0 } else { file::size_of_logs(&folder, recovery_point)? };
+
                 jobs.push(Job {
                     partition,
                     dir: folder,
@@ -249,6 +256,7 @@ fn jobs_for_dir(
             None => {}
         }
     }
+
     let found = jobs.len();
     let at = dir.display();
     match (found, clean) {
@@ -310,12 +318,14 @@ pub(super) fn load_all(
         let mut refused = refused.lock().unwrap_or_else(PoisonError::into_inner);
         refused.get_or_insert(error);
     };
+
     let work = |of_dir: &[Job], next: &AtomicUsize| {
         while let Some(job) = of_dir.get(next.fetch_add(1, Ordering::Relaxed)) {
             let log_dir = job.log_dir();
             if dirs.has_failed(log_dir) {
                 continue;
             }
+
             let began = Instant::now();
             let loaded = load_one(job, dirs, shards, config(&job.partition.topic), &|_| true);
             let done = finished.fetch_add(1, Ordering::Relaxed) + 1;
@@ -338,6 +348,7 @@ pub(super) fn load_all(
             }
         }
     };
+
     // those of one directory are next to each other
     let by_dir: Vec<&[Job]> = jobs.chunk_by(|a, b| a.dir.parent() == b.dir.parent()).collect();
     let nexts: Vec<AtomicUsize> = by_dir.iter().map(|_| AtomicUsize::new(0)).collect();
@@ -351,12 +362,14 @@ pub(super) fn load_all(
     if let Some(error) = refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
         return Err(error);
     }
+
     // what was loaded before its directory failed
     for dir in dirs.log_dirs.paths().filter(|dir| dirs.has_failed(dir)) {
         for sender in shards.senders() {
             let _ = sender.blocking_send(Command::FailDir(dir.to_owned()));
         }
     }
+
     tracing::info!("Loaded {} logs in {}ms", jobs.len(), millis_since(start));
     Ok((later, interrupted))
 }

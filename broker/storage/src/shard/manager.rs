@@ -128,10 +128,12 @@ impl LogManager {
             throttles,
         ));
         context.set_keeps_cuts(!settings.set_aside.is_off());
+
         let full = context.full.clone();
         if let Some(broker) = settings.broker_id {
             full.enable(broker);
         }
+
         let routes = Routes::new(log_dirs.paths().map(Path::to_owned).collect(), cores);
         let threads = Threads::start(THREADS, routes.thread_count(settings.io_threads))?;
         let mut senders = Vec::new();
@@ -147,6 +149,7 @@ impl LogManager {
             inline.extend(seat.map(|seat| super::runner::start(worker, commands, seat)));
             senders.push(sender);
         }
+
         let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
         let offline = log_dirs.offline().map(Path::to_owned).collect();
         let dirs = Arc::new(Dirs {
@@ -161,6 +164,7 @@ impl LogManager {
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
+
         let shards = Shards::new(senders, inline, routes, threads, flush_times, context);
         shards.context().scrubber.attach(&dirs, settings.scrub);
         let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;
@@ -169,6 +173,7 @@ impl LogManager {
             (job, config)
         });
         recovery::recover(later.collect(), &dirs, &shards, settings.recovery_threads)?;
+
         let threads = settings.move_threads.unwrap_or(dirs.log_dirs.count());
         let moves = Moves::new(shards.clone(), dirs.clone(), threads);
         let control = {
@@ -182,9 +187,11 @@ impl LogManager {
                 run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
             })?
         };
+
         shards.context().limiter.attach(&dirs, settings.min_free_bytes);
         spawn_follower_checks(&shards, settings.replica_lag_max)?;
         shards.configure_cleaner(settings.cleaner)?;
+
         for (partition, copy) in interrupted {
             if let Err(error) = moves.resume(&partition, copy) {
                 tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
@@ -228,10 +235,12 @@ impl LogManager {
     ) -> Result<(), MoveRefused> {
         let found = self.dirs.log_dirs.find(Path::new(dir));
         let to = found.ok_or(MoveRefused::NoDir)?.to_owned();
+
         // a partition may have other logs where a disk has failed
         if self.dirs.any_has_failed() {
             return Err(MoveRefused::Failed);
         }
+
         let name = partition.to_string();
         match self.dirs.dir_of(&name) {
             None => {
@@ -289,6 +298,7 @@ impl LogManager {
             run_blocking(move || dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new))
                 .await?
         };
+
         let dir = match prepared {
             Ok(dir) => dir,
             Err(e) => return Ok(Err(e)),
@@ -303,6 +313,7 @@ impl LogManager {
             whole: false,
             now_ms: now_ms(),
         };
+
         self.shards.routes().add(&partition, &dir);
         let shard = self.shards.shard_index(&partition);
         self.shards
@@ -350,10 +361,12 @@ impl LogManager {
         self.shards.cleaner().close();
         self.moves.close();
         self.shards.context().limiter.close();
+
         let _ = self.events.send(Event::Stop);
         if let Some(control) = self.control.take() {
             let _ = control.join();
         }
+
         self.shards.context().scrubber.close();
         let mut logs = query_shards(&self.shards, |reply| Command::Close { reply });
         logs.extend(self.shards.recovery().checkpoints());
@@ -361,6 +374,7 @@ impl LogManager {
         if let Some(flusher) = self.flusher.take() {
             let _ = flusher.join();
         }
+
         let alive = |dir: &&Path| !self.dirs.has_failed(dir);
         for dir in self.dirs.log_dirs.paths().filter(alive) {
             let sound = logs.iter().filter(|l| l.dir.parent() == Some(dir)).all(|l| l.sound);
@@ -377,6 +391,7 @@ impl LogManager {
                 ],
                 &mut Written::default(),
             );
+
             let marked = written.and_then(|_| {
                 if sound { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
             });
@@ -417,6 +432,7 @@ impl Dirs {
             None if !is_new && self.any_has_failed() => return Err(offline()),
             None => self.make_dir(name)?.ok_or_else(offline)?,
         };
+
         let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
             // A power cut may leave it empty. The records are more than their topic's id, which is known.
             tracing::warn!("{what}; it is written again");
@@ -451,6 +467,7 @@ impl Dirs {
                     is_future: false,
                 }
             });
+
             let coming = moving.iter().filter(|moving| moving.to == dir);
             let coming = coming.map(|moving| {
                 let end = ends.get(&moving.partition);
@@ -461,6 +478,7 @@ impl Dirs {
                     is_future: true,
                 }
             });
+
             LogDir {
                 name: self.log_dirs.configured_path(dir),
                 has_failed,
@@ -538,6 +556,7 @@ impl Dirs {
         let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) else {
             return Ok(());
         };
+
         let is_twin = |folder: &&PathBuf| {
             **folder != path && folder.as_os_str().eq_ignore_ascii_case(path.as_os_str())
         };
@@ -563,6 +582,7 @@ impl Dirs {
         if let Some(dir) = self.dir_of(name) {
             return Ok(Some(dir));
         }
+
         self.check_name_is_free(name)?;
         let preferred = self.preferred().remove(name);
         let preferred = preferred.filter(|dir| !self.has_failed(dir));
@@ -573,6 +593,7 @@ impl Dirs {
             if made.is_err() {
                 self.count(&dir, -1);
             }
+
             match made {
                 Ok(()) => {
                     self.folders().insert(dir.clone());

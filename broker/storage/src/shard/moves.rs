@@ -169,9 +169,11 @@ impl Moves {
                 end: 0,
             },
         };
+
         if let Some(former) = state.moves.insert(partition.clone(), entry) {
             self.0.discard_copy(partition, &former.folder, !former.is_inherited);
         }
+
         self.0.changed.notify_all();
         state.threads.retain(|thread| !thread.is_finished());
         if state.copying < self.0.most_threads {
@@ -228,6 +230,7 @@ impl Shared {
                 ),
                 Err(why) => tracing::info!("Log of {partition} is not moved to {place}: {why}"),
             }
+
             let mut state = self.lock();
             if state.moves.get(partition).is_some_and(|e| e.id == id) {
                 state.moves.remove(partition);
@@ -242,10 +245,12 @@ impl Shared {
             // the copy has become the log
             return;
         }
+
         let is_empty = folders::has_records(copy).is_ok_and(|has| !has);
         let has_source = self.dirs.usable_dir_of(partition).is_some();
         let from = copy.display();
         let log = copy.with_file_name(partition.to_string());
+
         // Premise: the copy is empty, or its source is on a working disk and has its records. Operators move logs off disks
         // that are about to fail, so the copy may be all that is left.
         let renamed = if is_empty || has_source && is_in_source {
@@ -294,6 +299,7 @@ impl Shared {
             }
             entry.folder.clone()
         };
+
         let is_in_source = folders::has_records_of(source, &found).unwrap_or(false);
         let mut state = self.lock();
         let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
@@ -366,10 +372,12 @@ impl Shared {
             }
             Err(why) => why,
         };
+
         if matches!(why, MoveError::Over) {
             // the next start finds the folder, and starts the move over
             return Err(why);
         }
+
         let is_readable = !matches!(why, MoveError::Source(_))
             && self.shards.blocking_run_on(partition, |hosted| hosted.log.check_usable()).is_ok();
         {
@@ -383,6 +391,7 @@ impl Shared {
                 why = MoveError::CalledOff;
             }
         }
+
         if let Some(source) = self.dirs.usable_dir_of(partition) {
             file::remove_if_exists(&source.join(REPLACED_BY))?;
         }
@@ -404,6 +413,7 @@ impl Shared {
                 self.pause(id, partition)?;
                 continue;
             }
+
             match self.read(partition, &copy) {
                 Ok(plan) if plan.diverging.is_none() && plan.len == 0 => {
                     let place = to.join(partition.to_string());
@@ -443,6 +453,7 @@ impl Shared {
                 let dir = log.dir().to_owned();
                 Ok((log.first_offset(), log.cleaned_to(), config, dir))
             });
+
             let is_there = || self.dirs.usable_dir_of(partition).is_some();
             match asked {
                 // it is just being opened
@@ -450,11 +461,13 @@ impl Shared {
                 asked => break asked?,
             }
         };
+
         let folder = &self.prepare_folder(id, partition, &source)?;
         // a move that was called off meanwhile has no folder, and gets none
         if let Ok(Some(topic_id)) = checkpoint::read_partition_metadata(&source)? {
             checkpoint::write_partition_metadata(folder, &topic_id)?;
         }
+
         let mut copy = Log::load(folder, empty_log_options(partition, config))?;
         copy.truncate_fully(start, now_ms())?;
         Ok((copy, cleaned_to))
@@ -475,6 +488,7 @@ impl Shared {
             near: None,
             min_one_batch: true,
         };
+
         let (reply, answer) = oneshot::channel();
         let command = Command::Read { items: vec![item], reply, tries: Tries::default() };
         self.shards.blocking_send(partition, command)?;
@@ -493,6 +507,7 @@ impl Shared {
         let source =
             self.shards.blocking_run_on(partition, |hosted| Ok(hosted.log.dir().to_owned()))?;
         crate::log::copy_cuts(&source, copy.dir())?;
+
         let text = to.display().to_string();
         file::write_atomically(&source.join(REPLACED_BY), text.as_bytes())?;
         let place = to.to_owned();
@@ -576,10 +591,12 @@ fn swap_on_shard(
         };
         copy.flush(now_ms())?;
     }
+
     // Premise: the copy has every record of the log on its disk, so the log's folder can be removed.
     if copy.log_end() != log.log_end() || has_diverged(log, &copy)? {
         return Ok(Replaced::NotYet(copy));
     }
+
     copy.inherit_state_from(log)?;
     // a log that was cut meanwhile is compacted to less
     copy.set_cleaned_to(cleaned_to.min(log.cleaned_to()));

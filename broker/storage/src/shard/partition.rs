@@ -113,6 +113,7 @@ impl Partition {
         let now_ms = self.context.now_ms();
         self.is_of_former_topic = false;
         self.record_idle_followers();
+
         match &mut self.role {
             Role::Leader(leader) => {
                 if epoch > leader.epoch() {
@@ -136,12 +137,14 @@ impl Partition {
                 }
             }
         }
+
         if assigned.replicas == [assigned.leader] {
             self.log.give_up_lost_start()?;
         }
         if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
             self.log.mark_sole_isr(epoch)?;
         }
+
         self.mark_changed();
         self.raise_high_watermark();
         Ok(())
@@ -206,6 +209,7 @@ impl Partition {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
+
         if leader.has_followers() {
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
@@ -214,6 +218,7 @@ impl Partition {
                 return;
             }
         }
+
         debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
         if to > self.log.high_watermark() {
             self.context.note_commit();
@@ -255,12 +260,14 @@ impl Partition {
             }
             AppendCondition::LedSince(_) | AppendCondition::Nothing => {}
         }
+
         if origin == Origin::Client {
             self.check_room_for_producers()?;
         }
         if needs_all {
             self.check_in_sync()?;
         }
+
         self.context.limiter.count_append(item.records.len());
         match item.checked.take() {
             Some(checked) => {
@@ -290,6 +297,7 @@ impl Partition {
         let Some(shortage) = self.isr_status().filter(|s| s.in_sync < s.least) else {
             return Ok(());
         };
+
         let InSync { replicas, in_sync, least } = shortage;
         let now_ms = self.context.now_ms();
         let logged = self.shortage_logged_ms;
@@ -301,6 +309,7 @@ impl Partition {
                 self.name
             );
         }
+
         Err(LogError::NotEnoughReplicas {
             partition: self.name.to_string(),
             replicas,
@@ -389,6 +398,7 @@ impl Partition {
         if !self.is_served() {
             return Err(self.not_here_error());
         }
+
         self.check_epoch(leader_epoch, epoch)?;
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
@@ -399,15 +409,18 @@ impl Partition {
         if first < end.min(high_watermark) {
             self.log.note_catch_up(first);
         }
+
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
             return Ok(end);
         }
+
         self.grown = true;
         if high_watermark > self.log.high_watermark() {
             self.context.note_commit();
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
+
         let leaders_start = LeadersStart { offset: log_start, end_offset: high_watermark };
         self.log.follow_start(leaders_start, self.has_room(), now_ms)?;
         self.context.limiter.count_append(records.len());
@@ -476,15 +489,18 @@ impl Partition {
         let is_consumer = item.isolation != Isolation::LogEnd;
         let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
         self.check_reader(item.leader_epoch, any_replica)?;
+
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
             let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {
                 return Ok(ReadPlan { nearest, ..self.log.empty_plan(item.isolation) });
             }
         }
+
         if mutants::is_active(Mutant::CountDiverging) && item.follower.is_some() {
             self.record_follower(item)?;
         }
+
         let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
         if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
@@ -495,6 +511,7 @@ impl Partition {
                 return Ok(ReadPlan { diverging, ..self.log.empty_plan(item.isolation) });
             }
         }
+
         if let Some(fetch) = item.follower {
             self.record_follower(item)?;
             let is_there = (self.log.log_start()..=self.log.log_end()).contains(&item.offset);
@@ -502,6 +519,7 @@ impl Partition {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
+
         let ReadItem { offset, max_bytes, isolation, .. } = *item;
         let limits = ReadLimits { offset, max_bytes, isolation, disk, budget };
         let mut plan = self.log.read_within(limits, item.min_one_batch)?;
@@ -528,16 +546,19 @@ impl Partition {
         let Some(fetch) = item.follower.as_mut().filter(|fetch| !fetch.is_recorded) else {
             return Ok(());
         };
+
         let end = self.log.log_end();
         if !(self.log.log_start()..=end).contains(&item.offset) {
             return Ok(()); // the read gives the error
         }
+
         fetch.is_recorded = true;
         let position = fetch.position(item.offset, item.max_bytes);
         let room = (!position.has_room).then(|| self.room_inputs());
         let Role::Leader(leader) = &mut self.role else {
             return Ok(());
         };
+
         let live = self.context.live.load();
         let inputs = lag_inputs(&self.context, &live);
         if let Err(stranger) = leader.record_fetch(&position, end, inputs.now_ms) {
@@ -548,6 +569,7 @@ impl Partition {
                 is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
             });
         }
+
         let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
             Some(room) => leader.propose_full_shrink(&room, inputs.now_ms),
             None => leader.propose_expand(position.replica, self.log.high_watermark(), &inputs),
@@ -564,6 +586,7 @@ impl Partition {
         if !self.is_served() {
             return false;
         }
+
         let room = self.room_inputs();
         let Role::Leader(leader) = &mut self.role else {
             return false;
@@ -571,12 +594,14 @@ impl Partition {
         if !leader.has_followers() {
             return false;
         }
+
         let live = self.context.live.load();
         let inputs = lag_inputs(&self.context, &live);
         leader.discount_pause(pause_ms, inputs.now_ms);
         let leave = leader.propose_shrink(self.log.log_end(), &inputs);
         let leave = leave.or_else(|| leader.propose_full_shrink(&room, inputs.now_ms));
         self.context.send_isr_change(&self.name, leave);
+
         // one that was about to join may have held it back
         self.raise_high_watermark();
         true
@@ -635,11 +660,13 @@ impl Partition {
                 (found, isolation)
             }
         };
+
         let bound = self.visible_end(isolation);
         // a deferred search cannot check this afterwards
         if matches!(found, Err(LogError::DeferredSearch(_))) {
             self.check_settled(isolation)?;
         }
+
         let found = found.map_err(|e| e.with_search_bound(bound))?;
         let found = found.filter(|found| found.offset < bound);
         if found.is_none() {

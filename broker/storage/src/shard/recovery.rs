@@ -134,6 +134,7 @@ impl Recovery {
         let Some(log) = state.logs.get_mut(partition) else {
             return false;
         };
+
         log.to_check = log.to_check.saturating_sub(bytes);
         let goes_on = !log.is_unwanted;
         if state.logged_at.elapsed() >= PROGRESS_LOG_INTERVAL {
@@ -203,9 +204,11 @@ pub(super) fn recover(
         let queue = by_dir.entry(job.log_dir().to_owned()).or_default();
         queue.push_back((job, config));
     }
+
     if by_dir.is_empty() {
         return Ok(());
     }
+
     {
         let state = recovery.lock();
         tracing::warn!(
@@ -215,6 +218,7 @@ pub(super) fn recover(
             megabytes(state.logs.values())
         );
     }
+
     for queue in by_dir.into_values() {
         let count = threads.clamp(1, queue.len());
         let queue: Queue = Arc::new(Mutex::new(queue));
@@ -250,6 +254,7 @@ fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bo
     if dirs.has_failed(log_dir) {
         return true;
     }
+
     let began = Instant::now();
     let observer = |bytes| recovery.record_progress(&job.partition, bytes);
     match load_one(job, dirs, shards, config, &observer) {

@@ -33,6 +33,7 @@ fn remove_deleted_folder(dir: &Path) {
         tracing::error!("{} is not the folder of a deleted log, so it stays", dir.display());
         return;
     }
+
     let target = std::fs::read_link(dir).ok();
     match (file::remove_dir(dir), target) {
         (Ok(()), None) => tracing::info!("Deleted log directory {}", dir.display()),

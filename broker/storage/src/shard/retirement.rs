@@ -138,11 +138,13 @@ impl LogManager {
         shards.recovery().cancel(partition).await;
         self.dirs.loaded().remove(partition);
         self.dirs.starts().remove(partition);
+
         let (reply, answer) = oneshot::channel();
         let evict = Command::Evict { partition: partition.clone(), reply };
         shards.send(shards.shard_index(partition), evict).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
         shards.routes().remove(partition);
+
         let dirs = self.dirs.clone();
         let partition = partition.clone();
         run_blocking(move || {
@@ -159,6 +161,7 @@ impl LogManager {
                 // an earlier caller may have been cancelled after the log was closed, and before its folder was renamed
                 None => dirs.usable_dir_of(&partition),
             };
+
             match folder {
                 Some(folder) => Ok(dirs.retire_folder(&partition, &folder, fate)?),
                 // it may lie where the disk has failed, and would be back with it
@@ -206,6 +209,7 @@ impl Dirs {
         if !self.folders().contains(folder) {
             return Ok(None);
         }
+
         let to = folder.with_file_name(match fate {
             Fate::Deleted | Fate::Moved => delete_name(partition),
             Fate::SetAside => {
@@ -213,10 +217,12 @@ impl Dirs {
                 stray_name(partition, topic_id.as_deref())
             }
         });
+
         if fate == Fate::SetAside {
             // the latest log of a topic gets the name by which it is found again
             file::rename_if_exists(&to, &to.with_file_name(stray_name(partition, None)))?;
         }
+
         let is_renamed = file::rename_if_exists(folder, &to)?;
         if self.folders().remove(folder) {
             self.count(folder, -1);

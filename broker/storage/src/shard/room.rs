@@ -88,6 +88,7 @@ impl Partition {
                 }
             }
         }
+
         // an answer has records only for its first partition
         let is_behind = !records.is_empty() || high_watermark > self.log.log_end();
         if is_behind && !self.room.is_behind() {
@@ -115,10 +116,12 @@ impl Partition {
                 } else if successors.len() < min_isr {
                     successors.clear();
                 }
+
                 // an offer without successors finds out whether the last one was written
                 if successors.is_empty() && !self.room.is_handing_over {
                     return None;
                 }
+
                 if has_room && !successors.is_empty() {
                     Withdrawal::Damaged { epoch: leader.epoch(), successors }
                 } else {
@@ -133,9 +136,11 @@ impl Partition {
             }
             Role::Unknown => return None,
         };
+
         if !self.room.is_handing_over {
             self.room.is_handover_for_damage = has_room;
         }
+
         self.room.is_handing_over = true;
         Some(offer)
     }

@@ -122,6 +122,7 @@ impl Runner {
                     return Poll::Pending;
                 }
             };
+
             match leave {
                 Some(Leave::Ended) => *guard = None,
                 Some(moves) => return Poll::Ready(moves),
@@ -142,6 +143,7 @@ fn run_batch(
         if !matches!(command, Command::Append { .. }) {
             worker.write_staged();
         }
+
         match command {
             Command::Move(seat) => moves_to = Some(seat),
             Command::Close { reply } => {
@@ -152,10 +154,12 @@ fn run_batch(
         }
         worker.wake_waiters();
     }
+
     // what has come meanwhile is written with it
     if inbox.is_empty() || moves_to.is_some() {
         worker.write_staged();
     }
+
     let seat = moves_to?;
     worker.seat = Some(seat.clone());
     Some(Leave::MoveTo(seat))

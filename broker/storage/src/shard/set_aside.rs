@@ -66,6 +66,7 @@ fn choose(
     cuts.sort_by_key(|one| {
         (!one.cut.is_committed(), one.age_ms, Reverse((one.cut.time_ms, one.cut.number)))
     });
+
     let mut bytes = 0;
     let mut chosen = Vec::new();
     for one in cuts {
@@ -120,9 +121,11 @@ impl Expiry {
             if !folder.join(FOLDER).exists() {
                 continue;
             }
+
             // left by a crash, if it is there
             let _ = file::remove_dir(&folder.join(FOLDER).join(REMOVED));
             let cuts = set_aside::list_truncations(&folder)?;
+
             // Other cuts may be as large as a log, and must give way to the records that replace them.
             let is_precious = |cut: &Cut| cut.is_committed() && cut.cause() == Cause::Truncation;
             let newest_ms = cuts.iter().rfind(|cut| is_precious(cut)).map(|cut| cut.time_ms);
@@ -136,9 +139,11 @@ impl Expiry {
                 });
             }
         }
+
         if candidates.is_empty() {
             return Ok(());
         }
+
         let max_bytes = match self.limits.max_bytes {
             Some(0) => u64::MAX,
             Some(bytes) => bytes,
@@ -171,6 +176,7 @@ fn remove(Candidate { partition, cut, .. }: &Candidate, why: &str) -> io::Result
         Ok(false) => return Ok(()),
         Err(_) => file::remove_dir(&cut.path)?,
     }
+
     let sentence = format!(
         "Removed the {} of {partition} ({}) that were set aside in {}: {why}.",
         cut.describe_offsets(),
@@ -203,6 +209,7 @@ impl SetAsideWatch {
         if Arc::strong_count(&self.expiry) > 1 {
             return;
         }
+
         let online = dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir));
         let online: Vec<_> = online.map(|dir| (dir.to_owned(), dirs.full.contains(dir))).collect();
         let expiry = self.expiry.clone();
@@ -212,6 +219,7 @@ impl SetAsideWatch {
                 expiry.run(&online, uptime_ms);
             }
         };
+
         // without a thread the next pass does the work
         let _ = std::thread::Builder::new().name("log-set-aside".into()).spawn(pass);
     }

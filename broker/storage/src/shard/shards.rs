@@ -370,6 +370,7 @@ impl Shards {
             }
             Ok(answer)
         };
+
         let pending = PendingAppend(if let [only] = &items[..] {
             AppendParts::OneShard(submit(self.shard_index(&only.partition), items)?)
         } else {
@@ -378,6 +379,7 @@ impl Shards {
             let parts = parts.map(|(shard, at, items)| Ok((at, submit(shard, items)?)));
             AppendParts::Several(count, parts.collect::<Result<_, _>>()?)
         });
+
         Ok(if commands.is_empty() {
             Submitted::Queued(pending)
         } else {

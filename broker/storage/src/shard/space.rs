@@ -137,6 +137,7 @@ impl SpaceWatch {
             let Ok(volume) = Volume::read(dir) else {
                 continue;
             };
+
             self.update(dir, &volume, volume.shortage(self.min_free), now);
             let watched = self.dirs.entry(dir.to_owned()).or_default();
             let last = watched.last_check.replace((now, volume.free_bytes));
@@ -155,6 +156,7 @@ impl SpaceWatch {
         if !state.update(found, now) {
             return;
         }
+
         match state.shortage() {
             Some(shortage) => {
                 let message = disk_full_message(dir, volume, shortage, self.min_free);
@@ -166,6 +168,7 @@ impl SpaceWatch {
                 format_megabytes(volume.free_bytes)
             ),
         }
+
         let name = dir.display();
         let free = format_megabytes(volume.free_bytes);
         let sentence = match state.shortage() {
@@ -175,6 +178,7 @@ impl SpaceWatch {
             None => format!("The disk of {name} has room again: {free} are free."),
         };
         history::record(Event::new(Kind::Disk, &sentence));
+
         let full = self
             .dirs
             .iter()
@@ -208,6 +212,7 @@ fn disk_full_message(
         Some(Shortage::BytesAndInodes(_)) => format!("{space} and {inodes} inodes, and {shortage}"),
         None => format!("a write found no room although {space}; within any quota, {shortage}"),
     };
+
     format!(
         "The disk of {} is full ({found}): other replicas take over where enough of them have room. Producers of the other \
          partitions are refused (NOT_ENOUGH_REPLICAS), while consumers and retention continue. Remove other files from that \

@@ -130,6 +130,7 @@ impl Subscription {
                 slot.ticket = 0;
             }
         }
+
         state.last_round += 1;
         let previous = state.round.replace(OpenRound {
             found: Vec::new(),
@@ -140,6 +141,7 @@ impl Subscription {
             is_shard_gone: false,
             waker: None,
         });
+
         let round = Round {
             subscription: self.clone(),
             number: state.last_round,
@@ -180,6 +182,7 @@ impl Round {
         let Some(round) = state.round(self.number) else {
             return Vec::new();
         };
+
         round.min_bytes = min_bytes;
         round.is_satisfied |= round.bytes >= min_bytes;
         subscription.fetched_ms.store(now_ms, Ordering::Relaxed);
@@ -187,6 +190,7 @@ impl Round {
             if state.slots.len() <= slot {
                 state.slots.resize(slot + 1, SlotState::default());
             }
+
             state.last_ticket += 1;
             let ticket = state.last_ticket;
             let slots: &mut [SlotState] = &mut state.slots;
@@ -245,12 +249,14 @@ impl Round {
             // a later request of the session has replaced this one
             return Poll::Ready(Ok(Vec::new()));
         };
+
         if !round.is_ready() {
             if !(round.waker.as_ref()).is_some_and(|waker| waker.will_wake(cx.waker())) {
                 round.waker = Some(cx.waker().clone());
             }
             return Poll::Pending;
         }
+
         let round = state.round.take().filter(|round| !round.is_shard_gone);
         Poll::Ready(round.map(|round| round.found).ok_or(ShardGone))
     }
@@ -337,15 +343,18 @@ impl StandingRead {
         let Some(subscription) = self.subscription.upgrade() else {
             return false;
         };
+
         let mut state = subscription.lock();
         if !state.is_awaited(self) {
             return false;
         }
+
         let State { slots, round, .. } = &mut *state;
         let Some(round) = round else { return false };
         self.is_idle = found.is_idle;
         round.bytes += found.bytes();
         round.is_satisfied |= found.is_urgent();
+
         let position = &mut slots[self.slot].position;
         match round.found.get_mut(*position) {
             Some((slot, previous)) if *slot == self.slot => {
@@ -356,8 +365,10 @@ impl StandingRead {
                 round.found.push((self.slot, found));
             }
         }
+
         round.is_satisfied |= round.bytes >= round.min_bytes;
         ready.extend(round.waker_if_ready());
+
         // the next request reads a partition that is not idle in any case
         self.is_idle || !round.is_satisfied
     }

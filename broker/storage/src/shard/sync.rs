@@ -61,6 +61,7 @@ impl Shards {
             let result = run.await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
             Ok(Some((ticket, result)))
         });
+
         let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
         let mut synced = Vec::new();
         let mut reports = Vec::new();
@@ -69,6 +70,7 @@ impl Shards {
                 reports.extend(run.map(|run| (at, (partition, run))));
             }));
         }
+
         let (places, items): (Vec<usize>, Vec<_>) = reports.into_iter().unzip();
         let reported = self.run_on_each(items, |partition, (ticket, result)| {
             partition.log.on_flush_done(ticket, result, now_ms())

@@ -137,6 +137,7 @@ impl Throttle {
         if self.topics.load().get(topic) == throttled.as_ref() {
             return;
         }
+
         self.topics.rcu(|topics| {
             let mut topics = SharedMap::clone(topics);
             if let Some(throttled) = &throttled {

@@ -130,6 +130,7 @@ impl Worker {
                     self.repeat_reads(&mut reads);
                     Box::new(evicted.log)
                 });
+
                 let _ = reply.send(log);
                 // the room of thousands that were deleted together is given back
                 if self.partitions.len() < self.partitions.capacity() / 8 {
@@ -233,6 +234,7 @@ impl Worker {
         let every_ms = self.context.max_lag_ms / 8;
         let late_ms = now_ms - self.followers_checked_ms.unwrap_or(now_ms) - every_ms;
         self.followers_checked_ms = Some(now_ms);
+
         let pause_ms = if late_ms > every_ms { late_ms } else { 0 };
         self.context.report_pause(pause_ms);
         for partition in self.partitions.values_mut() {
@@ -276,6 +278,7 @@ impl Worker {
                 None => Err(not_here_error(partition)),
             });
         }
+
         self.trim_scratch();
         match require_cached(found) {
             Ok(found) => {
@@ -316,6 +319,7 @@ impl Worker {
         let Some(hosted) = self.partitions.get_mut(partition) else {
             return work(Err(not_here_error(partition)));
         };
+
         let before = hosted.log.offsets().recovery_point;
         // `work` answers its caller, whose next fetch has to see the change
         hosted.announce_change();
@@ -324,6 +328,7 @@ impl Worker {
             // Truncated: recovery must not trust what the checkpoint still has.
             let _ = self.events.send(Event::CheckpointRecoveryPoints);
         }
+
         hosted.mark_changed();
         send_files_to_delete(&mut hosted.log, &self.events);
         finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
@@ -388,6 +393,7 @@ impl Worker {
             if hosted.log.is_poisoned() {
                 continue;
             }
+
             let before = hosted.log.offsets();
             // A bad partition is set aside, not the thread.
             if let Err(e) = act(hosted) {
@@ -396,6 +402,7 @@ impl Worker {
             if hosted.log.offsets() != before {
                 hosted.mark_changed();
             }
+
             send_files_to_delete(&mut hosted.log, &self.events);
             finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
         }
@@ -443,6 +450,7 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
             let _ = events.send(Event::DirFailed(dir.to_owned()));
         }
     }
+
     if hosted.log.is_disk_full() && !hosted.lack_reported {
         hosted.lack_reported = true;
         hosted.room.on_failed_write();
@@ -483,6 +491,7 @@ pub(super) fn finish_operation(
             );
         }
     }
+
     if let Some(range) = hosted.log.take_write_back() {
         // without the flusher the system writes it in its own time
         let _ = flusher.send(DiskTask::WriteBack(range));

@@ -116,9 +116,11 @@ impl JavaRegex {
             let Some(all) = groups.get(0) else {
                 break;
             };
+
             out.push_str(&text[copied..all.start()]);
             expand_replacement(&groups, replacement, &mut out);
             copied = all.end();
+
             // An empty match right behind another counts, unlike elsewhere.
             from = copied;
             if all.start() == copied {
@@ -128,6 +130,7 @@ impl JavaRegex {
                 from += next.len_utf8();
             }
         }
+
         out.push_str(&text[copied..]);
         out
     }
@@ -154,6 +157,7 @@ fn expand_replacement(groups: &Captures<'_, str>, replacement: &str, out: &mut S
                     rest = after.chars();
                     continue;
                 }
+
                 let digits = rest.as_str();
                 let digits = digits.bytes().take_while(u8::is_ascii_digit).count();
                 // As many digits belong to the number as leave it one of a group.
@@ -166,6 +170,7 @@ fn expand_replacement(groups: &Captures<'_, str>, replacement: &str, out: &mut S
                     out.push('$');
                     continue;
                 };
+
                 out.push_str(groups.get(number).map_or("", |group| group.as_str()));
                 rest = rest.as_str()[digits..].chars();
             }
@@ -196,6 +201,7 @@ fn translate_classes(pattern: &str) -> String {
         };
         rest = &rest[length..];
     }
+
     out.push_str(rest);
     out
 }

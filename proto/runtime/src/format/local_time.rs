@@ -61,6 +61,7 @@ impl LocalTime {
         let info = zone.to_offset_info(moment);
         let local = info.offset().to_datetime(moment);
         let small = |value: i8| u8::try_from(value).unwrap_or_default();
+
         Self {
             year: local.year().into(),
             month: small(local.month()),

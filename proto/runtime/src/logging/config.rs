@@ -129,12 +129,14 @@ impl LogConfig {
         if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
             return Ok(config);
         }
+
         let file: File = serde_yaml::from_str(text).map_err(|error| parse_error(&error))?;
         for (target, Scalar(name)) in file.levels {
             let level = parse_level(&name)
                 .map_err(|why| invalid_value_error(text, &["levels", &target], &name, why));
             config.targets.push((current_target(target), level?));
         }
+
         config.targets.sort_by_key(|(target, _)| std::cmp::Reverse(target.len()));
         for (key, Scalar(value)) in &file.others {
             config.set(key, value).map_err(|why| invalid_value_error(text, &[key], value, why))?;
@@ -230,10 +232,12 @@ fn invalid_value_error(yaml: &str, keys: &[&str], value: &str, why: &str) -> Con
         let rest = text.strip_prefix(key);
         rest.is_some_and(|rest| rest.trim_start_matches(['"', '\'', ' ']).starts_with(':'))
     };
+
     let mut line = None;
     for key in keys {
         line = lines.find(|(_, text)| is(text, key)).map(|(at, _)| at + 1);
     }
+
     let key = keys.join(".");
     ConfigError { line, why: format!("{key}: {value} {why}") }
 }

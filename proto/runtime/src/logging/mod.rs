@@ -67,6 +67,7 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
         ),
         None => None,
     };
+
     let levels = Arc::new(RwLock::new(config.clone()));
     let is_unattended = file.is_some() && std::env::var_os(IN_BACKGROUND).is_some();
     let console = console_mode(config.console, is_unattended);
@@ -74,6 +75,7 @@ pub fn init(config: &LogConfig, file: Option<&Path>, pattern: Pattern) -> Result
     let _ = QUEUE.set(lines.queue.clone());
     let subscriber = tracing_subscriber::registry().with(lines);
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
+
     let written = config.clone();
     let _ = LEVELS.set(Levels { now: levels, written });
     Ok(())
@@ -170,6 +172,7 @@ fn write_out(line: &Line, file: Option<&mut RotatingFile>) {
     if line.is_for_console {
         let _ = std::io::stdout().lock().write_all(line.text.as_bytes());
     }
+
     let Some(file) = file else { return };
     if let Err(error) = file.write(line.text.as_bytes()) {
         // If this fails too (both are on a full disk), the server still continues.
@@ -247,6 +250,7 @@ fn write_line(
             write!(line, " ({})", logger(&published_name(metadata.target())))?;
         }
     }
+
     line.push('\n');
     Ok(())
 }
@@ -267,6 +271,7 @@ impl Visit for Fields<'_> {
             "message" => write!(self.0, "{value:?}"),
             name => write!(self.0, " {name}={value:?}"),
         };
+
         if let Cow::Owned(shown) = without_hidden(&self.0[start..]) {
             self.0.replace_range(start.., &shown);
         }

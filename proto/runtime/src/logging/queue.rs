@@ -64,6 +64,7 @@ impl LineQueue {
         let dropped = std::mem::take(&mut state.dropped);
         state.bytes = 0;
         drop(state);
+
         let begun = Instant::now();
         write(&lines, dropped);
         let mut state = self.lock();
@@ -78,10 +79,12 @@ impl LineQueue {
             state.dropped += 1;
             return;
         }
+
         state.bytes += line.text.len();
         state.lines.push(line);
         state.queued += 1;
         self.has_lines.notify_one();
+
         if !state.is_slow {
             let number = state.queued;
             let mut state = self.wait_for(state, MAX_WAIT);

@@ -22,6 +22,7 @@ impl RotatingFile {
         if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
             std::fs::create_dir_all(dir)?;
         }
+
         let file = append(path)?;
         Ok(Self {
             len: file.metadata()?.len(),
@@ -49,6 +50,7 @@ impl RotatingFile {
                 self.len = 0;
             }
         }
+
         match self.write_line(line) {
             Ok(()) => {
                 self.len += size;
@@ -82,9 +84,11 @@ impl RotatingFile {
                 _ => {}
             }
         }
+
         if self.max_files == 0 {
             std::fs::remove_file(&self.path)?;
         }
+
         self.file = append(&self.path)?;
         self.len = self.file.metadata()?.len();
         Ok(())

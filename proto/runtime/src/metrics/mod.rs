@@ -122,6 +122,7 @@ impl Summary {
         let Some(buckets) = &self.buckets else {
             return 0;
         };
+
         let total: u64 = buckets.iter().map(|n| u64::from(*n)).sum();
         let wanted = ((total as f64 * rank).ceil() as u64).clamp(1, total.max(1));
         let mut seen = 0;
@@ -212,6 +213,7 @@ impl Recent {
         let number = now_ms / WINDOW_MS + 1;
         let windows = self.windows.get_or_init(Box::default);
         let window = &windows[usize::from(number % 2 == 1)];
+
         // the first thread resets the window; a value that others add meanwhile may get lost
         if window.number.load(Ordering::Relaxed) != number
             && window.number.swap(number, Ordering::Relaxed) != number

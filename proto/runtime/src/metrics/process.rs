@@ -57,6 +57,7 @@ impl Usage {
             "Total user and system CPU time spent in seconds.",
             self.cpu_seconds,
         ));
+
         for (name, help, value) in [
             (
                 "process_start_time_seconds",
@@ -81,6 +82,7 @@ impl Usage {
             .lines()
             .find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok())
             .unwrap_or(0.0);
+
         Self {
             cpu_seconds: cpu_seconds(&fields),
             virtual_bytes: field(20),

@@ -91,6 +91,7 @@ pub fn listen(address: SocketAddr, options: &Options) -> io::Result<TcpListener>
     if address.is_ipv6() {
         socket.set_only_v6(!address.ip().is_unspecified())?;
     }
+
     socket.set_reuse_address(true)?;
     if let Some(bytes) = options.receive_buffer {
         // before listen: the window scale is fixed when a connection is set up
@@ -99,6 +100,7 @@ pub fn listen(address: SocketAddr, options: &Options) -> io::Result<TcpListener>
     if let Some(bytes) = options.send_buffer {
         socket.set_send_buffer_size(bytes)?;
     }
+
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(options.backlog)?;

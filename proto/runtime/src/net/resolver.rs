@@ -45,20 +45,24 @@ pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// seconds, so that a caller that gave up finds it at its next try.
 pub async fn look_up_name(address: IpAddr) -> Option<String> {
     static LOOKUPS: Mutex<BTreeMap<IpAddr, NameAnswer>> = Mutex::new(BTreeMap::new());
+
     let mut answer = {
         let mut lookups = LOOKUPS.lock().unwrap_or_else(PoisonError::into_inner);
         lookups.retain(|_, answer| {
             let answer = answer.borrow();
             answer.as_ref().is_none_or(|(_, at)| at.elapsed() < NAME_LIFETIME)
         });
+
         if !lookups.contains_key(&address) {
             let pending = lookups.values().filter(|answer| answer.borrow().is_none());
             if pending.count() >= MAX_REVERSE_LOOKUPS {
                 return None;
             }
+
             if lookups.len() >= MAX_NAMES {
                 lookups.retain(|_, answer| answer.borrow().is_none());
             }
+
             let (sender, answer) = watch::channel(None);
             let thread = std::thread::Builder::new().name("names".to_owned());
             let ask = move || sender.send_replace(Some((confirmed_name(address), Instant::now())));
@@ -95,6 +99,7 @@ impl Resolver {
         if let Ok(ip) = host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, port)]);
         }
+
         let (last, mut answer) = self.start_lookup(host)?;
         let answered = async {
             match answer.wait_for(Option::is_some).await.as_deref() {
@@ -109,6 +114,7 @@ impl Resolver {
                 _ => Ok(last),
             },
         };
+
         let found = found.map_err(|(kind, why)| io::Error::new(kind, why))?;
         let with_port = found.iter().map(|address| {
             let mut address = *address;
@@ -132,6 +138,7 @@ impl Resolver {
             };
             names.remove(&oldest);
         }
+
         let name = names.entry(host.to_owned()).or_insert_with(|| Name {
             last: None,
             pending: None,
@@ -142,9 +149,11 @@ impl Resolver {
         if let Some(pending) = &name.pending {
             return Ok((name.last.clone(), pending.clone()));
         }
+
         let (sender, answer) = watch::channel(None);
         let this = self.clone();
         let looked_up = host.to_owned();
+
         // A thread of its own: the runtime's would keep others waiting, and its end.
         let thread = std::thread::Builder::new().name("names".to_owned());
         thread.spawn(move || {
@@ -167,6 +176,7 @@ impl Resolver {
         let Some(name) = names.get_mut(host) else {
             return;
         };
+
         name.pending = None;
         let was_failing = std::mem::replace(&mut name.is_failing, found.is_err());
         match (found, &name.last) {

@@ -61,10 +61,12 @@ pub fn configure_trimming() {
     {
         return;
     }
+
     let mut arguments = std::env::args_os();
     let (Some(name), Ok(program)) = (arguments.next(), std::env::current_exe()) else {
         return;
     };
+
     let mut anew = Command::new(program);
     // comes back only where that fails, and then this one continues
     let _ = anew.arg0(name).args(arguments).envs(SETTINGS).exec();

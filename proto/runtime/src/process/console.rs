@@ -58,6 +58,7 @@ impl<R: Read> Read for Piped<R> {
                 self.has_ended = true;
             }
         }
+
         let size = (&self.ready[self.read..]).read(out)?;
         self.read += size;
         Ok(size)

@@ -13,6 +13,7 @@ use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 /// same, as Java does, and a warning says once what a power cut may take.
 pub fn sync(dir: &Path) -> io::Result<()> {
     static WARNED: AtomicBool = AtomicBool::new(false);
+
     match File::open(dir)?.sync_all() {
         Err(error) if matches!(error.raw_os_error(), Some(EINVAL | EOPNOTSUPP)) => {
             if !WARNED.swap(true, Ordering::Relaxed) {

@@ -60,6 +60,7 @@ fn expand_files(options: &str) -> std::io::Result<String> {
         });
         std::io::Result::Ok(words.collect::<std::io::Result<Vec<String>>>()?.join(" "))
     };
+
     // A file of the first kind may name one of the second.
     expand(&expand(options, "@")?, "-XX:VMOptionsFile=")
 }

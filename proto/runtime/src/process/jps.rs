@@ -37,10 +37,12 @@ fn register_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
     let _ = fs::remove_file(&path);
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(0o600);
+
     let file = options.custom_flags(libc::O_NOFOLLOW).open(&path)?;
     let mut lock = Flock::lock(file, FlockArg::LockExclusiveNonblock)
         .map_err(|(_, error)| io::Error::from(error))?;
     let mut data = encode_perf_data(command);
+
     // `jps` maps whole pages, and takes nothing else
     let page = sysconf(SysconfVar::PAGE_SIZE).ok().flatten();
     let page = page.and_then(|page| usize::try_from(page).ok());
@@ -76,6 +78,7 @@ fn remove_stale(folder: &Path) {
         let Ok(file) = File::open(&path) else {
             continue;
         };
+
         if Flock::lock(file, FlockArg::LockExclusiveNonblock).is_ok() {
             let _ = fs::remove_file(&path);
         }
@@ -93,18 +96,22 @@ fn encode_perf_data(command: &str) -> Vec<u8> {
     const PROLOGUE: i32 = 32;
     const ENTRY: i32 = 20;
     const NAME: &[u8] = b"sun.rt.javaCommand\0";
+
     /// entries begin at multiples of it
     const ALIGNMENT: usize = 8;
+
     let padded = |length: usize| length.next_multiple_of(ALIGNMENT);
     let text: Vec<u8> = command.bytes().take(4096).chain([0]).collect();
     let name_length = padded(ENTRY as usize + NAME.len()) - ENTRY as usize;
     let data_offset = ENTRY + name_length as i32;
     let length = padded(data_offset as usize + text.len());
     let mut out = vec![0xca, 0xfe, 0xc0, 0xc0];
+
     // big endian, version 2.0, accessible
     out.extend([0, 2, 0, 1]);
     let end = PROLOGUE + length as i32;
     out.extend(end.to_be_bytes());
+
     // no overflow; modified at the beginning
     out.extend([0; 4 + 8]);
     out.extend(PROLOGUE.to_be_bytes());
@@ -112,6 +119,7 @@ fn encode_perf_data(command: &str) -> Vec<u8> {
     out.extend((length as i32).to_be_bytes());
     out.extend(ENTRY.to_be_bytes());
     out.extend((text.len() as i32).to_be_bytes());
+
     // bytes, supported, a text, constant
     out.extend([b'B', 1, 5, 1]);
     out.extend(data_offset.to_be_bytes());

@@ -81,6 +81,7 @@ impl Descriptors {
         if last_warning.is_some_and(|at| at.elapsed() < WARN_AGAIN_AFTER) {
             return None;
         }
+
         *last_warning = Some(Instant::now());
         Some(format!(
             "Clients are turned away: this process may have {} files open, and the last {} are kept for its \

@@ -31,6 +31,7 @@ fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
             }
             _ => continue,
         };
+
         // The limits of all parents apply, and a container has its own group at the mount.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             let texts =

@@ -154,6 +154,7 @@ impl Step {
                 }
             }
         }
+
         let room = MAX_COLUMNS.saturating_sub(numbers.len() + 2);
         format!("{:.room$}: {numbers}", self.label)
     }

@@ -153,10 +153,12 @@ fn is_container_command(proc: &Path, pid: u32) -> bool {
     if pid == FIRST_PID {
         return true;
     }
+
     let output = |pid: u32| fs::read_link(proc.join(format!("{pid}/fd/1"))).ok();
     let Some(own) = output(pid) else {
         return false;
     };
+
     match output(FIRST_PID) {
         // The first process of a machine writes to a device.
         Some(first) => first == own && (!own.starts_with("/dev") || own.starts_with("/dev/pts")),

@@ -29,6 +29,7 @@ pub fn respell(
             all.push(arg);
             continue;
         };
+
         let (typed, joined) = text.split_once('=').unzip();
         let (name, takes) = look_up(typed.unwrap_or(text));
         let value = match takes {
@@ -37,12 +38,14 @@ pub fn respell(
             Takes::One | Takes::Many => joined.map(str::to_owned).or_else(|| args.next()),
         };
         all.push(value.map_or_else(|| format!("--{name}"), |value| format!("--{name}={value}")));
+
         // For clap a joined value is the last one.
         while let Some(value) = args.next_if(|it| takes == Takes::Many && option_text(it).is_none())
         {
             all.push(format!("--{name}={value}"));
         }
     }
+
     all.extend(args);
     all
 }

@@ -33,6 +33,7 @@ impl ThreadDump {
         let dump = Self { parts: Arc::default() };
         let mut quit = SigSet::empty();
         quit.add(Signal::SIGQUIT);
+
         if quit.thread_block().is_ok() {
             let dump = dump.clone();
             let thread = std::thread::Builder::new().name("signals".to_owned());
@@ -61,6 +62,7 @@ impl ThreadDump {
         for thread in process::threads() {
             write_thread(&thread, &mut text);
         }
+
         text.push('\n');
         let mut out = io::stdout();
         let _ = out.write_all(text.as_bytes());
@@ -78,6 +80,7 @@ fn write_thread(thread: &Thread, out: &mut String) {
         'T' | 't' => "stopped",
         _ => "waiting",
     };
+
     // Writing into a String cannot fail.
     let _ =
         write!(out, "\"{}\" #{} cpu={:.2}s {state}", thread.name, thread.id, thread.cpu_seconds);

@@ -77,6 +77,7 @@ pub fn settings_without_java_options(
         (Some(_), None) => return Err(SslError::KeyWithoutChain),
         (None, Some(_)) => return Err(SslError::ChainWithoutKey),
     };
+
     let trusted_pem = text("ssl.truststore.certificates");
     let key_password = password(text("ssl.key.password"));
     let key_store = store_settings(
@@ -85,12 +86,14 @@ pub fn settings_without_java_options(
         password(text("ssl.keystore.password")),
         key_password,
     );
+
     let trust_store = store_settings(
         ("ssl.truststore.certificates", trusted_pem),
         text("ssl.truststore.location"),
         password(text("ssl.truststore.password")),
         Password::None,
     );
+
     let client_auth = match text("ssl.client.auth").as_deref().map(trim) {
         None => ClientAuth::None,
         Some(word) if word.eq_ignore_ascii_case("none") => ClientAuth::None,
@@ -98,6 +101,7 @@ pub fn settings_without_java_options(
         Some(word) if word.eq_ignore_ascii_case("required") => ClientAuth::Need,
         Some(_) => return Err(SslError::ClientAuth),
     };
+
     let (tls12, tls13) = match text("ssl.enabled.protocols") {
         None => (true, true),
         Some(list) => (list_contains(&list, "TLSv1.2"), list_contains(&list, "TLSv1.3")),
@@ -105,6 +109,7 @@ pub fn settings_without_java_options(
     if !tls12 && !tls13 {
         return Err(SslError::Protocols);
     }
+
     let are_allowed = match text(WeakAlgorithms::KAFKA_KEY).as_deref().map(trim) {
         None => false,
         Some(word) if is_word(word, "true") || is_word(word, "false") => is_word(word, "true"),
@@ -115,6 +120,7 @@ pub fn settings_without_java_options(
         file: text("ssl.crl.location").map(|path| trim(&path).into()),
         uses_distribution_points: false,
     };
+
     // An empty text turns the check off, and is no unset key.
     let algorithm = get("ssl.endpoint.identification.algorithm");
     let checks_names = match algorithm.as_deref().map(trim) {
@@ -123,6 +129,7 @@ pub fn settings_without_java_options(
         Some(word) if word.eq_ignore_ascii_case("https") => true,
         Some(_) => return Err(SslError::HostCheck),
     };
+
     let ciphers = get("ssl.cipher.suites").unwrap_or_default();
     let ciphers = ciphers.split(',').map(|name| trim(name).to_owned());
     Ok(Settings {

@@ -89,6 +89,7 @@ impl Account {
                 error: SharedError::new(error),
             })?;
         }
+
         if self.keytab.is_some() && !self.uses_cache {
             self.acceptor_credential().map(drop)
         } else {
@@ -125,6 +126,7 @@ impl Account {
                 return used;
             }
         }
+
         let (keytab, name) = keytab.unwrap_or_default();
         // The library fills this cache from the keytab, and again after half of a ticket's lifetime.
         let store = [

@@ -179,6 +179,7 @@ impl ServerExchange {
         if ticket.is_empty() {
             return Err(KerberosError::EmptyTicket);
         }
+
         check_size(&ticket)?;
         run_on_new_thread(&SERVER_THREADS, move || {
             let keys = account.acceptor_credential()?;
@@ -193,6 +194,7 @@ impl ServerExchange {
                 },
                 has_offered: false,
             });
+
             if proof.is_empty() {
                 exchange.step(&[])
             } else {
@@ -215,11 +217,13 @@ impl ServerExchange {
             let offer = self.context.wrap(&NO_LAYER)?;
             return Ok(ServerStep::Challenge(self, offer));
         }
+
         let choice = self.context.verify(token);
         let choice = choice.map_err(|error| KerberosError::LastToken { cause: error.into() })?;
         let [1, _, _, _, authzid @ ..] = &choice[..] else {
             return Err(KerberosError::SecurityLayer);
         };
+
         self.client.authzid = String::from_utf8_lossy(authzid).into_owned();
         Ok(ServerStep::Complete(self.client))
     }

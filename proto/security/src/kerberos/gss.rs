@@ -173,6 +173,7 @@ impl Api {
         if major & ERROR_BITS == 0 {
             return Ok(major & CONTINUE_NEEDED == 0);
         }
+
         let text = |status, kind| {
             let mut text = Output::new(self);
             // SAFETY: all pointers are to live values, and the mechanism may be null.
@@ -180,6 +181,7 @@ impl Api {
             // Principals in it are from the network.
             String::from_utf8_lossy(&text.to_vec()).replace(char::is_control, " ")
         };
+
         // The minor status of a token that has reached no mechanism has no meaning.
         let detail = Some(minor).filter(|minor| *minor != 0);
         let detail = detail.map(|minor| text(minor, 2));
@@ -275,6 +277,7 @@ impl Credential {
             // SAFETY: `Owned` passes a live credential.
             unsafe { (api.gss_release_cred)(&mut 0, credential) };
         });
+
         // SAFETY: all pointers are to values that outlive the call. Name, store and the last two may be null.
         let major = unsafe {
             (api.gss_acquire_cred_from)(
@@ -315,6 +318,7 @@ impl Context {
         let mut minor = 0;
         let input = Buffer::from_slice(token);
         let mut output = Output::new(api);
+
         // SAFETY: the context is live or null, and all other handles are live. The null pointers are optional.
         let major = unsafe {
             (api.gss_init_sec_context)(
@@ -348,6 +352,7 @@ impl Context {
         let mut client = Name::none();
         let input = Buffer::from_slice(token);
         let mut output = Output::new(api);
+
         // SAFETY: the credential is live, and context and name are null. The null pointers are optional.
         let major = unsafe {
             (api.gss_accept_sec_context)(
@@ -364,6 +369,7 @@ impl Context {
                 null_mut(),
             )
         };
+
         if api.check(major, minor)? {
             Ok((context, client.display_name()?, output.to_vec()))
         } else {
@@ -406,12 +412,14 @@ pub(super) fn realm(host: Option<&str>) -> Option<String> {
     let host = host.and_then(|host| CString::new(host).ok());
     let mut context = null_mut();
     let mut found = String::new();
+
     // SAFETY: each result is read only after its call has succeeded, and is freed once. A list of realms ends with a
     // null pointer, and each realm with a null character.
     unsafe {
         if (api.krb5_init_context)(&mut context) != 0 {
             return None;
         }
+
         let mut list = null_mut();
         if host
             .is_some_and(|host| (api.krb5_get_host_realm)(context, host.as_ptr(), &mut list) == 0)
@@ -421,6 +429,7 @@ pub(super) fn realm(host: Option<&str>) -> Option<String> {
             }
             (api.krb5_free_host_realm)(context, list);
         }
+
         let mut default = null_mut();
         if found.is_empty() && (api.krb5_get_default_realm)(context, &mut default) == 0 {
             found = CStr::from_ptr(default).to_string_lossy().into_owned();

@@ -38,6 +38,7 @@ pub fn use_config(path: &str) {
     if path.is_empty() || std::env::var_os(CONFIG_VARIABLE).is_some_and(|set| set == path) {
         return;
     }
+
     let mut arguments = std::env::args_os();
     let error = match (arguments.next(), std::env::current_exe()) {
         (name, Ok(program)) => Command::new(program)

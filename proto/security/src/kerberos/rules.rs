@@ -116,6 +116,7 @@ fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
     if !take_prefix(rest, "RULE:[") {
         return Err(syntax_error(whole));
     }
+
     let part = |rest: &mut &str, end| {
         let taken = take_until(rest, end).map(str::to_owned);
         taken.ok_or_else(|| syntax_error(whole))
@@ -128,9 +129,11 @@ fn take_rule(rest: &mut &str) -> Result<Rule, RuleError> {
         substitution: None,
         change_case: None,
     };
+
     if take_prefix(rest, "(") {
         rule.filter = Some(JavaRegex::anchored(&part(rest, ')')?).map_err(bad_pattern)?);
     }
+
     if take_prefix(rest, "s/") {
         let from = JavaRegex::new(&part(rest, '/')?).map_err(bad_pattern)?;
         let to = part(rest, '/')?;
@@ -168,6 +171,7 @@ impl Rules {
             }
             rules.push(rule);
         }
+
         let text = items.join(",");
         let rules = rules.into();
         Ok(Self { text, rules })
@@ -188,6 +192,7 @@ impl Rules {
         let Some(realm) = principal.realm else {
             return Ok(principal.name.to_owned());
         };
+
         let values: Vec<&str> = [realm, principal.name].into_iter().chain(principal.host).collect();
         for rule in self.rules.iter() {
             let name = match rule {
@@ -212,6 +217,7 @@ impl Custom {
         if values.len() - 1 != self.parts {
             return Ok(None);
         }
+
         let mut pieces = self.format.split('$');
         let mut name = pieces.next().unwrap_or_default().to_owned();
         for piece in pieces {
@@ -223,12 +229,15 @@ impl Custom {
             name.push_str(value.ok_or_else(missing)?);
             name.push_str(rest);
         }
+
         if self.filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
             return Ok(None);
         }
+
         if let Some((from, to, count)) = &self.substitution {
             name = from.replace(&name, to, *count);
         }
+
         Ok(Some(match self.change_case {
             Some(change) => change(&name),
             None => name,

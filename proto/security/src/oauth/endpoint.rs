@@ -73,6 +73,7 @@ impl Endpoint {
                 return Err(Problem::UrlNotAllowed { variable }.of_key(key));
             }
         }
+
         let timeouts = [
             timeout_of(keys, "sasl.login.connect.timeout.ms")?,
             timeout_of(keys, "sasl.login.read.timeout.ms")?,
@@ -98,6 +99,7 @@ impl Endpoint {
             "https" => Some(tls()?),
             _ => return Err(Problem::Scheme),
         };
+
         let url = url.parse::<Uri>().ok().filter(|url| url.scheme().is_some());
         let server =
             Server { url: url.ok_or(Problem::MalformedUrl)?, tls, connect_timeout, read_timeout };
@@ -237,6 +239,7 @@ impl Server {
         if let Some(authorization) = authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
+
         let request = match form {
             None => request.body(Full::<Bytes>::default()),
             Some(form) => request
@@ -244,10 +247,12 @@ impl Server {
                 .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
                 .body(Full::from(form.to_owned())),
         };
+
         let request = request.map_err(|error| RequestCause::Http(SharedError::new(error)))?;
         let opened = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) =
             opened.map_err(|error| RequestCause::Http(SharedError::new(error)))?;
+
         // The sender is dropped with the answer, which ends the connection.
         let answer = async move {
             let response = sender.send_request(request).await;

@@ -125,6 +125,7 @@ impl Key {
             }
             Some(Material::Point(curve, point))
         };
+
         let material = match (text("kty")?, text("crv")) {
             ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => point("P-256", 32)?,

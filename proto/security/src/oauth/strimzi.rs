@@ -107,6 +107,7 @@ impl Options<'_> {
             let short = name.strip_prefix("oauth.");
             name.starts_with(EXTENSION_PREFIX) || short.is_none_or(|it| known.any(|one| one == it))
         };
+
         let written = self.0.into_iter().flat_map(LoginModule::options);
         let unknown = written.map(|(name, _)| name).filter(|name| !is_known(name));
         let refused = refused.split_whitespace();
@@ -126,6 +127,7 @@ impl Options<'_> {
         };
         let timeouts =
             [timeout("oauth.connect.timeout.seconds")?, timeout("oauth.read.timeout.seconds")?];
+
         let tls = || {
             let settings = ssl::settings(|key| self.text(&format!("oauth.{key}")));
             let settings = settings.map_err(Problem::StrimziSslOption)?;
@@ -145,10 +147,12 @@ impl Options<'_> {
                 return Err(self.error(name, Problem::FixedSwitch(usual)));
             }
         }
+
         let keys = self.key_settings()?;
         if self.switch("oauth.check.issuer", true)? {
             self.required(ISSUER, Problem::NeedsIssuer)?;
         }
+
         let audience = self.switch("oauth.check.audience", false)?;
         let audience = audience.then(|| self.required(CLIENT_ID, Problem::NeededForAudience));
         let skips_type = self.switch("oauth.validation.skip.type.check", false)?;
@@ -164,6 +168,7 @@ impl Options<'_> {
 
     fn user_claims(&self) -> Result<Vec<UserClaim>, InvalidKey> {
         const FALLBACK: &str = "oauth.fallback.username.claim";
+
         let text = |name: &str| self.text(name).filter(|text| !trim(text).is_empty());
         let mut claims = Vec::new();
         for (name, prefix) in
@@ -181,6 +186,7 @@ impl Options<'_> {
             let claim = UserClaim::parse(&claim, &self.text(prefix).unwrap_or_default());
             claims.push(claim.ok_or_else(|| self.error(name, Problem::JsonPath))?);
         }
+
         if claims.is_empty() {
             claims.extend(UserClaim::parse("sub", ""));
         }
@@ -190,6 +196,7 @@ impl Options<'_> {
     fn key_settings(&self) -> Result<KeySettings, InvalidKey> {
         const REFRESH: &str = "oauth.jwks.refresh.seconds";
         const EXPIRY: &str = "oauth.jwks.expiry.seconds";
+
         let interval = self.seconds(REFRESH, 300)?;
         let max_age = self.seconds(EXPIRY, 360)?;
         if interval.is_zero() {
@@ -198,6 +205,7 @@ impl Options<'_> {
         if max_age < interval + Duration::from_secs(60) {
             return Err(self.error(EXPIRY, Problem::ExpiresBefore(REFRESH)));
         }
+
         let pause = self.seconds("oauth.jwks.refresh.min.pause.seconds", 1)?;
         let pause = pause.max(KeySettings::MIN_READ_INTERVAL);
         let credentials = self.text(CLIENT_ID).zip(self.text(CLIENT_SECRET));
@@ -227,6 +235,7 @@ impl Options<'_> {
         if let Some(token) = self.text("oauth.access.token") {
             return Ok(Grant::Token(token));
         }
+
         let endpoint = self.endpoint(TOKEN_URL)?;
         let id = self.required(CLIENT_ID, Problem::NeededForGrant)?;
         let secret = self.required(CLIENT_SECRET, Problem::NeededForGrant)?;

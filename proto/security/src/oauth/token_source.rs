@@ -118,6 +118,7 @@ impl TokenSource {
                 (origin, strimzi::EXTENSION_PREFIX)
             }
         };
+
         let extension = |(option, value): (&str, &str)| {
             Some((option.strip_prefix(prefix)?.to_owned(), value.to_owned()))
         };
@@ -158,6 +159,7 @@ impl TokenSource {
             }
             Origin::Provider(provider) => provider.token().await,
         };
+
         self.first_message(&token.map_err(|error| {
             let kind =
                 if error.is_final() { io::ErrorKind::InvalidData } else { io::ErrorKind::Other };
@@ -190,12 +192,14 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
     let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
         return Err(Problem::NoClientCredentials.of_key(JAAS));
     };
+
     let authorization = match keys.text("sasl.oauthbearer.header.urlencode") {
         Some(word) if is_word(&word, "true") => {
             basic_authorization(&form_encode(id), &form_encode(secret))
         }
         _ => basic_authorization(id, secret),
     };
+
     let scope = option("scope").map(|scope| format!("&scope={}", form_encode(scope)));
     Ok(Grant::Credentials {
         endpoint,
@@ -238,10 +242,12 @@ impl Provider {
             let new = self.request_with_retries().await?;
             return Ok(issued.insert(new).token.clone());
         };
+
         let previous = valid.token.clone();
         if now < valid.refresh_ms {
             return Ok(previous);
         }
+
         // the time of the next attempt, if this one fails
         let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
         valid.refresh_ms = now.saturating_add(pause);

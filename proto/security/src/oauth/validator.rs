@@ -120,6 +120,7 @@ impl Validator {
             Kind::Signed(rules, keys) => (rules, keys),
         };
         let arrived = Instant::now();
+
         // Parsed again after the wait: the values take many times the memory of their text.
         let mut verified = keys.verify(&Jwt::read(token)?);
         if verified == Err(SignatureError::UnknownKey) {
@@ -127,6 +128,7 @@ impl Validator {
             read.map_err(Rejection::Unready)?;
             verified = keys.verify(&Jwt::read(token)?);
         }
+
         verified.map_err(TokenRefusal::Signature)?;
         let token = Jwt::read(token)?;
         Ok(match rules {
@@ -177,6 +179,7 @@ impl KeySettings {
         if interval.is_zero() {
             return Err(Problem::Zero.of_key(REFRESH));
         }
+
         Ok(Self {
             key: URL,
             endpoint,
@@ -217,6 +220,7 @@ impl ProviderKeys {
                 Instant::now(),
             ));
         }
+
         Ok(Self {
             settings,
             current: ArcSwapOption::from_pointee(current),
@@ -255,6 +259,7 @@ impl ProviderKeys {
             }
             sleep_until(*begun + distance).await;
         }
+
         let begun = Instant::now();
         let result = self.reload_keys().await;
         if let Err(why) = &result {
@@ -265,6 +270,7 @@ impl ProviderKeys {
                 );
             }
         }
+
         *last = Some((begun, result.clone()));
         result
     }

@@ -258,6 +258,7 @@ impl Acceptor {
                 }
             }
         };
+
         match tokio::time::timeout(self.silence, read).await {
             Ok(Ok(bytes)) if !bytes.is_empty() => Ok(bytes),
             Ok(_) if is_first => Err(Refusal::Silent),
@@ -295,6 +296,7 @@ impl Acceptor {
         if let Some(untrusted) = Untrusted::find_in(&error) {
             return HandshakeError::Untrusted(untrusted);
         }
+
         let settings = self.live.settings();
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => {

@@ -45,6 +45,7 @@ impl Summary {
             let common_name = name::common_name(fields.subject);
             hosts.extend(common_name.filter(|name| name.parse::<IpAddr>().is_err()));
         }
+
         Some(Self {
             subject: name::format_name(fields.subject),
             issuer: name::format_name(fields.issuer),

@@ -127,6 +127,7 @@ impl Connector {
         let Ok(done) = timeout(limit, self.handshake(host, &mut socket)).await else {
             return Err(io::Error::new(io::ErrorKind::TimedOut, ConnectError::Timeout(limit)));
         };
+
         let (records, first_bytes) = done?;
         self.verify_server(records.peer_certificates(), remote).await?;
         Ok(socket.with_records(records, &first_bytes))
@@ -146,6 +147,7 @@ impl Connector {
             let mut plain = Vec::new();
             let mut out = Vec::new();
             let progress = records.receive(&mut received, &mut plain, &mut out);
+
             // After an error it is the reason for the other side.
             let sent = socket.write_all(&out).await;
             match progress.map_err(broken)? {
@@ -156,6 +158,7 @@ impl Connector {
                 }
                 Progress::Closed => return Err(explain_error(io::ErrorKind::UnexpectedEof.into())),
             }
+
             received.clear();
             if socket.read_buf(&mut received).await? == 0 {
                 return Err(explain_error(io::ErrorKind::UnexpectedEof.into()));

@@ -87,10 +87,12 @@ impl<'a> Value<'a> {
 fn read(bytes: &[u8], depth: usize) -> Option<(Value<'_>, &[u8])> {
     let (&tag, after_tag) = bytes.split_first()?;
     let (&first, rest) = after_tag.split_first()?;
+
     // Tags over 30 take more bytes; nothing that is read here has one.
     if tag & 0x1f == 0x1f || depth > MAX_DEPTH {
         return None;
     }
+
     if first == 0x80 {
         let mut inside = rest;
         while !inside.starts_with(&[0, 0]) {
@@ -101,6 +103,7 @@ fn read(bytes: &[u8], depth: usize) -> Option<(Value<'_>, &[u8])> {
         let value = Value { tag, content, whole };
         return Some((value, &inside[2..]));
     }
+
     let (length, rest) = match usize::from(first) {
         short @ 0..0x80 => (short, rest),
         long => {
@@ -131,6 +134,7 @@ pub(super) fn encode_value(tag: u8, content: &[u8]) -> Vec<u8> {
             out.extend_from_slice(&bytes[zeros..]);
         }
     }
+
     out.extend_from_slice(content);
     out
 }

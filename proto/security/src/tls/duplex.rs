@@ -82,6 +82,7 @@ pub async fn read_buf(
     let Wire::Tls(tls) = write else {
         return read.read_buf(buffer).await;
     };
+
     loop {
         read.readable().await?;
         let before = buffer.len();
@@ -93,6 +94,7 @@ pub async fn read_buf(
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(Received::Nothing),
             Err(error) => Err(error),
         });
+
         match received? {
             Received::Nothing => {}
             Received::End => return Ok(0),

@@ -59,6 +59,7 @@ impl TlsError {
     /// The settings that may be wrong. The first one that a configuration has is the one to change.
     pub fn suspects(&self) -> &'static [Setting] {
         use Setting::*;
+
         match self {
             Self::KeyStore(error) if error.is_about_password() => &[KeyStorePassword, KeyStore],
             Self::NoUsableKey { cause, .. } if cause.is_wrong_password() => {

@@ -63,6 +63,7 @@ impl Hash {
             }
             context.finish().as_ref().to_vec()
         };
+
         match self {
             Self::Sha1 => common(&digest::SHA1_FOR_LEGACY_USE_ONLY),
             Self::Sha256 => common(&digest::SHA256),
@@ -121,6 +122,7 @@ impl Hash {
         };
         let diversifier = vec![purpose as u8; block];
         let mut input = [fill(salt), fill(secret)].concat();
+
         std::iter::repeat_with(move || {
             let round = self.iterate(&[&diversifier, &input], rounds);
             // Each block of the input grows by this round's hash and one.

@@ -98,6 +98,7 @@ impl HostRule {
         if hosts.has_address(address) || dialled.is_some_and(|host| hosts.has_name(host)) {
             return Ok(());
         }
+
         // Dropping the set ends the wait for slower lookups.
         let mut proofs = JoinSet::new();
         if self.allows_lookups && dialled.is_none() {
@@ -107,6 +108,7 @@ impl HostRule {
                 name.is_some_and(|name| hosts.has_name(&name))
             });
         }
+
         let is_of_script = self.knows_script && hosts.is_machine_of_script;
         // The name that was dialled must be in the certificate. Any name of the address would also do for an impostor.
         let uses_members = self.allows_lookups && (is_of_script || dialled.is_none());
@@ -119,6 +121,7 @@ impl HostRule {
                 proofs.spawn(async move { hosts.is_at_member(&member, address).await });
             };
         }
+
         let is_proven = async {
             while let Some(proof) = proofs.join_next().await {
                 if matches!(proof, Ok(true)) {
@@ -127,6 +130,7 @@ impl HostRule {
             }
             false
         };
+
         let peer = match (timeout(LOOKUP_TIMEOUT, is_proven).await, dialled) {
             (Ok(true), _) => return Ok(()),
             (_, Some(host)) => Compared::Dialled(host.to_owned(), address),
@@ -134,6 +138,7 @@ impl HostRule {
             (Ok(false), None) if self.allows_lookups => Compared::LookedUp(address),
             (Ok(false), None) => Compared::AddressOnly(address),
         };
+
         Err(HostError::OtherHost {
             subject: hosts.subject.clone(),
             hosts: list_hosts(&hosts.names, &hosts.addresses),
@@ -164,6 +169,7 @@ impl Hosts {
                 None => names.extend(common_name),
             }
         }
+
         // The script begins the names of each machine with these two, and gives them to no client.
         let is_machine = names.first().is_some_and(|name| name == "localhost")
             && addresses.first() == Some(&IpAddr::from([127, 0, 0, 1]));
@@ -194,6 +200,7 @@ impl Hosts {
             let name = name.clone();
             lookups.spawn(async move { addresses_of(&name).await });
         }
+
         while let Some(found) = lookups.join_next().await {
             if found.is_ok_and(|found| found.iter().any(|one| addresses.contains(one))) {
                 return true;

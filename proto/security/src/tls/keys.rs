@@ -67,6 +67,7 @@ pub(super) fn load(
     if let Ok(key) = any_supported_type(key) {
         return Ok(key);
     }
+
     let key = match key {
         PrivateKeyDer::Pkcs1(key) => read_rsa(key.secret_pkcs1_der(), None),
         PrivateKeyDer::Sec1(key) => read_p521(key.secret_sec1_der()),
@@ -85,6 +86,7 @@ pub(super) fn load(
             }
         }
     };
+
     let key = key.ok_or(StoreError::DamagedKey)?;
     if let Secret::Rsa { key, .. } = &*key.secret {
         check_rsa_size(key.n().bits(), weak).map_err(StoreError::KeySize)?;
@@ -103,6 +105,7 @@ fn read_rsa(der: &[u8], pss_key: Option<&[u8]>) -> Option<Key> {
         }
         None => (&*alg_id::RSA_ENCRYPTION, RSA_SCHEMES.to_vec()),
     };
+
     let bits = encode_value(BIT_STRING, &[&[0], public.as_bytes()].concat());
     let public = [encode_value(SEQUENCE, identifier), bits].concat();
     let in_ring = any_supported_type(&PrivatePkcs1KeyDer::from(der).into()).ok();

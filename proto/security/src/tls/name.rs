@@ -158,6 +158,7 @@ fn split(text: &str) -> Option<Vec<&str>> {
             _ => {}
         }
     }
+
     parts.push(&text[begin..]);
     (!is_quoted && !is_escaped).then_some(parts)
 }
@@ -166,12 +167,14 @@ fn is_attribute(part: &str) -> bool {
     let Some((kind, value)) = part.split_once('=') else {
         return false;
     };
+
     let kind = kind.trim().to_ascii_uppercase();
     let number = kind.strip_prefix("OID.").unwrap_or(&kind);
     let is_word = KEYWORDS.iter().any(|(_, word)| *word == kind) || READ_TOO.contains(&&*kind);
     if !is_word && !is_object_id(number) {
         return false;
     }
+
     let value = value.trim();
     match value.strip_prefix('#') {
         Some(hex) => is_der_in_hex(hex),

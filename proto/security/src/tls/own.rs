@@ -29,12 +29,14 @@ impl Settings {
         let Some(own) = material.keys.first() else {
             return Vec::new();
         };
+
         let trusted = material.trusted.unwrap_or_default();
         let judge = Judge {
             chain: &own.cert,
             trust: Trust::new("its trust store".to_owned(), trusted, self.weak),
             weak: self.weak,
         };
+
         let mut faults = Vec::new();
         for fault in usages.iter().flat_map(|usage| judge.faults(*usage, now())) {
             if !faults.contains(&fault) {

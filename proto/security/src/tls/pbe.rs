@@ -60,6 +60,7 @@ pub(super) fn decrypt(
     if name == PBES2 {
         return decrypt_pbes2(parameters, data, password);
     }
+
     let (derivation, cipher) = match name.as_str() {
         "1.2.840.113549.1.12.1.1" => (Derivation::Pkcs12, Cipher::Rc4Of128Bits),
         "1.2.840.113549.1.12.1.2" => (Derivation::Pkcs12, Cipher::Rc4Of40Bits),
@@ -74,6 +75,7 @@ pub(super) fn decrypt(
         "1.3.6.1.4.1.42.2.19.1" => (Derivation::Jceks, Cipher::TripleDes),
         _ => return Err(unsupported_scheme(&name)),
     };
+
     let salt = parameters.read_octets().ok_or(Damaged)?;
     let rounds = read_rounds(&mut parameters)?;
     let secret = password.as_bytes();
@@ -81,6 +83,7 @@ pub(super) fn decrypt(
         let (key, rest) = material.split_at_checked(cipher.key_len())?;
         cipher.decrypt(key, rest.get(..8)?, data)
     };
+
     let plain = match derivation {
         Derivation::Pkcs12 => pkcs12_secrets(password).find_map(|secret| {
             let derive = |purpose, length| -> Vec<u8> {
@@ -111,10 +114,12 @@ fn decrypt_pbes2(
     if name != PBKDF2 {
         return Err(unsupported_scheme(&name));
     }
+
     let mut derivation = derivation.read_sequence().ok_or(Damaged)?;
     let salt = derivation.read_octets().ok_or(Damaged)?;
     let rounds = read_rounds(&mut derivation)?;
     derivation.read_optional(INTEGER);
+
     let hash = match derivation.read_sequence() {
         Some(mut function) => {
             let name = read_oid(&mut function)?;
@@ -122,6 +127,7 @@ fn decrypt_pbes2(
         }
         None => Hash::Sha1,
     };
+
     let mut encryption = parameters.read_sequence().ok_or(Damaged)?;
     let cipher = match read_oid(&mut encryption)?.as_str() {
         "2.16.840.1.101.3.4.1.2" => Cipher::Aes128,
@@ -131,6 +137,7 @@ fn decrypt_pbes2(
         "1.3.14.3.2.7" => Cipher::Des,
         other => return Err(unsupported_scheme(other)),
     };
+
     let iv = encryption.expect_tag(OCTET_STRING);
     let iv = iv.ok_or(Damaged)?;
     let key = hash.pbkdf2(password.as_bytes(), &salt, rounds, cipher.key_len());
@@ -205,6 +212,7 @@ impl Cipher {
             Self::Rc4Of40Bits => decrypt_stream(Rc4::<U5>::new_from_slice(key).ok()?, data),
             Self::Rc4Of128Bits => decrypt_stream(Rc4::<U16>::new_from_slice(key).ok()?, data),
         }?;
+
         // RC4 has no padding, and one in 256 wrong keys leaves a padding that looks right.
         let mut values = Der(&plain);
         let is_sequence = values.expect_tag(SEQUENCE).is_some() && values.0.is_empty();

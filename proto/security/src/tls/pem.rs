@@ -31,6 +31,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     let mut store = Store::default();
     let mut keys = Vec::new();
     let mut position = 0;
+
     while let Some(begin) = find(position, BEGIN) {
         position = begin + BEGIN.len();
         let label_end = find(position, "-").unwrap_or(upper.len());
@@ -40,21 +41,25 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
         if !is_certificate && !label.ends_with("PRIVATE KEY") {
             continue;
         }
+
         position = find(label_end, END).ok_or(Damaged)?;
         let body = text[label_end..position].trim_matches('-');
         // Apache's readers skip a block that is commented out.
         if body.lines().any(|line| line.trim_start().starts_with('#')) {
             continue;
         }
+
         if is_certificate {
             store.trusted.push(parse_certificate(body)?)
         } else {
             keys.push(parse_key(label, body, password))
         }
     }
+
     if store.trusted.is_empty() && keys.is_empty() {
         return Err(StoreError::UnknownFormat);
     }
+
     for key in keys {
         match key {
             Ok(key) => store.keys.push(KeyEntry { key, chain: store.trusted.clone() }),
@@ -88,6 +93,7 @@ fn parse_key(
     if body.contains("DEK-Info:") {
         return Err(StoreError::OldKeyEncryption);
     }
+
     let der = decode(body)?;
     let fields = Der(&der).read_sequence().into_iter().flatten();
     let tags: Vec<u8> = fields.map(|field| field.tag).take(10).collect();

@@ -49,10 +49,12 @@ pub(super) fn read(
     if file.read_number() != Some(3) {
         return Err(StoreError::NotPkcs12);
     }
+
     let content = read_content(file.read_sequence().ok_or(Damaged)?, DATA).ok_or(Damaged)?;
     if let (Some(mac), Some(password)) = (file.read_sequence(), password) {
         pbe::check_mac(mac, &content, password)?;
     }
+
     let password = password.unwrap_or_default();
     let mut bags = Bags::default();
     for part in Der(&content).read_sequence().ok_or(Damaged)? {
@@ -98,6 +100,7 @@ impl Bags {
         if depth > MAX_DEPTH {
             return Err(Damaged);
         }
+
         for bag in Der(safe).read_sequence().ok_or(Damaged)? {
             let mut fields = Der(bag.content);
             let kind = format_oid(fields.expect_tag(OID).ok_or(Damaged)?);
@@ -136,6 +139,7 @@ impl Bags {
             };
             let has_id = |c: &Certificate| key_id.is_some() && c.labels.key_id == key_id;
             let has_alias = |c: &Certificate| alias.is_some() && c.labels.alias == alias;
+
             // Java's id is a time in milliseconds, which two keys may share.
             let own = find(&|c| has_id(c) && has_alias(c))
                 .or_else(|| find(&has_id))
@@ -144,6 +148,7 @@ impl Bags {
             let chain = own.map_or_else(Vec::new, |own| build_chain(own.der.clone(), &all));
             store.add_key(key, chain);
         }
+
         for certificate in self.certificates {
             match certificate.is_trusted {
                 true => store.trusted.push(certificate.der),

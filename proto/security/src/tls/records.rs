@@ -158,6 +158,7 @@ impl Records {
             self.has_failed = progress.is_err();
             return progress;
         }
+
         let mut all = std::mem::take(&mut self.pending);
         all.extend_from_slice(received);
         let (taken, progress) = self.side.process(&mut all, plain, out);
@@ -166,6 +167,7 @@ impl Records {
             // An idle connection gives its memory back.
             all = Vec::new();
         }
+
         self.pending = all;
         self.has_failed = progress.is_err();
         progress
@@ -271,6 +273,7 @@ fn process<C: Connection>(
         if let Some(error) = failure.take_if(|_| !connection.has_output()) {
             return (taken, Err(error));
         }
+
         let UnbufferedStatus { mut discard, state } = connection.process(&mut bytes[taken..]);
         let mut progress = None;
         match state {
@@ -298,6 +301,7 @@ fn process<C: Connection>(
             Err(error) if failure.is_none() => failure = Some(error),
             Err(error) => progress = Some(Err(error)),
         }
+
         taken += discard;
         if let Some(progress) = progress {
             let progress = match failure {

@@ -164,14 +164,17 @@ impl<C: Send + Sync + 'static> Live<C> {
                 ),
             }
         }
+
         let of_lists = self.current.load().peers.list_warnings(now());
         for line in of_lists.iter().filter(|line| !watched.of_lists.contains(line)) {
             tracing::warn!("{}: {line}", self.name);
         }
+
         watched.of_lists = of_lists;
         for line in self.expiry_warnings(&mut watched.warned, now()) {
             tracing::warn!("{}: {line}", self.name);
         }
+
         let due = self.clients().take_due(now());
         for (subject, not_after) in due {
             let subject = proto::escape::line(&subject);

@@ -130,6 +130,7 @@ impl Fetcher {
         if urls.len() >= MAX_URLS {
             return Err(Obstacle::TooManyUrls(MAX_URLS));
         }
+
         let (done, outcome) = watch::channel(None);
         urls.insert(url.to_owned(), outcome.clone());
         let url = url.to_owned();
@@ -176,6 +177,7 @@ async fn download(url: &str) -> Result<Bytes, FetchError> {
         let (Some("http"), Some(authority)) = (target.scheme_str(), target.authority()) else {
             return Err(FetchError::RedirectScheme { url });
         };
+
         let response = get(&target, authority.as_str()).await;
         let response = response.map_err(|error| FetchError::Request(SharedError::new(error)))?;
         let status = response.status();
@@ -203,6 +205,7 @@ async fn get(
     let request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()));
     let request = request.header(HOST, authority);
     let request = request.body(Empty::<Bytes>::new())?;
+
     // The sender is dropped with the answer, which ends the connection.
     let answer = async move {
         let (head, body) = sender.send_request(request).await?.into_parts();

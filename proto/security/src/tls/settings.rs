@@ -210,6 +210,7 @@ impl Settings {
                 password.unwrap_or_default(),
             ))
         };
+
         let of_system = || {
             let path = SYSTEM_TRUST_STORES.into_iter().find(|path| Path::new(path).exists())?;
             Some(StoreSettings::file(path, Password::None))
@@ -238,19 +239,23 @@ impl Settings {
                         Err(why) => unusable.push(why),
                     }
                 }
+
                 if keys.is_empty() {
                     let cause = unusable.into_iter().next().unwrap_or(StoreError::NoPrivateKey);
                     return Err(TlsError::NoUsableKey { store: name, cause });
                 }
+
                 for why in unusable {
                     notes.push(format!("{name} {why}; its other keys are used"));
                 }
+
                 // The first key that fits a handshake is used. Java prefers one whose certificate is valid.
                 keys.sort_by_cached_key(|key| super::own::count_faults(&key.cert, self.weak));
                 keys
             }
             None => Vec::new(),
         };
+
         let trusted = match &self.trust_store {
             Some(settings) => {
                 let store = settings.read().map_err(TlsError::TrustStore)?;
@@ -310,15 +315,18 @@ impl Settings {
             suites::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
             suites::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
         ];
+
         if !has_aes() {
             all.sort_by_key(|suite| !java_suite_name(suite).contains("CHACHA20"));
         }
+
         if !self.ciphers.is_empty() {
             all.retain(|suite| self.ciphers.iter().any(|name| *name == java_suite_name(suite)));
             if all.is_empty() {
                 return Err(TlsError::NoCipherSuite(self.ciphers.clone()));
             }
         }
+
         Ok(Arc::new(CryptoProvider {
             cipher_suites: all,
             kx_groups: groups::for_side(side),
@@ -343,6 +351,7 @@ impl Settings {
         if keys.0.is_empty() {
             return Err(TlsError::NoKeyStore);
         }
+
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&self.versions())
             .map_err(TlsError::Protocols)?;
@@ -353,6 +362,7 @@ impl Settings {
                 is_optional: asked == ClientAuth::Want,
             })),
         };
+
         let mut config = builder.with_cert_resolver(Arc::new(NotingGroups(keys)));
         // Java never resumes a session, and old clients take a ticket for an error.
         config.send_tls13_tickets = 0;
@@ -367,6 +377,7 @@ impl Settings {
         if material.trusted.is_none() {
             return Err(TlsError::NoTrustStore);
         }
+
         let verifier =
             ServerVerifier { trust: material.peers.clone(), checks_names: self.checks_names };
         let mut config = ClientConfig::builder_with_provider(provider)
@@ -426,6 +437,7 @@ fn certified_key(entry: &KeyEntry, weak: WeakAlgorithms) -> Result<Arc<Certified
     let Some(first) = entry.chain.first() else {
         return Err(StoreError::NoCertificate);
     };
+
     let completed = match &entry.key {
         PrivateKeyDer::Pkcs8(key) => add_public_key(key.secret_pkcs8_der(), first),
         _ => None,
@@ -443,6 +455,7 @@ fn certified_key(entry: &KeyEntry, weak: WeakAlgorithms) -> Result<Arc<Certified
     let Some(own) = entry.chain.iter().find(is_own) else {
         return Err(StoreError::OtherCertificate);
     };
+
     let chain = build_chain(own.clone(), &entry.chain);
     Ok(Arc::new(CertifiedKey::new(chain, key)))
 }

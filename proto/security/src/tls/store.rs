@@ -72,6 +72,7 @@ pub(super) fn read(
         [SEQUENCE, _, INTEGER, ..] => pkcs12::read(bytes, password, key_password),
         _ => pem::read(bytes, key_password),
     };
+
     let explain = |why: StoreError| {
         if why.is_wrong_password() && !has_password { StoreError::NoPassword } else { why }
     };
@@ -103,18 +104,21 @@ pub(super) fn build_chain(
 pub(super) fn add_public_key(key: &[u8], certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
     use super::der::{BIT_STRING, CONTEXT, OCTET_STRING, OID, encode_value};
     const EC_PUBLIC_KEY: [u8; 7] = [0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
+
     let mut fields = Der(key).read_sequence()?;
     let version = fields.next()?;
     let algorithm = fields.next()?;
     if Der(algorithm.content).expect_tag(OID)? != EC_PUBLIC_KEY {
         return None;
     }
+
     let mut private = Der(fields.expect_tag(OCTET_STRING)?).read_sequence()?;
     let inner_version = private.next().filter(|value| value.tag == INTEGER)?;
     let secret = private.next()?;
     if private.any(|value| value.tag == CONTEXT | 1) {
         return None;
     }
+
     let certificate = Fields::read(certificate)?;
     let public = encode_value(BIT_STRING, &[&[0], certificate.key_bits()].concat());
     let public = encode_value(CONTEXT | 1, &public);

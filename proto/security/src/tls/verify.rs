@@ -131,6 +131,7 @@ impl PeerCheck {
         let Some(fetcher) = self.fetcher.as_ref().filter(|_| !chain.is_empty()) else {
             return Ok(());
         };
+
         let mut fetched: HashMap<String, Fetched> = HashMap::new();
         loop {
             let check = self.clone();
@@ -147,6 +148,7 @@ impl PeerCheck {
             let Err(rejection) = verdict else {
                 return Ok(());
             };
+
             match rejection.cause {
                 Cause::ListNotFetched { url } if fetched.len() < MAX_FETCHES => {
                     let list = fetcher.fetch(&url).await;

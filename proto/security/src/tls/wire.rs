@@ -122,12 +122,14 @@ impl TlsWire {
                 }
                 progress
             };
+
             match progress {
                 Err(error) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
                 Ok(Progress::Closed) if plain.is_empty() => return Ok(Received::End),
                 Ok(_) if plain.is_empty() => return Ok(Received::Nothing),
                 Ok(_) => {}
             }
+
             take(plain);
             Ok(Received::Bytes)
         })
@@ -141,12 +143,14 @@ impl TlsWire {
         if state.uncounted > 0 {
             return Ok(std::mem::take(&mut state.uncounted).min(bytes.len()));
         }
+
         let bytes = &bytes[..bytes.len().min(MAX_SEALED)];
         let State { records, sealed, .. } = &mut *state;
         records.encrypt(bytes, sealed).map_err(io::Error::other)?;
         if state.write_to(&self.socket)? {
             return Ok(bytes.len());
         }
+
         state.uncounted = 1;
         Ok(bytes.len() - 1)
     }
@@ -163,6 +167,7 @@ impl State {
                 Err(error) => return Err(error),
             }
         }
+
         // An idle connection holds no buffer.
         self.sealed = Vec::new();
         self.written = 0;

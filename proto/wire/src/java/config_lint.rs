@@ -33,10 +33,12 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
             "as in Java, what follows the # is part of {key}: a comment needs a line of its own"
         ));
     }
+
     let has_quotes = seen.starts_with(QUOTES);
     if has_quotes {
         all.push(format!("as in Java, the quotes are part of {key}: take them out"));
     }
+
     let is_folder = shape == Shape::Folders || seen.starts_with('/');
     let stray = Stray::find(&seen).filter(|stray| is_invisible(stray.character) || !is_folder);
     if let Some(stray) = stray.filter(|stray| is_invisible(stray.character) || !has_quotes) {
@@ -48,9 +50,11 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
             escape_value(&seen)
         ));
     }
+
     if !has_comment && !has_quotes {
         all.extend(separator_warning(key, &seen, shape));
     }
+
     // A folder that begins with a variable has a warning of its own.
     let is_explained = match shape {
         Shape::Folders => value.split(',').map(str::trim).any(is_for_a_shell),
@@ -112,6 +116,7 @@ fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
             "the brackets are part of {key}: take them out, commas alone separate its parts"
         ));
     }
+
     let mut parts = value.split(',').map(trim);
     match shape {
         Shape::One => None,
@@ -176,12 +181,14 @@ impl Stray {
         if text.is_ascii() {
             return None;
         }
+
         let seen = as_displayed(text, true);
         let first = |is_stray: fn(char) -> bool| {
             let position = seen.chars().position(is_stray)?;
             let character = seen.chars().nth(position)?;
             Some(Self { character, position: position + 1 })
         };
+
         let is_ascii = |c: char| c.is_ascii() || ascii_lookalike(c).is_some();
         first(is_invisible).or_else(|| {
             let found = first(|c| ascii_lookalike(c).is_some());
@@ -269,6 +276,7 @@ impl Unit {
             ("inkb", Unit::Size(1024.0)),
             ("preallocsize", Unit::Size(1024.0)),
         ];
+
         let key = key.to_ascii_lowercase();
         let unit = UNITS.into_iter().find(|(end, _)| key.ends_with(end));
         unit.map_or(Self::None, |(_, unit)| unit)
@@ -322,10 +330,12 @@ pub fn intended_number(text: &str, unit: Unit) -> Option<i64> {
     {
         return None;
     }
+
     let ends = (1..=bare.len()).rev().filter(|at| bare.is_char_boundary(*at));
     let (number, suffix) =
         ends.filter_map(|at| Some((bare[..at].parse::<f64>().ok()?, &bare[at..]))).next()?;
     let number = number * unit.factor(&trim(suffix).to_ascii_lowercase())?;
+
     // beyond it not every number is one of these
     let is_whole = number.fract() == 0.0 && number.abs() < 9e15;
     (is_whole && number.to_string() != text).then_some(number as i64)

@@ -138,7 +138,9 @@ impl LoginModule {
                  type its lines again",
             );
         }
+
         const CURLY: [char; 8] = ['“', '”', '„', '‘', '’', '‚', '«', '»'];
+
         let is_quoted = |value: &String| value.starts_with(CURLY) && value.ends_with(CURLY);
         let warning = "an option of a login module has curly quotes, which become a part of its value: type \" instead";
         self.options.values().any(is_quoted).then_some(warning)
@@ -182,11 +184,13 @@ impl JaasFile {
                 Token::Text(name, _) => name,
                 _ => String::new(),
             };
+
             parser.expect('{', JaasCause::Section)?;
             let mut modules = Vec::new();
             while parser.token != Token::Other('}') {
                 modules.push(parser.parse_module(&property)?);
             }
+
             parser.next_token();
             parser.expect(';', JaasCause::SectionEnd)?;
             if sections.insert(name, modules).is_some() {
@@ -209,6 +213,7 @@ pub fn parse_value(key: &str, text: &str) -> Result<LoginModule, JaasError> {
     if !matches!(parser.token, Token::Text(..)) {
         return Err(parser.error(JaasCause::NoModule));
     }
+
     let module = parser.parse_module(&|_: &str| None).map_err(|error| {
         let is_cut_off = parser.token == Token::End && !text.trim_end().ends_with(';');
         match error.cause {
@@ -326,6 +331,7 @@ impl<'a> Parser<'a> {
             }
             options.insert(name, value);
         }
+
         self.next_token();
         Ok(LoginModule { class, flag, options })
     }
@@ -346,6 +352,7 @@ impl Tokens<'_> {
             let Some(c) = self.next_char() else {
                 return Token::End;
             };
+
             match c {
                 '\0'..=' ' => {}
                 '/' => self.skip_comment(),
@@ -466,17 +473,20 @@ fn expand(value: &str, property: &dyn Fn(&str) -> Option<String>) -> Option<Stri
         let Some(end) = rest.find(if kept { "}}" } else { "}" }) else {
             break;
         };
+
         if kept {
             out.push_str(&rest[..end + 2]);
             rest = &rest[end + 2..];
             continue;
         }
+
         match &rest[2..end] {
             "/" => out.push('/'),
             name => out.push_str(&property(name)?),
         }
         rest = &rest[end + 1..];
     }
+
     out.push_str(rest);
     Some(out)
 }

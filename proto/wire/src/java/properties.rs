@@ -229,6 +229,7 @@ impl<'a> LogicalLines<'a> {
         if self.rest.is_empty() {
             return None;
         }
+
         let end =
             self.rest.iter().position(|&b| b == b'\n' || b == b'\r').unwrap_or(self.rest.len());
         let (line, after) = self.rest.split_at(end);
@@ -237,6 +238,7 @@ impl<'a> LogicalLines<'a> {
             [_, rest @ ..] => rest,
             [] => after,
         };
+
         let number = self.line;
         self.line = self.line.saturating_add(1);
         Some((line, number))
@@ -250,6 +252,7 @@ impl<'a> LogicalLines<'a> {
             let Some((line, number)) = self.next_natural_line() else {
                 return (!out.is_empty()).then_some(start);
             };
+
             let line = line.trim_ascii_start_java();
             if out.is_empty() {
                 if matches!(line, [b'#' | b'!', ..]) {
@@ -257,6 +260,7 @@ impl<'a> LogicalLines<'a> {
                 }
                 start = number;
             }
+
             let backslashes = line.iter().rev().take_while(|&&b| b == b'\\').count();
             let continues = backslashes % 2 == 1;
             out.extend_from_slice(&line[..line.len() - usize::from(continues)]);
@@ -294,6 +298,7 @@ fn split_key_value(line: &[u8]) -> (&[u8], Option<&[u8]>) {
     let Some(end) = end else {
         return (line, None);
     };
+
     let mut value = line[end..].trim_ascii_start_java();
     if let [b'=' | b':', rest @ ..] = value {
         value = rest.trim_ascii_start_java();
@@ -305,6 +310,7 @@ fn unescape(raw: &[u8]) -> Result<String, ()> {
     if raw.is_ascii() && !raw.contains(&b'\\') {
         return Ok(String::from_utf8_lossy(raw).into_owned());
     }
+
     let mut units: Vec<u16> = Vec::with_capacity(raw.len());
     let mut bytes = raw.iter().copied();
     while let Some(b) = bytes.next() {
@@ -312,6 +318,7 @@ fn unescape(raw: &[u8]) -> Result<String, ()> {
             units.push(u16::from(b));
             continue;
         }
+
         units.push(match bytes.next() {
             Some(b'u') => {
                 let mut unit = 0u16;
@@ -350,9 +357,11 @@ pub fn decode_long(text: &str) -> Option<i64> {
     } else {
         (10, digits)
     };
+
     if digits.starts_with(['-', '+']) {
         return None;
     }
+
     let value = i128::from_str_radix(digits, radix).ok()?;
     i64::try_from(if negative { -value } else { value }).ok()
 }

@@ -107,16 +107,19 @@ impl Decoder {
                 *self.encoding.insert(encoding)
             }
         };
+
         if encoding == Encoding::Bytes {
             out.append(&mut self.held);
             return;
         }
+
         let pairs = self.held.chunks_exact(2);
         let mut units: Vec<u16> = pairs.map(|pair| encoding.unit([pair[0], pair[1]])).collect();
         // the other half of a surrogate pair is on its way
         if units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit)) {
             units.pop();
         }
+
         self.held.drain(..units.len() * 2);
         out.extend_from_slice(String::from_utf16_lossy(&units).as_bytes());
     }

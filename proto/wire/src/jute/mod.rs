@@ -100,6 +100,7 @@ impl<'a, T: Jute<'a>> Jute<'a> for Vec<T> {
         if n > r.remaining() {
             return Err(ReadError::Truncated { needed: n, left: r.remaining() });
         }
+
         let mut items = Self::with_capacity(n.min(1024));
         for _ in 0..n {
             items.push(T::read(r)?);

@@ -150,11 +150,13 @@ impl<'a> Decoder<'a> {
         let Some(n) = self.len32(v)? else {
             return Ok(None);
         };
+
         let left = self.remaining();
         // Every element takes at least one byte.
         if n > left {
             return Err(ReadError::Truncated { needed: n, left });
         }
+
         self.reserve_memory(n, size_of::<T>())?;
         // The count is only a claim: room is made for what `left` bytes of memory hold, then
         // grows with the elements that really come.
@@ -192,6 +194,7 @@ impl<'a> Decoder<'a> {
                 room: self.room,
                 throttled: ThrottleTime::default(),
             };
+
             let known = known(tag, &mut field)?;
             self.room = field.room;
             if !known {

@@ -162,14 +162,17 @@ impl Encoder {
             }
             return Ok(());
         };
+
         if text.len() > MAX_STR {
             return Err(EncodeError::TextTooLong(text.len()));
         }
+
         if v.flexible {
             self.put_uvarint(text.len() as u32 + 1);
         } else {
             self.put(&(text.len() as i16).to_be_bytes());
         }
+
         self.put(text.as_bytes());
         Ok(())
     }
@@ -261,6 +264,7 @@ impl Encoder {
         if self.shared.is_empty() {
             return FrameOut::from(buf);
         }
+
         let mut segments = Vec::with_capacity(self.shared.len() * 2 + 1);
         let mut from = 0;
         for (at, segment) in self.shared {
@@ -270,6 +274,7 @@ impl Encoder {
             }
             segments.push(segment);
         }
+
         if from < buf.len() {
             segments.push(Segment::Bytes(buf.slice(from..)));
         }

@@ -67,6 +67,7 @@ impl FrameOut {
                 _ => None,
             };
         }
+
         let mut whole = Vec::with_capacity(self.len);
         for segment in &self.segments {
             match segment {

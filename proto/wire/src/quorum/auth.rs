@@ -56,15 +56,18 @@ impl AuthPacket {
         if bytes.len() < HEAD {
             return Ok(None);
         }
+
         let mut head = &bytes[..HEAD];
         if head.get_u64() != MAGIC {
             return Err(AuthPacketError::OtherMagic);
         }
+
         let status = match head.get_i32() {
             0 => AuthStatus::InProgress,
             1 => AuthStatus::Success,
             _ => AuthStatus::Error,
         };
+
         // A token that is null has the length -1.
         let length = usize::try_from(head.get_i32()).unwrap_or(0);
         if length > MAX_TOKEN_BYTES {
@@ -73,6 +76,7 @@ impl AuthPacket {
         if bytes.len() < HEAD + length {
             return Ok(None);
         }
+
         bytes.advance(HEAD);
         let token = bytes.split_to(length).freeze();
         Ok(Some(Self { status, token }))

@@ -61,6 +61,7 @@ impl QuorumConfig {
                 )));
             }
         }
+
         quorum.check_groups()?;
         Ok(quorum)
     }
@@ -129,20 +130,24 @@ impl fmt::Display for QuorumConfig {
                 writeln!(f, "server.{id}={server}")?;
             }
         }
+
         if self.hierarchical {
             let mut groups: BTreeMap<i64, Vec<String>> = BTreeMap::new();
             for id in sort_like_hash_map(self.groups.keys().copied()) {
                 let group = groups.entry(self.groups[&id]).or_default();
                 group.push(id.to_string());
             }
+
             for group in sort_like_hash_map(groups.keys().copied()) {
                 writeln!(f, "group.{group}={}", groups[&group].join(":"))?;
             }
+
             let voter = |s: &&QuorumServer| s.role == Role::Participant;
             let mut weights = self.weights.clone();
             for server in self.servers.iter().filter(voter) {
                 weights.entry(server.id).or_insert(1);
             }
+
             for id in sort_like_hash_map(weights.keys().copied()) {
                 writeln!(f, "weight.{id}={}", weights[&id])?;
             }

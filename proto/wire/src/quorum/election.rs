@@ -76,6 +76,7 @@ impl Notification {
         let peer_epoch = if r.is_empty() { zxid >> 32 } else { r.i64()? };
         let version = r.i32().unwrap_or_default();
         let mut config = Bytes::new();
+
         if version > 1 {
             let length = r.i32()?;
             let length =

@@ -36,6 +36,7 @@ impl Identities {
         if count == 0 {
             return Ok(Self::default());
         }
+
         for _ in 0..count {
             <&str>::read(&mut r)?;
             <&str>::read(&mut r)?;

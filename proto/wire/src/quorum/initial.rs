@@ -73,6 +73,7 @@ impl InitialMessage {
         if let Some(who) = detect_other_protocol(buf) {
             return Err(InitialError::Foreign(who));
         }
+
         let mut r = crate::buf::Reader::new(buf);
         let Ok(version) = r.i64() else {
             return Ok(None);
@@ -87,12 +88,14 @@ impl InitialMessage {
         let (Ok(server), Ok(length)) = (r.i64(), r.i32()) else {
             return Ok(None);
         };
+
         if length <= 0 || length > MAX_INITIAL_BYTES {
             return Err(InitialError::BadLength { server, length });
         }
         let Ok(text) = r.take(length as usize) else {
             return Ok(None);
         };
+
         let addresses = parse_addresses(server, &String::from_utf8_lossy(text))?;
         let taken = r.position();
         buf.advance(taken);

@@ -149,6 +149,7 @@ impl QuorumPacket {
             buf.advance(MIN_PACKET_BYTES);
             return Ok(Some(Self::new(plan.kind, plan.zxid)));
         }
+
         let mut packet = buf.split_to(plan.total).freeze();
         let auth = Identities::read(&packet, FIXED + plan.data.unwrap_or_default());
         let auth = auth.map_err(|error| PacketError::Malformed { kind: plan.kind, error })?;
@@ -175,10 +176,12 @@ impl Plan {
         let Ok(number) = r.i32() else {
             return Ok(None);
         };
+
         let kind = PacketType::from_number(number).ok_or(PacketError::UnknownType(number))?;
         let (Ok(zxid), Ok(length)) = (r.i64(), r.i32()) else {
             return Ok(None);
         };
+
         let data = match length {
             -1 => None,
             length => Some(check_length("data", length, limit)?),
@@ -189,6 +192,7 @@ impl Plan {
         let Ok(count) = r.i32() else {
             return Ok(None);
         };
+
         let mut left = limit;
         // an identity takes eight bytes at least, so that this ends with the limit
         for _ in 0..count.max(0) {
@@ -196,6 +200,7 @@ impl Plan {
                 let Ok(length) = r.i32() else {
                     return Ok(None);
                 };
+
                 let length = check_length(what, length.max(0), left)?;
                 let taken = length + 4;
                 left = left.checked_sub(taken).ok_or(PacketError::TooLong {

@@ -52,6 +52,7 @@ impl QuorumServer {
             let what = missing_brackets_hint(text).unwrap_or_else(|| what.to_owned());
             ConfigTextError(format!("{place}: server.{id}={text} {what}."))
         };
+
         // What ends in a separator has nothing behind it, here and below, as in Java.
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
@@ -65,6 +66,7 @@ impl QuorumServer {
         if parts.next().is_some() {
             return Err(bad(FORM));
         }
+
         let mut server = Self {
             id,
             addresses: Vec::new(),
@@ -73,6 +75,7 @@ impl QuorumServer {
             secure_client,
             place: place.clone(),
         };
+
         let mut role = None;
         for address in addresses.trim_end_matches('|').split('|') {
             let (address, kind) = parse_address(address).map_err(|what| bad(&what))?;
@@ -84,9 +87,11 @@ impl QuorumServer {
                 role = Some(kind);
             }
         }
+
         if server.addresses.len() > 1 && !multi_address {
             return Err(bad("has several addresses: set multiAddress.enabled=true or keep one"));
         }
+
         server.role = role.unwrap_or(Role::Participant);
         Ok(server)
     }
@@ -119,10 +124,12 @@ impl fmt::Display for QuorumServer {
             let bar = if i > 0 { "|" } else { "" };
             write!(f, "{bar}{}:{data}:{election}", format_host(host))?;
         }
+
         f.write_str(match self.role {
             Role::Participant => ":participant",
             Role::Observer => ":observer",
         })?;
+
         let clients = [&self.client, &self.secure_client];
         let given = clients.iter().rposition(|client| client.is_some());
         for client in &clients[..given.map_or(0, |last| last + 1)] {
@@ -157,6 +164,7 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     let [host, data, election, kind @ ..] = fields.as_slice() else {
         return Err(FORM.to_owned());
     };
+
     let port = |text: &str| {
         text.parse::<u16>().map_err(|_| format!("has a port that is not a number: {text}"))
     };
@@ -167,6 +175,7 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
             "needs two different ports: Client and election port must be different".to_owned()
         );
     }
+
     let role = match kind {
         [] => None,
         [kind] => {

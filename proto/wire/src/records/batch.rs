@@ -78,15 +78,18 @@ impl BatchHeader {
         if bytes.len() < LOG_OVERHEAD {
             return Ok(None);
         }
+
         let size = i32_at(bytes, 8);
         if size < MIN_RECORD_SIZE as i32 {
             return Err(RecordsError::corrupt(format!(
                 "Record size {size} is less than the minimum record overhead ({MIN_RECORD_SIZE})"
             )));
         }
+
         if bytes.len() < HEADER_PREFIX_V2 {
             return Ok(None);
         }
+
         let magic = bytes[MAGIC_OFFSET];
         let total = size as usize + LOG_OVERHEAD;
         let least = Self::overhead(magic).ok_or_else(|| {
@@ -115,10 +118,12 @@ impl BatchHeader {
         let Some(size) = Self::peek_size(bytes)? else {
             return Ok(None);
         };
+
         let magic = bytes[MAGIC_OFFSET];
         if Self::overhead(magic).is_none_or(|n| bytes.len() < n) {
             return Ok(None);
         }
+
         let offset = i64_at(bytes, 0);
         if magic < 2 {
             let timestamp = if magic == 1 { i64_at(bytes, 18) } else { NO_TIMESTAMP };
@@ -138,6 +143,7 @@ impl BatchHeader {
                 count: 1,
             }));
         }
+
         Ok(Some(Self {
             offset,
             size,
@@ -309,6 +315,7 @@ impl<'a> Batch<'a> {
         if self.header.magic < 2 {
             return super::legacy::records(self, compression, scratch, limit);
         }
+
         let payload = if compression == Compression::None {
             self.payload()
         } else {
@@ -347,6 +354,7 @@ impl<'a> Iterator for Batches<'a> {
         if self.failed {
             return None;
         }
+
         match Batch::first(&self.bytes[self.at..]) {
             Ok(None) => None,
             Ok(Some(batch)) => {

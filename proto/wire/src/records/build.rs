@@ -114,6 +114,7 @@ impl BatchBuilder {
         if self.count == 0 {
             self.base_timestamp = timestamp;
         }
+
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(self.base_timestamp);
         let header_count = headers.clone().count() as i32;
@@ -126,6 +127,7 @@ impl BatchBuilder {
             + field_size(value)
             + varint::size_i32(header_count)
             + headers_size;
+
         let out = &mut self.bytes;
         varint::write_i32(out, size as i32);
         out.push(0);
@@ -138,6 +140,7 @@ impl BatchBuilder {
             write_field(out, Some(header.key));
             write_field(out, header.value);
         }
+
         self.last_delta = delta;
         self.count += 1;
     }
@@ -160,6 +163,7 @@ impl BatchBuilder {
         if self.count == 0 {
             return Ok(Vec::new());
         }
+
         let o = &self.options;
         let mut out = if o.compression == Compression::None {
             self.bytes
@@ -172,6 +176,7 @@ impl BatchBuilder {
             compress_within(codec, level, 2, records, o.max_size, &mut out)?;
             out
         };
+
         let kind = if o.log_append_time.is_some() {
             TimestampType::LogAppendTime
         } else {

@@ -85,6 +85,7 @@ pub(super) fn compress_within(
         )),
         _ => RecordsError::undecodable(format!("{}: {e}", codec.name())),
     };
+
     match codec {
         Compression::None => out.extend_from_slice(input),
         Compression::Gzip => {
@@ -153,6 +154,7 @@ pub fn decompress(
             read_bounded(decoder, limit, out).map_err(failed)?;
         }
     }
+
     if out.len() > limit {
         return Err(RecordsError::TooLarge { limit });
     }

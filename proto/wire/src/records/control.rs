@@ -29,6 +29,7 @@ impl ControlType {
                 "Invalid version found for control record: {version}"
             )));
         }
+
         Ok(match i16::from_be_bytes([key[2], key[3]]) {
             0 => Self::Abort,
             1 => Self::Commit,
@@ -78,6 +79,7 @@ pub fn control_batch(
         control: true,
         ..Default::default()
     });
+
     let key = [0, 0, 0, u8::from(marker.commit)];
     let mut value = [0; 6];
     value[2..].copy_from_slice(&marker.coordinator_epoch.to_be_bytes());

@@ -35,10 +35,12 @@ pub fn down_convert(
                 ));
             }
         }
+
         if header.magic <= magic {
             out.extend_from_slice(batch.bytes);
             continue;
         }
+
         let append_time = (header.timestamp_type() == TimestampType::LogAppendTime)
             .then_some(header.max_timestamp);
         let mut builder = MessageSetBuilder::new(magic, compression, append_time);

@@ -70,6 +70,7 @@ impl Batch<'_> {
                 &scratch[..]
             }
         };
+
         let mut counts = Counts::default();
         let mut runs: Vec<Range<usize>> = Vec::new();
         let mut newest = NO_TIMESTAMP;
@@ -82,6 +83,7 @@ impl Batch<'_> {
             if !keep(&found) {
                 continue;
             }
+
             counts.kept += 1;
             has_tombstones |= found.value.is_none();
             newest = newest.max(found.timestamp);
@@ -90,19 +92,23 @@ impl Batch<'_> {
                 _ => runs.push(begin..at),
             }
         }
+
         if at != records.len() {
             return Err(RecordsError::invalid(
                 "Incorrect declared batch size, records still remaining in file",
             ));
         }
+
         if counts.kept == 0 {
             return Ok((self.without_records(filter.keep_empty), counts));
         }
+
         let may_go = has_tombstones || filter.marker_may_go;
         let horizon = (may_go && !header.has_delete_horizon()).then_some(filter.delete_horizon);
         if counts.kept == counts.read && horizon.is_none() {
             return Ok((Filtered::Same, counts));
         }
+
         let mut kept = Vec::with_capacity(runs.iter().map(Range::len).sum::<usize>() + V2_OVERHEAD);
         kept.resize(V2_OVERHEAD, 0);
         for run in runs {
@@ -111,6 +117,7 @@ impl Batch<'_> {
                 Some(horizon) => rebase_timestamps(header, &records[run], horizon, &mut kept)?,
             }
         }
+
         let mut out = kept;
         if codec != Compression::None {
             let mut packed = vec![0; V2_OVERHEAD];
@@ -118,6 +125,7 @@ impl Batch<'_> {
             compress_within(codec, None, 2, kept, usize::MAX, &mut packed)?;
             out = packed;
         }
+
         let mut head = BatchHeader { size: out.len(), count: counts.kept as i32, ..*header };
         if header.timestamp_type() == TimestampType::CreateTime {
             head.max_timestamp = newest;
@@ -126,6 +134,7 @@ impl Batch<'_> {
             head.base_timestamp = horizon;
             head.attributes |= DELETE_HORIZON_MASK;
         }
+
         let head = head.encode_v2(&out[V2_OVERHEAD..]);
         out[..V2_OVERHEAD].copy_from_slice(&head);
         Ok((Filtered::Other(out), counts))
@@ -140,6 +149,7 @@ impl Batch<'_> {
         if header.count == 0 && header.size == V2_OVERHEAD && !header.has_delete_horizon() {
             return Filtered::Same;
         }
+
         let head = BatchHeader {
             size: V2_OVERHEAD,
             count: 0,
@@ -168,6 +178,7 @@ impl Batch<'_> {
         };
         let mut kept = MessageSetBuilder::new(header.magic, header.compression()?, log_append_time);
         let mut counts = Counts::default();
+
         for record in self.records(scratch, filter.limit)? {
             let record = record?;
             counts.read += 1;
@@ -176,12 +187,14 @@ impl Batch<'_> {
                 kept.append(record.offset, record.timestamp, record.key, record.value);
             }
         }
+
         if counts.kept == 0 {
             return Ok((self.without_records(filter.keep_empty), counts));
         }
         if counts.kept == counts.read {
             return Ok((Filtered::Same, counts));
         }
+
         let mut out = Vec::new();
         kept.finish_into(&mut out)?;
         Ok((Filtered::Other(out), counts))

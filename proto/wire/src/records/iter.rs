@@ -110,6 +110,7 @@ pub(super) fn read_body(body: &[u8]) -> Result<RawRecord<'_>, RecordsError> {
             "Found invalid number of record headers {count}"
         )));
     }
+
     // A header takes two bytes at least, so a count above that cannot be and is not looped over.
     let bytes = &body[at..];
     if count as usize > bytes.len() / 2 {
@@ -118,10 +119,12 @@ pub(super) fn read_body(body: &[u8]) -> Result<RawRecord<'_>, RecordsError> {
             bytes.len()
         )));
     }
+
     let mut end = 0;
     for _ in 0..count {
         read_header(bytes, &mut end)?;
     }
+
     if end != bytes.len() {
         return Err(RecordsError::invalid(format!(
             "Invalid record size: expected to read {} bytes in record payload, but instead read {}",
@@ -180,11 +183,13 @@ impl<'a> RecordIter<'a> {
                     }
                     return Ok(None);
                 }
+
                 if *at >= bytes.len() {
                     return Err(RecordsError::invalid(
                         "Incorrect declared batch size, premature EOF reached",
                     ));
                 }
+
                 *left -= 1;
                 let raw = read_body(next_body(bytes, at)?)?;
                 Ok(Some(record(base, raw)))
@@ -205,6 +210,7 @@ pub(super) fn record<'a>(base: &BatchHeader, raw: RawRecord<'a>) -> Record<'a> {
     } else {
         NO_SEQUENCE
     };
+
     Record {
         offset: base.offset.wrapping_add(i64::from(raw.offset_delta)),
         timestamp,

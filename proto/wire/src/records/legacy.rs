@@ -36,12 +36,14 @@ pub(super) fn records<'s, 'a: 's>(
     if compression == Compression::None {
         return Ok(RecordIter::legacy(InnerMessages { bytes: batch.bytes, wrapper }));
     }
+
     if compression == Compression::Zstd {
         return Err(RecordsError::invalid(format!(
             "Invalid wrapper compressionType found in legacy deep record iterator {}",
             header.magic
         )));
     }
+
     let (_, value) = read_key_value(batch)?;
     let value = value.ok_or_else(|| {
         RecordsError::invalid(format!(
@@ -49,18 +51,21 @@ pub(super) fn records<'s, 'a: 's>(
             header.magic
         ))
     })?;
+
     scratch.clear();
     decompress(compression, header.magic, value, limit, scratch)?;
     wrapper.compressed = true;
     if header.timestamp_type() == TimestampType::LogAppendTime {
         wrapper.log_append_time = Some(header.max_timestamp);
     }
+
     let mut last = None;
     let mut at = 0;
     while let Some(inner) = Batch::first(&scratch[at..])? {
         at += inner.header.size;
         last = Some(inner.header.offset);
     }
+
     let last = last.ok_or_else(|| {
         RecordsError::invalid("Found invalid compressed record set with no inner records")
     })?;
@@ -82,6 +87,7 @@ impl<'a> InnerMessages<'a> {
         let Some(message) = Batch::first(self.bytes)? else {
             return Ok(None);
         };
+
         self.bytes = &self.bytes[message.header.size..];
         let header = &message.header;
         if header.magic != self.wrapper.magic {
@@ -90,12 +96,14 @@ impl<'a> InnerMessages<'a> {
                 header.magic, self.wrapper.magic
             )));
         }
+
         if self.wrapper.compressed {
             if header.is_compressed() {
                 return Err(RecordsError::invalid("Inner messages must not be compressed"));
             }
             message.check_crc()?;
         }
+
         let (key, value) = read_key_value(&message)?;
         Ok(Some(Record {
             offset: header.offset.wrapping_add(self.wrapper.base),
@@ -118,10 +126,12 @@ fn read_key_value<'a>(message: &Batch<'a>) -> Result<KeyValue<'a>, RecordsError>
             .split_first_chunk::<4>()
             .ok_or_else(|| RecordsError::invalid("message ends before its key or value"))?;
         rest = tail;
+
         let len = i32::from_be_bytes(*len);
         if len < 0 {
             return Ok(None);
         }
+
         let (bytes, tail) = rest.split_at_checked(len as usize).ok_or_else(|| {
             RecordsError::invalid(format!(
                 "message field of {len} bytes does not fit in the {} left",
@@ -148,6 +158,7 @@ fn write_message(
     if magic > 0 {
         out.extend_from_slice(&timestamp.to_be_bytes());
     }
+
     for field in [key, value] {
         match field {
             None => out.extend_from_slice(&(-1i32).to_be_bytes()),
@@ -157,6 +168,7 @@ fn write_message(
             }
         }
     }
+
     let size = (out.len() - start - LOG_OVERHEAD) as i32;
     out[start + 8..start + 12].copy_from_slice(&size.to_be_bytes());
     let crc = crc32fast::hash(&out[start + 16..]);
@@ -215,6 +227,7 @@ impl MessageSetBuilder {
             TimestampType::CreateTime => timestamp,
         };
         self.max_timestamp = self.max_timestamp.max(timestamp);
+
         let written = if self.magic > 0 && self.compression != Compression::None {
             offset - base
         } else {
@@ -234,6 +247,7 @@ impl MessageSetBuilder {
             out.extend_from_slice(&self.messages);
             return Ok(());
         }
+
         let mut value = Vec::new();
         compress(self.compression, None, self.magic, &self.messages, &mut value)?;
         let attributes = self.attributes(self.compression);

@@ -24,6 +24,7 @@ pub(super) fn compress(input: &[u8], broken_checksum: bool, out: &mut Vec<u8>) {
     let hashed = if broken_checksum { &out[start..] } else { &out[start + 4..] };
     let checksum = (xxh32(hashed) >> 8) as u8;
     out.push(checksum);
+
     for block in input.chunks(BLOCK_BYTES) {
         let at = out.len();
         out.resize(at + 4 + lz4_flex::block::get_maximum_output_size(block.len()), 0);
@@ -65,21 +66,25 @@ pub(super) fn decompress(
     if take(input, 4)? != MAGIC {
         return Err(corrupt("stream is not an LZ4 frame"));
     }
+
     let descriptor = *input;
     let flags = take(input, 1)?[0];
     let block_max = match (take(input, 1)?[0] >> 4) & 7 {
         code @ 4..=7 => BLOCK_BYTES << (2 * (code - 4)),
         _ => return Err(corrupt("frame has an invalid block size")),
     };
+
     if flags >> 6 != 1 {
         return Err(corrupt("frame has an unsupported version"));
     }
     if flags & 0x20 == 0 {
         return Err(corrupt("dependent blocks are not supported"));
     }
+
     if flags & 0x08 != 0 {
         take(input, 8)?;
     }
+
     let hashed = &descriptor[..descriptor.len() - input.len()];
     let checksum = take(input, 1)?[0];
     if !ignore_header_checksum && checksum != (xxh32(hashed) >> 8) as u8 {
@@ -104,10 +109,12 @@ fn decompress_blocks(
         if size > block_max {
             return Err(corrupt("block is larger than the frame allows"));
         }
+
         let block = take(input, size)?;
         if checksums && take_u32(input)? != xxh32(block) {
             return Err(corrupt("block checksum mismatch"));
         }
+
         let at = out.len();
         if word & UNCOMPRESSED != 0 {
             out.extend_from_slice(block);
@@ -118,6 +125,7 @@ fn decompress_blocks(
                 .map_err(|e| corrupt(&e.to_string()))?;
             out.truncate(at + len);
         }
+
         if out.len() > limit {
             return Err(RecordsError::TooLarge { limit });
         }
@@ -127,12 +135,14 @@ fn decompress_blocks(
 /// XXH32 with seed 0.
 fn xxh32(bytes: &[u8]) -> u32 {
     const P: [u32; 5] = [2_654_435_761, 2_246_822_519, 3_266_489_917, 668_265_263, 374_761_393];
+
     let word = |c: &[u8]| u32::from_le_bytes([c[0], c[1], c[2], c[3]]);
     let round = |acc: u32, c: &[u8]| {
         acc.wrapping_add(word(c).wrapping_mul(P[1])).rotate_left(13).wrapping_mul(P[0])
     };
     let stripes = bytes.chunks_exact(16);
     let mut rest = stripes.remainder();
+
     let mut h = if bytes.len() >= 16 {
         let mut acc = [P[0].wrapping_add(P[1]), P[1], 0, 0u32.wrapping_sub(P[0])];
         for stripe in stripes {
@@ -148,14 +158,17 @@ fn xxh32(bytes: &[u8]) -> u32 {
     } else {
         P[4]
     };
+
     h = h.wrapping_add(bytes.len() as u32);
     while let Some((c, tail)) = rest.split_at_checked(4) {
         h = h.wrapping_add(word(c).wrapping_mul(P[2])).rotate_left(17).wrapping_mul(P[3]);
         rest = tail;
     }
+
     for &b in rest {
         h = h.wrapping_add(u32::from(b).wrapping_mul(P[4])).rotate_left(11).wrapping_mul(P[0]);
     }
+
     h = (h ^ (h >> 15)).wrapping_mul(P[1]);
     h = (h ^ (h >> 13)).wrapping_mul(P[2]);
     h ^ (h >> 16)

@@ -28,6 +28,7 @@ pub(super) fn decompress(
     if !input.starts_with(MAGIC) {
         return block(input);
     }
+
     let truncated = || RecordsError::undecodable("snappy: stream ends inside a block");
     while !input.is_empty() {
         // Streams may be concatenated, each with its header.

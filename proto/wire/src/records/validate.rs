@@ -95,6 +95,7 @@ impl Validator<'_> {
         let Some(first) = batches.next().transpose()? else {
             return Ok(None);
         };
+
         self.check_batch(&first)?;
         let mut source = first.header.compression()?;
         let mut count = 1;
@@ -108,15 +109,18 @@ impl Validator<'_> {
                 );
                 return Err(RecordsError::with_fault(Fault::Magic, what));
             }
+
             let codec = batch.header.compression()?;
             if codec != Compression::None {
                 source = codec;
             }
             count += 1;
         }
+
         if count > 1 && (first.header.magic >= 2 || source != Compression::None) {
             return Err(RecordsError::invalid("Compressed outer record has more than one batch"));
         }
+
         let whole = records.slice(..batches.position());
         let validated = if first.header.magic >= 2 {
             self.validate_v2(&first, whole, source, next_offset, scratch)?
@@ -148,6 +152,7 @@ impl Validator<'_> {
                 h.offset
             )));
         }
+
         self.check_size(h.size)?;
         if batch.computed_crc() != h.crc {
             return Err(RecordsError::corrupt(format!(
@@ -155,9 +160,11 @@ impl Validator<'_> {
                 h.crc
             )));
         }
+
         if !client || h.magic < 2 {
             return Ok(());
         }
+
         let invalid = |what: String| Err(RecordsError::with_fault(Fault::Offset, what));
         if h.last_offset_delta < 0 {
             let base = h.offset;
@@ -166,12 +173,14 @@ impl Validator<'_> {
                 "Batch has an invalid offset range: [{base}, {last}] in topic partition {partition}"
             ));
         }
+
         if h.count <= 0 {
             return invalid(format!(
                 "Invalid reported count for record batch: {} in topic partition {partition}",
                 h.count
             ));
         }
+
         if i64::from(h.last_offset_delta) + 1 != i64::from(h.count) {
             return invalid(format!(
                 "Inconsistent batch offset range [{}, {}] and count of records {} in topic partition {partition}",
@@ -180,11 +189,13 @@ impl Validator<'_> {
                 h.count
             ));
         }
+
         if h.is_control() {
             return invalid(format!(
                 "Clients are not allowed to write control records in topic partition {partition}"
             ));
         }
+
         if h.has_producer_id() && h.base_sequence < 0 {
             return invalid(format!(
                 "Invalid sequence number {} in record batch with producerId {} in topic partition {partition}",
@@ -207,6 +218,7 @@ impl Validator<'_> {
         let mut verdict = Verdict::default();
         self.check_records(batch.records(scratch, self.decompressed_max)?, &old, &mut verdict)?;
         verdict.finish()?;
+
         // Control records stay as they are.
         let in_place =
             !verdict.gaps && (source == target || source == Compression::None && old.is_control());
@@ -219,6 +231,7 @@ impl Validator<'_> {
             }
             return finish_rebuild(builder);
         }
+
         let mut header =
             BatchHeader { offset: next_offset, leader_epoch: self.leader_epoch, ..old };
         header.max_timestamp = match self.timestamp_type {
@@ -226,6 +239,7 @@ impl Validator<'_> {
             TimestampType::CreateTime => verdict.max_timestamp.unwrap_or(NO_TIMESTAMP),
         };
         header.attributes = header.with_timestamp_type(self.timestamp_type);
+
         let records = whole.slice(V2_OVERHEAD..);
         let head =
             if (header.max_timestamp, header.attributes) == (old.max_timestamp, old.attributes) {
@@ -252,6 +266,7 @@ impl Validator<'_> {
                 &mut verdict,
             )?;
         }
+
         verdict.finish()?;
         let none = BatchOptions::default();
         let log_append_time =
@@ -265,6 +280,7 @@ impl Validator<'_> {
             leader_epoch: self.leader_epoch,
             ..none
         };
+
         let mut builder = BatchBuilder::with_capacity(options, whole.len() + 128);
         for batch in Batches::new(whole) {
             for record in batch?.records(scratch, self.decompressed_max)? {
@@ -326,6 +342,7 @@ impl Validator<'_> {
         if verdict.max_timestamp.is_none_or(|max| timestamp > max) {
             verdict.max_timestamp = Some(timestamp);
         }
+
         if self.compacted && record.key.is_none() {
             verdict.reject_record(index, || {
                 format!(
@@ -372,12 +389,14 @@ impl Verdict {
         if self.errors.is_empty() {
             return Ok(());
         }
+
         let records = std::mem::take(&mut self.errors);
         if self.bad_timestamp {
             let message =
                 "One or more records have been rejected due to invalid timestamp".to_owned();
             return Err(RecordsError::InvalidTimestamp { message, records });
         }
+
         let shown: Vec<String> = records
             .iter()
             .take(3)
@@ -388,6 +407,7 @@ impl Verdict {
             self.refused,
             shown.join(", ")
         );
+
         // without a bad timestamp nothing else is looked for in records
         let fault = Fault::NoKey;
         Err(RecordsError::Invalid { message, records, fault })

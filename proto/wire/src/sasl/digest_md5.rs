@@ -49,6 +49,7 @@ impl DigestServer {
         if response.len() > MAX_RESPONSE_BYTES {
             return Err(DigestError::LongResponse.into());
         }
+
         let all = Directives::read(response)?;
         let required = |name| all.get(name)?.ok_or(DigestError::MissingDirective(name));
         let user = lossy_text(required("username")?).into_owned();
@@ -63,13 +64,16 @@ impl DigestServer {
         if required("nonce")? != self.nonce.as_bytes() {
             return Err(DigestError::OtherNonce.into());
         }
+
         if all.get("qop")?.is_some_and(|qop| qop != b"auth") {
             return Err(DigestError::ClientProtection.into());
         }
+
         let uri = lossy_text(required("digest-uri")?).into_owned();
         if !uri.eq_ignore_ascii_case(&self.service.uri()) {
             return Err(DigestError::OtherService.into());
         }
+
         let authzid = all.get("authzid")?.map(<[u8]>::to_owned);
         let exchange = Exchange {
             realm: self.service.host.to_owned(),
@@ -132,10 +136,12 @@ impl DigestClient {
         if challenge.len() > MAX_CHALLENGE_BYTES {
             return Err(DigestError::LongChallenge.into());
         }
+
         let all = Directives::read(challenge)?;
         if all.get("algorithm")? != Some(b"md5-sess") {
             return Err(DigestError::Algorithm.into());
         }
+
         let offered = all.get("qop")?.unwrap_or(b"auth");
         let is_auth = |one: &[u8]| one.trim_ascii() == b"auth";
         if !offered.split(|b| *b == b',').any(is_auth) {
@@ -144,6 +150,7 @@ impl DigestClient {
         let Some(server_nonce) = all.get("nonce")? else {
             return Err(DigestError::NoNonce.into());
         };
+
         // Of several the first counts.
         let realm = lossy_text(all.first("realm").unwrap_or_default()).into_owned();
         let exchange = Exchange {
@@ -154,18 +161,22 @@ impl DigestClient {
             // Java's client of ZooKeeper always sends the user here.
             authzid: Some(user.as_bytes().to_owned()),
         };
+
         let mut out = Vec::new();
         if all.get("charset")?.is_some() {
             out.extend_from_slice(b"charset=utf-8,");
         }
+
         write_directive(&mut out, "username", user.as_bytes());
         if !exchange.realm.is_empty() {
             write_directive(&mut out, "realm", exchange.realm.as_bytes());
         }
+
         write_directive(&mut out, "nonce", server_nonce);
         out.extend_from_slice(b"nc=00000001,");
         write_directive(&mut out, "cnonce", nonce.as_bytes());
         write_directive(&mut out, "digest-uri", exchange.uri.as_bytes());
+
         let response = exchange.digest("AUTHENTICATE", user, password);
         out.extend_from_slice(format!("maxbuf=65536,response={response},qop=auth,").as_bytes());
         write_directive(&mut out, "authzid", user.as_bytes());
@@ -230,6 +241,7 @@ impl Exchange {
             session.push(b':');
             session.extend_from_slice(authzid);
         }
+
         let request = hex_md5(format!("{method}:{}", self.uri).as_bytes());
         let session = hex_md5(&session);
         let parts = [
@@ -270,14 +282,17 @@ impl Directives {
             while let [b',' | b' ' | b'\t' | b'\r' | b'\n', after @ ..] = rest {
                 rest = after;
             }
+
             if rest.is_empty() {
                 return Some(Self(all));
             }
+
             let equals = rest.iter().position(|b| *b == b'=')?;
             let name = std::str::from_utf8(&rest[..equals]).ok()?.trim_ascii_end();
             if name.is_empty() || name.contains([',', ' ', '\t', '\r', '\n']) {
                 return None;
             }
+
             rest = rest[equals + 1..].trim_ascii_start();
             let mut value = Vec::new();
             if let Some(mut quoted) = rest.strip_prefix(b"\"") {
@@ -294,6 +309,7 @@ impl Directives {
                         [] => return None,
                     }
                 }
+
                 if rest.first().is_some_and(|b| !is_separator(*b)) {
                     return None;
                 }

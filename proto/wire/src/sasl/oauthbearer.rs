@@ -18,6 +18,7 @@ impl OauthClient {
         if !is_token(token) {
             return Err(BearerError::OwnToken.into());
         }
+
         let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
         for (name, value) in extensions {
             if *name == "auth" || !is_extension(name, value) {
@@ -26,6 +27,7 @@ impl OauthClient {
             }
             message.extend([name, "=", value, "\u{1}"]);
         }
+
         message.push(SEPARATOR);
         Ok((Self(()), message.into_bytes()))
     }
@@ -50,6 +52,7 @@ impl Bearer {
         let Some((authzid, pairs)) = split_message(&message) else {
             return Err(BearerError::Malformed.into());
         };
+
         let mut bearer =
             Self { token: String::new(), authzid: authzid.to_owned(), extensions: Vec::new() };
         let mut auth = None;
@@ -62,15 +65,18 @@ impl Bearer {
                 _ => return Err(BearerError::Malformed.into()),
             }
         }
+
         let Some(auth) = auth else {
             return Err(BearerError::NoAuth.into());
         };
+
         match auth.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
                 token.trim_start_matches(' ').clone_into(&mut bearer.token);
             }
             _ => return Err(BearerError::Scheme.into()),
         }
+
         if !is_token(&bearer.token) {
             return Err(BearerError::Token.into());
         }

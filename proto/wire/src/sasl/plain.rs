@@ -29,6 +29,7 @@ impl Login {
         if password.is_empty() {
             return Err(SaslError::NoPassword);
         }
+
         Ok(Self {
             authzid: authzid.to_owned(),
             user: user.to_owned(),

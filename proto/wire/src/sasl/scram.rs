@@ -208,6 +208,7 @@ impl ClientFirst {
             named => decode_name(named.strip_prefix("a=")?)?,
         };
         let mut parts = Attributes::parse(bare)?;
+
         // reserved for extensions that have to be understood; Java reads over it
         parts.take_value("m");
         let user = decode_name(parts.take_value("n")?)?;
@@ -248,11 +249,13 @@ impl ClientFirst {
                 ScramError::UnknownUser
             }));
         };
+
         check_authzid(&self.authzid, &self.user)?;
         if credential.iterations < Mechanism::MIN_ITERATIONS {
             let iterations = credential.iterations;
             return Err(ScramError::StoredIterations { iterations, mechanism }.into());
         }
+
         let nonce = format!("{}{server_nonce}", self.nonce);
         let salt = STANDARD.encode(&credential.salt);
         let answer = format!("r={nonce},s={salt},i={}", credential.iterations);
@@ -283,20 +286,24 @@ impl ScramServer {
         let Some((before, nonce, proof)) = parse_client_final(&message) else {
             return Err(ScramError::ClientFinal.into());
         };
+
         // librdkafka 2.0 repeats its own part in front, and Apache's broker accepts that. The proof covers all of it.
         if !nonce.ends_with(&self.nonce) {
             return Err(ScramError::ClientNonce.into());
         }
+
         let mechanism = self.mechanism;
         let credential = self.credential;
         let messages = format!("{},{before}", self.messages);
         let mut client_key = mechanism.hmac(&credential.stored_key, messages.as_bytes());
         xor(&mut client_key, &proof);
+
         let is_proved = proof.len() == client_key.len()
             && constant_time_eq(&mechanism.hash(&client_key), &credential.stored_key);
         if !is_proved {
             return Err(ScramError::ClientProof.into());
         }
+
         let signature = mechanism.hmac(&credential.server_key, messages.as_bytes());
         Ok(format!("v={}", STANDARD.encode(signature)).into_bytes())
     }
@@ -352,14 +359,17 @@ impl ScramClient {
             let mechanism = self.mechanism;
             return Err(ScramError::RequestedIterations { iterations, mechanism }.into());
         }
+
         let mechanism = self.mechanism;
         let salted = mechanism.salted_password(&self.password, &salt, iterations);
+
         // "n,,"
         let before = format!("c=biws,r={nonce}");
         let messages = format!("{},{message},{before}", self.bare);
         let mut proof = mechanism.hmac(&salted, b"Client Key");
         let signature = mechanism.hmac(&mechanism.hash(&proof), messages.as_bytes());
         xor(&mut proof, &signature);
+
         let server_key = mechanism.hmac(&salted, b"Server Key");
         let expected = ScramProof(mechanism.hmac(&server_key, messages.as_bytes()));
         let last = format!("{before},p={}", STANDARD.encode(proof));

@@ -85,6 +85,7 @@ impl StrimziRules {
         if self.checks_type && kind != "Bearer" {
             return Err(TokenRefusal::Type { found: kind.to_owned() });
         }
+
         let audiences = match claim("aud") {
             Some(Value::String(text)) => text.split(' ').map(trim).collect(),
             _ => token.claim_strings("aud"),

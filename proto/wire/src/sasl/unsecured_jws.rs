@@ -60,6 +60,7 @@ impl UnsecuredValidator {
         if !scope.bytes().all(is_scope) {
             return Err(UnsecuredOptionError::Scope);
         }
+
         Ok(Self {
             principal_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
@@ -76,6 +77,7 @@ impl UnsecuredValidator {
             Some(Value::Number(number)) => Ok(number.as_f64()),
             Some(_) => Err(UnsecuredRefusal::NotNumber(name)),
         };
+
         let principal = match claims.get(&self.principal_claim) {
             None => {
                 return Err(UnsecuredRefusal::NoClaim { claim: claim() }.into());
@@ -85,12 +87,14 @@ impl UnsecuredValidator {
             }
             Some(value) => as_text(value),
         };
+
         if principal.trim().is_empty() {
             return Err(UnsecuredRefusal::NoUser { claim: claim() }.into());
         }
         let Some(expires) = number("exp")? else {
             return Err(UnsecuredRefusal::NoExpiry.into());
         };
+
         let issued = number("iat")?;
         let skew_ms = f64::from(self.clock_skew_ms);
         if issued.is_some_and(|issued| issued * 1000.0 > now_ms as f64 + skew_ms) {
@@ -102,6 +106,7 @@ impl UnsecuredValidator {
         if issued.is_some_and(|issued| expires <= issued) {
             return Err(UnsecuredRefusal::NeverValid.into());
         }
+
         self.check_scope(&claims)?;
         Ok(ValidToken { principal, expires_ms: (expires * 1000.0).round() as i64 })
     }
@@ -117,6 +122,7 @@ impl UnsecuredValidator {
             // one text is one element to Java, whatever blanks it has
             Some(one) => vec![as_text(one)],
         };
+
         let has = |wanted: &String| scope.iter().any(|one| one.trim() == wanted);
         if self.required_scope.iter().all(has) {
             return Ok(());
@@ -164,6 +170,7 @@ impl UnsecuredLogin {
                 let claim = name.to_owned();
                 return Err(UnsecuredOptionError::ReservedClaim { claim });
             }
+
             let value = match kind {
                 "String" => Value::from(text),
                 "Number" => match text.trim().parse::<f64>() {
@@ -175,6 +182,7 @@ impl UnsecuredLogin {
             };
             claims.insert(name.to_owned(), value);
         }
+
         let lifetime = module.option("unsecuredLoginLifetimeSeconds");
         let lifetime = lifetime.unwrap_or("3600").trim().parse();
         let lifetime_seconds = lifetime.map_err(|_| UnsecuredOptionError::Lifetime)?;

@@ -36,6 +36,7 @@ fn check(path: &str, sequential: bool) -> Result<(), PathError> {
     if path.len() == 1 {
         return Ok(());
     }
+
     if path.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
@@ -57,6 +58,7 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
     if is_plain(path) {
         return Ok(());
     }
+
     let fail = |reason, at| Err(PathError::Invalid { path: path.to_owned(), reason, at });
     // Java counts UTF-16 units.
     let mut at = 0;
@@ -85,6 +87,7 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
                 _ => {}
             }
         }
+
         before_last = last;
         last = c;
         at += c.len_utf16();

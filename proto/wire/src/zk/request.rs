@@ -108,6 +108,7 @@ impl<'a> ConnectRequest<'a> {
     /// whether the field was there.
     pub fn read_lenient(frame: &'a [u8]) -> Result<(Self, bool), crate::buf::ReadError> {
         use crate::jute::Jute;
+
         let mut r = crate::buf::Reader::new(frame);
         let mut request = Self {
             protocol_version: Jute::read(&mut r)?,
@@ -117,6 +118,7 @@ impl<'a> ConnectRequest<'a> {
             password: Jute::read(&mut r)?,
             read_only: false,
         };
+
         let has_read_only = !r.is_empty();
         if has_read_only {
             request.read_only = Jute::read(&mut r)?;

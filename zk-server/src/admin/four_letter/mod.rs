@@ -28,6 +28,7 @@ pub async fn answer(
         }
         return format!("{refusal}Write {line} in zoo.cfg and restart to allow it.\n");
     }
+
     tracing::info!("Processing {word} command from /{peer}");
     net.core.with_server(|server| server.stats.packets_received += 1);
     let text = run(word, arguments, peer, net);
@@ -69,6 +70,7 @@ fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
     if mode.is_none() && !["envi", "gtmk", "isro", "ruok", "stmk"].contains(&word) {
         return NOT_SERVING.to_owned();
     }
+
     match word {
         "conf" => text::conf(net),
         "cons" => text::cons(net, peer),

@@ -39,6 +39,7 @@ pub(super) fn conf(net: &Net) -> String {
         conf.backlog,
         conf.server_id
     );
+
     let status = net.core.with_peer(|peer| peer.status());
     if let Some(status) = status {
         let quorum = status.active.config();
@@ -95,6 +96,7 @@ fn write_connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &m
         conn.outstanding,
         conn.stats.sent
     );
+
     if !brief && conn.session != SessionId::NONE {
         let stats = conn.stats;
         put!(
@@ -108,6 +110,7 @@ fn write_connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &m
         if stats.last_cxid >= 0 {
             put!(out, ",lcxid=0x{:x}", stats.last_cxid);
         }
+
         let latency = monitor::ConnLatency::from_stats(stats);
         put!(
             out,
@@ -156,10 +159,12 @@ fn write_sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
         for sessions in local.values_mut() {
             sessions.retain(|id| !global.contains_key(id));
         }
+
         local.retain(|_, sessions| !sessions.is_empty());
         for sessions in sets.values_mut() {
             sessions.retain(|id| global.contains_key(id));
         }
+
         sets.retain(|_, sessions| !sessions.is_empty());
         out.push_str("Local ");
         write_session_sets(local, now, out);
@@ -167,9 +172,11 @@ fn write_sessions(server: &Server, now: crate::ids::Now, out: &mut String) {
             out.push_str("Global ");
         }
     }
+
     if !learner {
         return write_session_sets(sets, now, out);
     }
+
     put!(out, "Global Sessions({}):\n", global.len());
     for (session, timeout) in global {
         put!(out, "0x{session:x}\t{timeout}ms\n");
@@ -212,6 +219,7 @@ fn write_connection_expiry(server: &Server, now: crate::ids::Now, net: &Net, out
         let line = format!("\tip: /{} sessionId: 0x{:x}\n", conn.peer, conn.session);
         sets.entry(at).or_default().push(line);
     }
+
     let total: usize = sets.values().map(Vec::len).sum();
     put!(out, "Connections dump:\nConnections Sets ({})/({total}):\n", sets.len());
     for (at_ms, lines) in sets {
@@ -300,6 +308,7 @@ fn server_stats(net: &Net) -> String {
         stats.mode.name(),
         stats.node_count
     );
+
     if let Some(sizes) = stats.proposal_sizes {
         let last = sizes.last;
         let min = sizes.min;

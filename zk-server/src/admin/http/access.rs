@@ -60,6 +60,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
     let Some(header) = &request.authorization else {
         return Err(MISSING);
     };
+
     let (scheme, auth) = split_auth_header(header).ok_or(NOT_AUTHENTICATED)?;
     let address = client_address(request, net);
     let has_own_host = has_own_host(request, net, &endpoint.certificates);
@@ -67,6 +68,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
     let is_local = request.is_for_localhost()
         && !request.is_forwarded
         && request.peer.ip().to_canonical().is_loopback();
+
     let checked = net.core.with_server(|server| {
         let providers = &server.settings().providers;
         // The `ensemble` scheme proves no identity.
@@ -80,10 +82,12 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
             Proof::Proved(ids) => ids,
             _ => return Err(NOT_AUTHENTICATED),
         };
+
         let tree = server.database().tree();
         let Some(root) = tree.find("") else {
             return Err(FAILED);
         };
+
         let list = tree.acls().get_ref(tree.node(root).acl);
         let allows = |key: i32, wanted: i32| {
             let mut bits = (0..5).map(|bit| 1 << bit).filter(|bit| wanted & bit != 0);
@@ -92,12 +96,14 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
         if !allows(tree.node(root).acl, perms::ALL) {
             return Err(NOT_AUTHORIZED);
         }
+
         // Each server has this read-only znode.
         let config = tree.find("/zookeeper/config").map(|id| tree.node(id).acl);
         let is_open = |(key, count): (i32, u64)| {
             allows(key, if Some(key) == config && count == 1 { perms::READ } else { perms::ALL })
         };
         let is_named = is_named(list, &ids);
+
         // A proxy hides the client, unless the operator trusts it and has named the address that it reports.
         let is_reported =
             is_named && net.config.access.forwarded_for && request.forwarded_for.is_some();
@@ -105,6 +111,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
         let reaches = |port: &ClientPortBound| {
             port.address().is_some_and(|bound| can_reach(bound.ip(), peer, endpoint.address))
         };
+
         // A browser lends its address and its certificate to any site, but no password.
         match (scheme, is_named) {
             ("digest", true) => Ok(()),
@@ -133,6 +140,7 @@ fn has_own_host(request: &Request, net: &Net, certificates: &[Summary]) -> bool 
     let Some(host) = &request.host else {
         return true;
     };
+
     let config = &net.config;
     let member = config.server_id.and_then(|id| config.members.quorum.server(id));
     let addresses = member.into_iter().flat_map(|server| &server.addresses);

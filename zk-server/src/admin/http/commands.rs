@@ -158,6 +158,7 @@ fn connection_json(conn: &ConnInfo<'_>, brief: bool) -> Value {
         "packets_received": stats.received,
         "packets_sent": stats.sent,
     }));
+
     if !brief {
         let latency = monitor::ConnLatency::from_stats(stats);
         info.extend(to_body(json!({
@@ -194,6 +195,7 @@ fn dump(_: &Request, net: &Net) -> Body {
             (expiry, server.ephemerals())
         })
         .unwrap_or_default();
+
     let expiry: Body =
         expiry.into_iter().map(|(at, sessions)| (at.to_string(), session_ids(sessions))).collect();
     let ephemerals: Body = ephemerals
@@ -220,6 +222,7 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
     let Some((_, text)) = mask else {
         return single_field_body("error", json!("setTraceMask requires long traceMask argument"));
     };
+
     match text.parse::<i64>() {
         Ok(mask) => {
             net.trace_mask.store(mask, Ordering::Relaxed);
@@ -268,6 +271,7 @@ fn server_stats(net: &Net) -> Body {
         "min_buffer_size": stats.min_response,
         "max_buffer_size": stats.max_response,
     });
+
     let mut body = to_body(json!({
         "version": environment::full_version(),
         "read_only": stats.mode == Mode::ReadOnly,
@@ -293,6 +297,7 @@ fn server_stats(net: &Net) -> Body {
         },
         "client_response": responses,
     }));
+
     if let Some(sizes) = stats.proposal_sizes {
         let sizes = json!({
             "last_buffer_size": sizes.last,
@@ -301,6 +306,7 @@ fn server_stats(net: &Net) -> Body {
         });
         body.insert("proposal_stats".to_owned(), sizes);
     }
+
     body.insert("node_count".to_owned(), json!(stats.node_count));
     body
 }

@@ -13,6 +13,7 @@ pub(super) fn leader(net: &Net) -> Body {
     let Some(member) = Member::collect(net) else {
         return to_body(json!({ "error": "server is not initialized" }));
     };
+
     let status = &member.status;
     // As in Java: an observer of a follower names that one.
     let master = net.core.with_peer(|peer| peer.learner().map(|learner| learner.master()));
@@ -35,6 +36,7 @@ pub(super) fn observers(net: &Net) -> Body {
         Some(ensemble) => ensemble.quorum.queued_bytes(link),
         None => 0,
     };
+
     let observers: Vec<Value> = learners
         .iter()
         .filter(|learner| learner.role == Role::Observer && learner.synced)
@@ -60,6 +62,7 @@ pub(super) fn voting_view(net: &Net) -> Body {
     let Some(member) = Member::collect(net) else {
         return to_body(json!({ "current_config": {} }));
     };
+
     let servers = &member.status.active.config().servers;
     let voters = servers.iter().filter(|s| s.role == Role::Participant);
     let view: Body = voters
@@ -85,6 +88,7 @@ pub(super) fn zab_state(net: &Net) -> Body {
     let Some(member) = Member::collect(net).filter(|_| serving) else {
         return to_body(json!({ "voting": false, "zabstate": "" }));
     };
+
     let status = &member.status;
     let zxid = status.last_processed;
     let own = status.active.server(status.id);
@@ -111,6 +115,7 @@ fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -
     let shown: Vec<String> = all.clone().map(|a| format_host_port(&a.0, port(a))).collect();
     let ports: Vec<u16> = all.clone().map(port).collect();
     let hosts: Vec<&str> = all.map(|a| a.0.as_str()).collect();
+
     // They are this server's own: a packet to them always arrives.
     let first = shown.first();
     json!({

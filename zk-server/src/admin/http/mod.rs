@@ -64,6 +64,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
         connections: 64,
         crowded_from: net.descriptors.crowded_threshold(),
     };
+
     let is_unified = admin.tls.as_ref().is_some_and(|tls| tls.is_unified);
     let tls = port.acceptor.as_ref().map(|acceptor| acceptor.live().clone());
     let https = port.acceptor.map(|acceptor| Https {
@@ -74,6 +75,7 @@ pub async fn serve(port: Port, net: Arc<Net>) {
     let sampled = net.clone();
     let sampler = page.clone();
     let address = port.listener.local_addr().ok().map(|address| address.ip());
+
     let serving =
         proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
             let net = net.clone();
@@ -101,11 +103,13 @@ async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Respons
     let Some(rest) = request.path.strip_prefix(base) else {
         return Response::not_found();
     };
+
     let name = match rest.strip_prefix('/') {
         Some(name) => name.split('/').next().unwrap_or_default().to_owned(),
         None if rest.is_empty() => String::new(),
         None => return Response::not_found(),
     };
+
     // Of an answer to HEAD only the head leaves.
     let gets = request.method == Method::GET || request.method == Method::HEAD;
     if !gets && request.method != Method::POST {
@@ -113,12 +117,14 @@ async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Respons
         let hint = if posted { "use POST\n" } else { "use GET\n" };
         return Response::new(405, "text/plain", hint);
     }
+
     if name.is_empty() {
         return Response::new(200, "text/html;charset=utf-8", command_index_page(base));
     }
     let Some(command) = commands::find(&name) else {
         return error_response(200, &name, &format!("Unknown command: {name}"));
     };
+
     // Between two roles in an ensemble (Java: `Command.isServerRequired`).
     let serving = net.core.with_server(|_| ()).is_some();
     if !serving && !WITHOUT_SERVER.contains(&command.name) {
@@ -127,12 +133,14 @@ async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Respons
         let status = if matches!(command.run, Run::Restore) { 503 } else { 200 };
         return error_response(status, command.name, error);
     }
+
     if !matches!(command.run, Run::Get(_)) {
         if let Err(access::Refused { status, why }) = access::check(&request, net, endpoint) {
             tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
             return error_response(status, command.name, why);
         }
     }
+
     match command.run {
         Run::Get(run) if gets => json_response(200, command.name, run(&request, net)),
         Run::Snapshot if gets => snapshots::snapshot(&request, net).await,

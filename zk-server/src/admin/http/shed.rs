@@ -47,6 +47,7 @@ fn parse_percentage(text: &[u8]) -> Result<usize, String> {
     if text.trim_ascii().is_empty() {
         return Err(missing());
     }
+
     let value: Value = serde_json::from_slice(text).map_err(bad_body_message)?;
     let number = match value.get("percentage").ok_or_else(missing)? {
         Value::String(text) => text.trim().parse().ok(),

@@ -17,6 +17,7 @@ use crate::threads::log::Taken;
 
 pub(super) async fn snapshot(request: &Request, net: &Net) -> Response {
     const NAME: &str = "snapshot";
+
     if let Some(refusal) = disabled_response(NAME, net.config.admin.snapshot, net) {
         return refusal;
     }
@@ -24,12 +25,14 @@ pub(super) async fn snapshot(request: &Request, net: &Net) -> Response {
         net.snapshot_rate_limit.lock().snapshots_limited += 1;
         return rate_limited_response(NAME);
     }
+
     let streaming = request.query.iter().find(|(name, _)| name == "streaming");
     let streaming = streaming.is_none_or(|(_, value)| value.eq_ignore_ascii_case("true"));
     let Some(image) = net.core.with_server(|server| server.image()) else {
         let error = "This ZooKeeper instance is not currently serving requests";
         return error_response(200, NAME, error);
     };
+
     let why = match net.log.take_snapshot(image).await {
         Ok(Ok(taken)) => return snapshot_response(taken, streaming),
         Ok(Err(error)) => error.to_string(),
@@ -50,6 +53,7 @@ fn snapshot_response(taken: Taken, streaming: bool) -> Response {
         response.headers.extend(headers);
         return response;
     }
+
     Response {
         status: 200,
         content_type: "application/octet-stream",
@@ -76,9 +80,11 @@ impl Read for FromFile {
 
 pub(super) async fn restore(request: &mut Request, net: &Net) -> Response {
     const NAME: &str = "restore";
+
     if let Some(refusal) = disabled_response(NAME, net.config.admin.restore, net) {
         return refusal;
     }
+
     // Which does not count as one.
     if let Some(Some(why)) = net.core.with_peer(|peer| peer.restore_obstacle()) {
         return restore_failure(503, &why, request, net);
@@ -87,6 +93,7 @@ pub(super) async fn restore(request: &mut Request, net: &Net) -> Response {
         net.snapshot_rate_limit.lock().restores_limited += 1;
         return rate_limited_response(NAME);
     }
+
     let begun = Instant::now();
     let (status, why) = match try_restore(request, net).await {
         Ok(zxid) => {
@@ -118,6 +125,7 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
         let Some(piece) = piece else { break };
         deferred_flush::flush_and_block(|| incoming.write(&piece)).map_err(internal_error)?;
     }
+
     let bytes = incoming.len();
     let reading = tokio::task::spawn_blocking(move || Incoming::read(incoming)).await;
     let Received { database, zxid, nodes, longest, same_digest } =
@@ -125,6 +133,7 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
     if net.core.ensemble().is_some() {
         check_node_size(longest, net).map_err(|why| (503, why))?;
     }
+
     let sessions = database.sessions().len();
     tracing::info!(
         "Restoring a snapshot of {bytes} bytes from {}: lastProcessedZxid=0x{:x}, nodeCount={nodes}, \
@@ -135,6 +144,7 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
     if !same_digest {
         tracing::warn!("The digest in the snapshot is not that of the tree it gives");
     }
+
     match net.core.restore(database).await {
         Ok(Ok(())) => Ok(zxid.0),
         Ok(Err(why)) => Err((503, why)),

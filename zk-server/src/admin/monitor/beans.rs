@@ -62,6 +62,7 @@ fn export_all(net: &Net, out: &mut Collector) {
     let Some(status) = net.core.peer_status() else {
         return export_server(net, &conf, &[], out);
     };
+
     let config = &net.config;
     let id = status.id;
     let root = format!("ReplicatedServer_id{id}");
@@ -73,6 +74,7 @@ fn export_all(net: &Net, out: &mut Collector) {
             .add("SslQuorum", config.quorum_tls.is_dialled)
             .add("PortUnification", config.quorum_tls.is_unified);
     });
+
     let others = status.active.config().servers.iter().map(|server| ServerId(server.id));
     for member in others.filter(|other| *other != id).chain([id]) {
         let name = format!("replica.{member}");
@@ -145,9 +147,11 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
         });
         (server.mode(), server.watch_count(), clients.collect::<Vec<_>>())
     });
+
     let Some((mode, watches, clients)) = copied.filter(|(mode, ..)| *mode == stats.mode) else {
         return;
     };
+
     let standalone = format!("StandaloneServer_port{}", conf.client_port);
     let name = match mode {
         Mode::Standalone => &standalone,
@@ -156,6 +160,7 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
         Mode::Observing => "Observer",
         Mode::ReadOnly => "ReadOnlyServer",
     };
+
     with_bean(out, parent, &[name], |bean| {
         bean.add("ClientPort", conf.client_port.to_string());
         add_limits(net, conf, bean);
@@ -166,6 +171,7 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
             .add("WatchCount", watches)
             .add("LastZxid", format!("{:#x}", stats.zxid));
     });
+
     for client in clients {
         let host = client.address.ip().to_string();
         let session = format!("{:#x}", client.session.0);
@@ -192,11 +198,13 @@ fn add_stats(net: &Net, stats: &ServerStats, bean: &mut Bean<'_>) {
         .add("JuteMaxBufferSize", net.config.limits.jute_max_buffer)
         .add("DataDirSize", data_bytes)
         .add("LogDirSize", log_bytes);
+
     if let Some(sizes) = &stats.proposal_sizes {
         bean.add("LastProposalSize", sizes.last)
             .add("MinProposalSize", sizes.min)
             .add("MaxProposalSize", sizes.max);
     }
+
     if let Some(us) = Member::collect(net).and_then(|member| member.status.election_us) {
         bean.add("ElectionTimeTaken", us / 1000);
     }

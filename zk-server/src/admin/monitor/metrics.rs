@@ -49,6 +49,7 @@ fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
     let Some(ensemble) = net.core.ensemble() else {
         return Default::default();
     };
+
     let metrics = links.filter_map(|learner| {
         let link = ensemble.quorum.link(learner.link)?;
         Some((learner.server?.to_string(), link.metrics()))
@@ -143,12 +144,14 @@ impl Metrics {
                 namespaces: NamespaceMetrics::collect(server),
             }
         });
+
         let mut member = Member::collect(net).map_or_else(Vec::new, |member| member.gauges(net));
         let for_clients = net.secure.as_ref().and_then(Secure::days_left);
         let ensemble = net.core.ensemble();
         let for_servers = ensemble.and_then(|ensemble| ensemble.quorum.certificate_days_left());
         let days_left = for_clients.into_iter().chain(for_servers).min();
         member.extend(days_left.map(|days| ("tls_certificate_days_left", Value::Int(days))));
+
         let first = net.secure.iter().flat_map(Secure::client_days_left).min();
         member
             .extend(first.map(|(days, _)| ("tls_client_certificate_days_left", Value::Int(days))));
@@ -185,16 +188,20 @@ impl Metrics {
         for name in GAUGES {
             out.push((name.to_owned(), self.gauge(name)));
         }
+
         out.extend(self.member.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
         for name in COUNTERS {
             out.push((name.to_owned(), int(self.counter(name))));
         }
+
         for name in BASIC {
             self.sum(name).append_values(name, false, out);
         }
+
         for name in ADVANCED {
             self.sum(name).append_values(name, true, out);
         }
+
         for name in BY_SERVER {
             for (server, sum) in self.by_server(name) {
                 let ranks = name != "learner_handler_qp_size";
@@ -215,6 +222,7 @@ impl Metrics {
             };
             MetricFamily::gauge(name, name, value)
         });
+
         let counters = COUNTERS
             .iter()
             .map(|name| MetricFamily::counter(name, name, self.counter(name) as f64));
@@ -222,6 +230,7 @@ impl Metrics {
             let sum = self.sum(name);
             MetricFamily::summary(name, name, sum.count, sum.sum as f64, &sum.quantiles(ranks))
         };
+
         // The quantiles that Java's provider declares for each level of detail.
         let basic = BASIC.iter().map(|name| summary(name, &[(0, 0.5)]));
         let advanced = ADVANCED.iter().map(|name| summary(name, ADVANCED_RANKS));
@@ -234,6 +243,7 @@ impl Metrics {
             let all = all.map(|of| keyed_summary(of, ranks)).collect();
             MetricFamily::with_metrics(name, name, MetricType::Summary, all)
         });
+
         gauges
             .chain(counters)
             .chain(basic)
@@ -532,11 +542,13 @@ impl Sum {
             count => round_to_four_digits(self.sum as f64 / count as f64),
         };
         out.push((format!("avg_{name}"), Value::Real(avg)));
+
         for (what, value) in
             [("min", self.min), ("max", self.max), ("cnt", self.count), ("sum", self.sum)]
         {
             out.push((format!("{what}_{name}"), int(value)));
         }
+
         if ranks {
             for ((what, _), value) in RANKS.iter().zip(self.ranks) {
                 if let Some(what) = what {

@@ -48,6 +48,7 @@ pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
             values.push(("observer_master_id".to_owned(), Value::Int(master)));
         }
     }
+
     if net.config.metrics.prometheus {
         // Java's mntr shows what the provider keeps, as that names it.
         for family in families(net) {
@@ -101,6 +102,7 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
                 format!("{}=\"{}\"", name.unwrap_or_default(), value.unwrap_or_default())
             })
             .collect();
+
         let mut put = |suffix: &str, rank: Option<f64>, value: f64| {
             let mut labels = labels.clone();
             labels.extend(rank.map(|rank| format!("quantile=\"{}\"", format_java_double(rank))));
@@ -108,11 +110,13 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
                 if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
             out.push((format!("{name}{suffix}{labels}"), Value::Real(value)));
         };
+
         let single = metric.counter.as_ref().and_then(|counter| counter.value);
         let single = single.or_else(|| metric.gauge.as_ref().and_then(|gauge| gauge.value));
         if let Some(value) = single {
             put("", None, value);
         }
+
         if let Some(summary) = &metric.summary {
             for quantile in &summary.quantile {
                 put("", quantile.quantile, quantile.value.unwrap_or_default());

@@ -54,6 +54,7 @@ impl NamespaceMetrics {
             let Some(name) = first_segment(path) else {
                 continue;
             };
+
             let hard_or = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
             let quota = quotas.entry(name.to_owned()).or_default();
             let add = |sum: &mut i64, more| *sum = sum.wrapping_add(more);
@@ -64,6 +65,7 @@ impl NamespaceMetrics {
             add(&mut quota.count_usage, usage.count());
             add(&mut quota.bytes_usage, usage.bytes());
         }
+
         let traffic = server.stats().namespaces.sorted().into_iter();
         let sum = |summary: &Option<Summary>| summary.as_ref().map(Sum::from_summary);
         let traffic = traffic.map(|(name, namespace)| Traffic {
@@ -85,9 +87,11 @@ impl NamespaceMetrics {
                 out.push((format!("{name}_{metric}"), Value::Int(value(quota))));
             }
         }
+
         for (name, times) in self.quota_exceeded_counts() {
             out.push((format!("{name}_{EXCEEDED}"), int(times)));
         }
+
         for (metric, sum) in SUMS {
             for traffic in &self.traffic {
                 if let Some(sum) = sum(traffic) {
@@ -108,9 +112,11 @@ impl NamespaceMetrics {
                 .map(|(name, q)| Metric::gauge(value(q) as f64).with_label("key", name));
             families.push(family(metric, MetricType::Gauge, all.collect()));
         }
+
         let all = self.quota_exceeded_counts();
         let all = all.map(|(name, times)| Metric::counter(times as f64).with_label("key", name));
         families.push(family(EXCEEDED, MetricType::Counter, all.collect()));
+
         for (metric, sum) in SUMS {
             let all = self.traffic.iter().filter_map(|traffic| {
                 let sum = sum(traffic)?;

@@ -20,9 +20,11 @@ pub async fn serve(net: &Arc<Net>) {
     if let Some(port) = ports.plain.filter(|_| !is_unified) {
         serve_port(net, ("metricsProvider.httpPort", port), None).await;
     }
+
     let Some(port) = ports.secure else {
         return;
     };
+
     match ports.acceptor() {
         Ok(acceptor) => {
             let https = Https {
@@ -65,11 +67,13 @@ async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Http
             return;
         }
     };
+
     let scheme = if https.is_some() { "HTTPS" } else { "HTTP" };
     tracing::info!(
         "Starting /metrics {scheme} endpoint at host: {host}, port: {port}, exportJvmInfo: {}",
         metrics.export_process
     );
+
     let limits = http_limits(net);
     let net = net.clone();
     tokio::spawn(serve_with_tls(listener, https, limits, move |request: Request| {

@@ -88,10 +88,12 @@ pub(crate) fn parse(arguments: &[String]) -> Option<(Action, Vec<String>)> {
         }
         Err(_) => return None,
     };
+
     let values = |id| matches.get_many(id).into_iter().flatten().cloned().collect();
     if let Some((action, id, ..)) = ACTIONS.iter().find(|(_, id, ..)| matches.contains_id(id)) {
         return Some((*action, values(id)));
     }
+
     // Web pages and word processors put long dashes in the place of hyphens.
     let is_option = |first: &String| first.starts_with(['-', '\u{2013}', '\u{2014}']);
     (!arguments.first().is_some_and(is_option)).then(|| (Action::Serve, values(SERVE)))

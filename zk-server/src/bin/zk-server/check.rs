@@ -22,6 +22,7 @@ pub(crate) fn run(arguments: &[String], flags: JvmFlags) -> ExitCode {
         print_error(&USAGE);
         return ExitCode::from(INVALID);
     };
+
     let file = Path::new(file);
     let mut check = Check::default();
     let code = check.check_file(file, flags).err().unwrap_or(0);
@@ -60,25 +61,30 @@ impl Check {
             self.report.errors.push(ProblemKind::File.on_machine(why));
             return Err(INVALID);
         }
+
         for warning in start::folder_warnings(&config) {
             self.warn(Problem { message: format!("{warning}."), ..warning });
         }
+
         let check_keytabs = |()| start::check_keytabs(&config).map_err(|error| error.to_string());
         if let Err(why) = self.check_certificates(&config).and_then(check_keytabs) {
             self.report.errors.push(Security.on_machine(why));
             return Err(UNEXPECTED);
         }
+
         let refusal =
             logs_alone::predict_refusal(&RealDisk, &config.data_log_dir, &config.data_dir);
         if let Some(error) = refusal.filter(|_| !config.files.trust_empty_snapshot) {
             self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
             return Err(UNEXPECTED);
         }
+
         self.lines.extend(open_ports::describe(&config));
         self.lines.extend(config.notes.iter().map(|note| format!("note: {note}")));
         if !config.data_dir.exists() {
             self.lines.push(format!("note: {} does not exist yet.", config.data_dir.display()));
         }
+
         self.lines.extend(config.in_force.iter().map(ToString::to_string));
         self.lines.push(match config.server_id.filter(|_| config.members.distributed) {
             Some(id) => format!("{}: right, for server {id} of the ensemble.", file.display()),
@@ -96,6 +102,7 @@ impl Check {
             self.warn_all(Security, runtime.block_on(PeerTls::certificate_warnings(config)));
             self.add_certificates(&servers.certificates());
         }
+
         let admin = &config.admin;
         let metrics = &config.metrics;
         let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
@@ -113,9 +120,11 @@ impl Check {
                 ),
             }
         }
+
         let Some(secure) = Secure::new(config).map_err(|error| error.to_string())? else {
             return Ok(());
         };
+
         self.warn_all(Security, config.tls.settings.store_notes());
         self.warn_all(Security, secure.certificate_warnings(config));
         self.add_certificates(&secure.certificates());

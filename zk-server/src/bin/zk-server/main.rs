@@ -82,10 +82,12 @@ fn server_main() -> ExitCode {
             arguments.push(argument);
         }
     }
+
     // The scripts add these words only for the process list.
     if matches!(&arguments[..], [option, _class, ..] if option == "--as-java") {
         arguments.drain(..2);
     }
+
     // Apache's zkServer.sh puts them behind its own options, so that they count.
     add_variables(&mut flags, &["SERVER_JVMFLAGS", "JVMFLAGS"]);
     add_variables(&mut flags, &java_options::OF_KAFKA);
@@ -96,11 +98,13 @@ fn server_main() -> ExitCode {
     if let Some((value, _)) = flags.get(proto_runtime::net::listen::IPV4_PROPERTY) {
         proto_runtime::net::listen::apply_ipv4_property(value);
     }
+
     let Some((action, values)) = arguments::parse(&arguments) else {
         let option = arguments.first().map_or("", String::as_str);
         print_error(&format_args!("unknown option {option}\n{USAGE}"));
         return ExitCode::from(INVALID);
     };
+
     match action {
         Action::Version => {
             proto_runtime::process::console::exit_on_broken_pipe();
@@ -143,6 +147,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
             return ExitCode::from(INVALID);
         }
     };
+
     let file = arguments.first().filter(|_| arguments.len() == 1);
     let logging = log_config(file.map(Path::new));
     let myid = loaded.as_ref().ok().and_then(|(config, _)| config.server_id);
@@ -150,6 +155,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
         myid: myid.map_or_else(String::new, |id| id.to_string()),
         class: loggers::java_class,
     };
+
     match logging {
         Ok(levels) => {
             if let Err(error) = logging::init(&levels, log_file.as_deref(), pattern.clone()) {
@@ -163,6 +169,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
             return ExitCode::from(INVALID);
         }
     }
+
     let code = match loaded {
         Ok((config, text)) => {
             let file = file.map(PathBuf::from);
@@ -181,6 +188,7 @@ fn print_value(arguments: &[String]) -> ExitCode {
         print_error(&"Usage: zk-server --value key configfile");
         return ExitCode::from(INVALID);
     };
+
     match config::read_value(Path::new(file), key) {
         Ok(value) => {
             println!("{}", value.unwrap_or_default());
@@ -219,15 +227,19 @@ fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDum
     if let Some(path) = log_file {
         tracing::info!(target: STARTUP, "Further lines are in {}", path.display());
     }
+
     for (name, value) in environment::entries() {
         tracing::info!("Server environment:{name}={value}");
     }
+
     for note in &config.notes {
         tracing::info!("{note}");
     }
+
     for warning in &config.warnings {
         tracing::warn!(target: STARTUP, "{warning}");
     }
+
     // Half of the processors, two threads at most: the core is one value behind one lock, and a thread more
     // would only be woken for what the first could do itself. Of two processors the log thread and clients
     // need the other.
@@ -245,6 +257,7 @@ fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDum
             return ExitCode::from(UNEXPECTED);
         }
     };
+
     let served = runtime.block_on(serve_until_stopped(config, origin, dump));
     runtime.shutdown_background();
     match served {
@@ -285,6 +298,7 @@ async fn serve_until_stopped(
             return Ok(());
         }
     };
+
     let running = started.inspect_err(|_| {
         note_in_audit_log(is_audited, "serverStart", "failure");
     })?;
@@ -296,6 +310,7 @@ async fn serve_until_stopped(
     if let Some(port) = running.secure_client_port() {
         tracing::info!(target: STARTUP, "Listening for clients with TLS on port {port}");
     }
+
     let signal = signals.wait().await;
     tracing::info!(target: STARTUP, "{signal}: stopping");
     note_in_audit_log(is_audited, "serverStop", "invoked");
@@ -325,6 +340,7 @@ fn run_four_letter_word(arguments: &[String]) -> ExitCode {
         print_error(&"Usage: zk-server --four-letter-word host port word");
         return ExitCode::from(INVALID);
     };
+
     match send_word(host, port, word) {
         Ok(answer) => {
             print!("{answer}");
@@ -343,6 +359,7 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
         print_error(&"Usage: zk-server --secure-four-letter-word configfile word");
         return ExitCode::from(INVALID);
     };
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let answer = match (config::load(Path::new(file), flags), runtime) {
         (Ok((config, _)), Ok(runtime)) => runtime
@@ -351,6 +368,7 @@ fn run_secure_four_letter_word(arguments: &[String], flags: JvmFlags) -> ExitCod
         (Err(error), _) => Err(error.to_string()),
         (_, Err(error)) => Err(error.to_string()),
     };
+
     match answer {
         Ok(answer) => {
             print!("{answer}");

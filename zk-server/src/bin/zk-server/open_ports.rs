@@ -9,6 +9,7 @@ pub(crate) fn describe(config: &Config) -> Vec<String> {
         let names: Vec<&str> = users.keys().map(String::as_str).collect();
         lines.push(format!("users: {}", names.join(", ")));
     }
+
     let needs_certificate = config.tls.settings.client_auth == ClientAuth::Need;
     let secure = config.tls.port.as_ref().filter(|_| !needs_certificate);
     for port in config.client.iter().chain(secure) {
@@ -19,6 +20,7 @@ pub(crate) fn describe(config: &Config) -> Vec<String> {
             ));
         }
     }
+
     let tls = &config.quorum_tls;
     let needs_certificate =
         tls.is_dialled && !tls.is_unified && tls.settings.client_auth == ClientAuth::Need;

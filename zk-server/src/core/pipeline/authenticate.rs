@@ -39,12 +39,14 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
         let mended = RepairedText::default();
         let Ok(packet) = AuthPacket::read(&mut Reader::with_utf8_repair(body, &mended)) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let address = crate::auth::ip::format_host_address(conn.peer.ip());
         let providers = &self.settings.providers;
         let has_certificate = conn.ids.iter().any(|id| &*id.scheme == "x509");
@@ -74,11 +76,13 @@ impl Server {
                 return self.close(slot, out);
             }
         };
+
         if let Some(conn) = self.conns.get_for_write(slot) {
             let err = if ok { ErrorCode::Ok } else { ErrorCode::AuthFailed };
             reply::write_error(&mut conn.out, xid, 0, err);
             self.stats.packets_sent += 1;
         }
+
         if !ok {
             self.stats.auth_failed += 1;
             let scheme = packet.scheme.to_owned();
@@ -92,15 +96,18 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
         let Ok(token) = Option::<&[u8]>::read(&mut Reader::new(body)) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let logins = &self.settings.sasl;
         if !logins.is_enabled() {
             return self.send_token(slot, xid, None);
         }
+
         let id = conn.id;
         let token = token.unwrap_or_default();
         let step = std::mem::replace(&mut conn.login, LoginStep::Ended);
@@ -146,11 +153,13 @@ impl Server {
         let Some(slot) = self.slot_of(id) else {
             return;
         };
+
         match self.conns.get_mut(slot) {
             Some(conn) if conn.login == LoginStep::Checking => conn.login = LoginStep::Ended,
             // A second token has ended the login, and a reply now would be out of order.
             _ => return self.close(slot, out),
         }
+
         let step = result.map_err(|error| LoginFailure {
             user: None,
             why: LoginError::Kerberos(Box::new(error)),
@@ -176,6 +185,7 @@ impl Server {
             Ok(ServerStep::Complete(client)) => self.settings.sasl.identities_of(&client),
             Err(failure) => Err(failure),
         };
+
         match ids {
             // Java's client waits for a token that is null, not empty.
             Ok(ids) => self.grant_identities(slot, xid, ids, None, out),
@@ -215,11 +225,13 @@ impl Server {
         if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
             self.push_event(Event::LoginFailed { client, failure });
         }
+
         let schemes = &self.settings.enforced_schemes;
         let is_required = schemes.iter().any(|scheme| scheme == "sasl");
         if self.settings.sasl.keeps_failed && !is_required {
             return self.send_token(slot, xid, None);
         }
+
         let err = if is_required {
             ErrorCode::SessionClosedRequireSaslAuth
         } else {

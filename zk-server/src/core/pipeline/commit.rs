@@ -33,6 +33,7 @@ impl Server {
         if op == OpCode::CloseSession {
             self.note_close_session(session, &record);
         }
+
         let mut delivery = Delivery {
             watches: &mut self.watches,
             conns: &mut self.conns,
@@ -43,6 +44,7 @@ impl Server {
             .db
             .apply(&record, &mut delivery)
             .expect("a record that prep has made or a learner has checked can be applied");
+
         self.overlay.on_applied(zxid.0);
         let began = self.begin_turn();
         let ms = self.now.wall_ms.saturating_sub(header.time);
@@ -50,26 +52,31 @@ impl Server {
         if self.mode != Mode::Standalone {
             self.stats.committed += 1;
         }
+
         if self.is_learner() {
             if let Some(forwarded) = self.forwards.pop_answered(&header) {
                 op = forwarded.op;
                 requester = forwarded.requester;
             }
         }
+
         if !ephemerals.is_empty() {
             self.audit_ephemerals(session, &ephemerals);
         }
+
         match header.op {
             CLOSE_SESSION => self.on_session_closed(session),
             CREATE_SESSION if self.settings.local_sessions => self.on_session_created(session),
             _ => {}
         }
+
         match &requester {
             Some(requester) => {
                 self.large_bytes -= requester.large;
                 if let Some(asked) = &requester.asked {
                     self.audit_result(asked, &applied, header.op == OpCode::Error.code());
                 }
+
                 let there = self.conns.get(requester.slot);
                 if there.is_some_and(|conn| conn.id == requester.conn) {
                     self.note_awaited(requester.slot);
@@ -83,9 +90,11 @@ impl Server {
             None if op == OpCode::CloseSession => self.close_connection_of(session, out),
             None => {}
         }
+
         self.note_committed(began, requester.is_some());
         self.report_mismatch(zxid);
         self.db.committed_mut().push(zxid, record);
+
         if self.snapshots.on_applied(zxid, self.db.tree().snapshot_size()) {
             self.stats.snapshots += 1;
             self.db.reset_snapshot_counters();
@@ -149,6 +158,7 @@ impl Server {
         let latency = self.now.mono_us.saturating_sub(requester.at_us);
         self.stats.latency.add(latency);
         self.stats.update_latency.add(latency);
+
         let failed = txn_op == OpCode::Error.code();
         if applied.err == ErrorCode::SessionMoved.code() {
             // As Java: no reply, or client and leader would disagree on where the session is.
@@ -156,6 +166,7 @@ impl Server {
             self.push_event(Event::SessionMoved { session });
             return self.close(slot, out);
         }
+
         if op == OpCode::CreateSession && failed {
             self.finish_session_init(slot, false, out);
         } else if op == OpCode::CreateSession {
@@ -168,6 +179,7 @@ impl Server {
                 // The parts of a multi carry their own codes.
                 err: if op == OpCode::Multi && !failed { 0 } else { applied.err },
             };
+
             let tree = self.db.tree();
             reply::write_frame(&mut conn.out, header, |out| {
                 if op == OpCode::Reconfig && !failed {
@@ -181,13 +193,16 @@ impl Server {
             self.stats.packets_sent += 1;
             self.stats.record_response_size(conn.out.len() - start - 4);
         }
+
         if !failed {
             self.stats.ops.add(op);
             self.count_path(op, || Some(applied.path));
         }
+
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let from = requester.at_us;
         let now = self.now.mono_us;
         conn.stats.record_reply(requester.xid, zxid, short_name(op), from, now);
@@ -197,6 +212,7 @@ impl Server {
         if !is_next {
             return self.close(slot, out);
         }
+
         conn.queue.pop();
         match op {
             OpCode::CloseSession => self.close(slot, out),
@@ -242,6 +258,7 @@ fn write_multi_result(sub: &Applied<'_>, out: &mut Vec<u8>) {
         OpCode::CreateTtl | OpCode::CreateContainer => OpCode::Create2,
         op => op,
     };
+
     let err = if op == OpCode::Error { sub.err } else { 0 };
     MultiHeader { op: sent.code(), done: false, err }.write(out);
     match op {

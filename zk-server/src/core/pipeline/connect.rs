@@ -23,11 +23,13 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
         let Ok((request, knows_read_only)) = ConnectRequest::read_lenient(frame) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let resumed = request.session_id != 0;
         if !self.throttle.try_admit(resumed, self.now.mono_us / 1000) {
             self.stats.connections_throttled += 1;
@@ -37,6 +39,7 @@ impl Server {
             }
             return self.close(slot, out);
         }
+
         self.stats.token_deficit.add(self.throttle.deficit());
         self.stats.connection_requests += 1;
         if self.mode == Mode::Leading && !self.settings.leader_serves {
@@ -46,12 +49,14 @@ impl Server {
             self.push_event(Event::ReadWriteClient { client });
             return self.close(slot, out);
         }
+
         let ours = self.db.last_zxid();
         let seen = Zxid(request.last_zxid_seen);
         if seen > ours {
             self.push_event(Event::ClientAhead { client, seen, ours });
             return self.close(slot, out);
         }
+
         let timeout = request
             .timeout
             .max(self.settings.min_session_timeout_ms)
@@ -59,6 +64,7 @@ impl Server {
         conn.knows_read_only = knows_read_only;
         conn.timeout_ms = timeout;
         conn.lease = ConnLease::requested_at(self.now.mono_us);
+
         if request.session_id == 0 {
             let session = self.next_session;
             self.next_session = session.next();
@@ -83,6 +89,7 @@ impl Server {
             self.tracker.track_local(session, timeout);
             return self.finish_session_init(slot, true, out);
         }
+
         let conn = self.conns.get(slot).map_or(ConnId(0), |conn| conn.id);
         let requester = Requester {
             slot,
@@ -93,6 +100,7 @@ impl Server {
             large: 0,
             asked: None,
         };
+
         let token = if self.is_learner() {
             let body = timeout.to_vec().into();
             self.forward(OpCode::CreateSession, body, requester, out)
@@ -128,6 +136,7 @@ impl Server {
                 self.tracker.track_local(session, timeout);
             }
         }
+
         if knows && self.is_learner() && !local {
             return self.request_revalidation(slot, session, out);
         }
@@ -137,6 +146,7 @@ impl Server {
         if !self.tracker.touch(session, timeout) {
             return self.refuse_session(slot, out);
         }
+
         self.tracker.set_owner(session, Owner::Here);
         self.attach_session(slot, session, out);
         self.accept_session(slot, out);
@@ -159,6 +169,7 @@ impl Server {
         let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
+
         let password = if valid { password(conn.session) } else { [0; 16] };
         let start = conn.out.len();
         conn.out.extend_from_slice(&[0; 4]);
@@ -173,6 +184,7 @@ impl Server {
         if !conn.knows_read_only {
             conn.out.pop();
         }
+
         let len = (conn.out.len() - start - 4) as u32;
         conn.out[start..start + 4].copy_from_slice(&len.to_be_bytes());
         self.stats.packets_sent += 1;

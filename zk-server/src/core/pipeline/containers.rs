@@ -23,6 +23,7 @@ impl Server {
         if !self.should_sweep() {
             return;
         }
+
         let now = self.now.mono_us;
         let sweep = &self.containers;
         if sweep.candidates.is_empty() && sweep.next_check_us <= now {
@@ -34,16 +35,19 @@ impl Server {
                 sweep.next_check_us += sweep.check_interval_us;
             }
         }
+
         while self.containers.next_delete_us <= now {
             let Some(path) = self.containers.candidates.pop_front() else {
                 return;
             };
+
             // Premise: the znode is still unused, and its age is no effect of a clock that jumped. Since the check it may
             // have been used, or something else may have taken its place.
             let node = self.overlay.record(self.db.tree(), &path);
             if !node.is_some_and(|node| self.is_unused(&node.stat, node.children)) {
                 continue;
             }
+
             self.containers.next_delete_us += self.containers.pace_us;
             let path = proto::zk::request::PathRequest { path: &path };
             self.propose_internal(SessionId::NONE, &Write::DeleteContainer(path), out);

@@ -83,6 +83,7 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
         let session = conn.session;
         let timeout = conn.timeout_ms;
@@ -91,6 +92,7 @@ impl Server {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let body = &frame[HEADER..];
         if header.op == OpCode::Auth.code() {
             return self.authenticate(slot, header.xid, body, out);
@@ -101,22 +103,26 @@ impl Server {
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
+
         // It asks for no right: servers alone delete so.
         if header.op == OpCode::DeleteContainer.code() {
             let op = header.op;
             self.push_event(Event::UnknownRequest { client, op });
             return self.close(slot, out);
         }
+
         let large = self.large_request_bytes(frame.len());
         if large > 0 && self.large_bytes + large > self.settings.large_request_max_bytes {
             self.stats.large_requests_rejected += 1;
             self.push_event(Event::LargeRequestRefused { client, bytes: large });
             return self.close(slot, out);
         }
+
         // A request of a session that is gone or going is dropped without a reply.
         if ending || !self.touch_session(session, timeout) {
             return;
         }
+
         self.report_if_late(slot, out);
         self.choke_if_full(slot, out);
         let at_us = self.now.mono_us;
@@ -124,6 +130,7 @@ impl Server {
         if self.is_throttle_full() {
             self.apply_throttle(slot);
         }
+
         let hold = self
             .conns
             .get(slot)
@@ -139,6 +146,7 @@ impl Server {
             self.enqueue(slot, frames.slice(range), at_us);
             return self.submit_queued_writes(slot, out);
         }
+
         match write {
             None => self.answer_read(slot, header, body, at_us, out),
             Some(_) if self.has_many_queued_reads(slot) => {
@@ -191,16 +199,19 @@ impl Server {
             let requester = self.new_requester(ordered);
             return Ok(self.forward_sync(ordered.body(), requester, out));
         }
+
         let mended = RepairedText::default();
         let Ok(write) = Write::read(ordered.op, body, &mended) else {
             return Err(ErrorCode::MarshallingError);
         };
+
         if self.settings.eager_acl_check && self.mode != Mode::Standalone {
             self.check_early(ordered.slot, &write)?;
         }
         if self.settings.local_sessions {
             self.upgrade_session_for(ordered.slot, &write, out)?;
         }
+
         let requester = Requester {
             asked: self.audit_entry(ordered.slot, &write),
             ..self.new_requester(ordered)
@@ -315,6 +326,7 @@ impl Server {
             let Some(id) = self.throttled.pop_front() else {
                 return;
             };
+
             if let Some(slot) = self.slot_of(id) {
                 self.drain_queue(slot, out);
                 self.resume_if_idle(slot, out);
@@ -332,12 +344,15 @@ impl Server {
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
+
             if matches!(conn.queue.front(), Some(Waiting::Request { .. })) {
                 self.choke_if_full(slot, out);
             }
+
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
+
             match conn.queue.front() {
                 _ if conn.choked || conn.phase != Phase::Open => break,
                 // What stands before a write that is on its way is answered before it. Those behind a write of their own have
@@ -348,16 +363,19 @@ impl Server {
                         || !conn.throttled && !self.is_ordered_frame(frame, conn.session) => {}
                 _ => break,
             }
+
             let Some(conn) = self.conns.get_mut(slot) else {
                 return;
             };
             let Some(Waiting::Request { frame, at_us }) = conn.queue.pop() else {
                 return;
             };
+
             self.held -= 1;
             self.large_bytes -= self.large_request_bytes(frame.len());
             self.handle_dequeued(slot, &frame, at_us, out);
         }
+
         self.submit_queued_writes(slot, out);
         self.note_waiting(slot);
         let full = self.is_throttle_full();
@@ -380,6 +398,7 @@ impl Server {
             let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
                 return;
             };
+
             let op = match client_op(header.op) {
                 Some(op) if self.is_ordered(op, conn.session) => op,
                 // Sent before the session was there; what comes behind counts on it.
@@ -391,9 +410,11 @@ impl Server {
                     continue;
                 }
             };
+
             if !self.may_overtake(slot, op) || self.is_session_closing(conn.session) {
                 return;
             }
+
             let frame = frame.clone();
             let ordered = OrderedRequest {
                 slot,
@@ -403,10 +424,12 @@ impl Server {
                 frame: 0..frame.len(),
                 at_us,
             };
+
             // What can't be sent is refused when its turn comes.
             let Ok(token) = self.submit(&ordered, out) else {
                 return;
             };
+
             self.held -= 1;
             self.large_bytes -= self.large_request_bytes(frame.len());
             if let Some(conn) = self.conns.get_mut(slot) {
@@ -436,6 +459,7 @@ impl Server {
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
             return self.close(slot, out);
         };
+
         let body = &frame[HEADER..];
         if self.is_stale(slot, header.op, at_us) {
             self.stats.stale_requests += 1;
@@ -447,12 +471,14 @@ impl Server {
                 return self.close(slot, out);
             }
         }
+
         if self.settings.throttle_max_requests > 0 {
             let waited = self.now.mono_us.saturating_sub(at_us);
             if self.conns.get(slot).is_some_and(|conn| conn.throttled) {
                 self.stats.work.record_throttled(waited);
             }
         }
+
         if is_proof(header.op) {
             // Sent before the session was there.
             return self.handle_request(slot, frame, 0..frame.len(), out);
@@ -460,6 +486,7 @@ impl Server {
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
+
         let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
         if self.waited_too_long(slot, header.op, at_us) {
             self.stats.throttled_ops += 1;
@@ -471,6 +498,7 @@ impl Server {
         if self.is_session_closing(session) {
             return self.reply_error(slot, header.xid, ErrorCode::SessionExpired);
         }
+
         let ordered = OrderedRequest {
             slot,
             xid: header.xid,
@@ -479,6 +507,7 @@ impl Server {
             frame: 0..frame.len(),
             at_us,
         };
+
         match self.submit(&ordered, out) {
             Ok(token) => {
                 if let Some(conn) = self.conns.get_mut(slot) {

@@ -92,6 +92,7 @@ impl Server {
         let Some(op) = OpCode::from_code(request.op) else {
             return;
         };
+
         let RemoteRequest { session, xid, .. } = *request;
         let owner = Owner::Link(request.link);
         let mut allowed = Allowed::ALL;
@@ -178,10 +179,12 @@ impl Server {
         let Some(waiting) = self.revalidations.get_mut(&session) else {
             return;
         };
+
         let oldest: Option<(u32, ConnId)> = waiting.pop_front();
         if waiting.is_empty() {
             self.revalidations.remove(&session);
         }
+
         let Some((slot, conn)) = oldest else { return };
         if self.conns.get(slot).is_none_or(|there| there.id != conn) {
             return;
@@ -189,15 +192,18 @@ impl Server {
         if !valid {
             return self.finish_session_init(slot, false, out);
         }
+
         // The leader may know it before its CreateSession has come here. (Java drops the requests of
         // a client that has moved so early, and its clients wait for answers that never come.)
         if self.settings.local_sessions && !self.db.sessions().contains_key(&session) {
             self.upgrading.insert(session);
         }
+
         self.attach_session(slot, session, out);
         if self.mode == Mode::Observing {
             return self.wait_for_writes_of(slot, session, out);
         }
+
         self.accept_session(slot, out);
         self.begin_requests(slot, out);
     }
@@ -233,6 +239,7 @@ impl Server {
         if !self.is_learner() {
             return self.tracker.touch(session, timeout_ms);
         }
+
         if self.settings.local_sessions {
             if self.tracker.is_local(session) {
                 return self.tracker.touch(session, timeout_ms);
@@ -242,6 +249,7 @@ impl Server {
                 return false;
             }
         }
+
         self.touched.insert(session, timeout_ms);
         true
     }

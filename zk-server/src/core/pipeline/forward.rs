@@ -116,15 +116,18 @@ impl Server {
             }
             None => return,
         };
+
         self.large_bytes -= requester.large;
         let slot = requester.slot;
         let Some(conn) = self.conns.get_mut(slot).filter(|c| c.id == requester.conn) else {
             return;
         };
+
         // The transactions of the connection's earlier writes came before.
         if !matches!(conn.queue.front(), Some(Waiting::Write(token)) if *token == requester.token) {
             return self.close(slot, out);
         }
+
         conn.queue.pop();
         let header = RequestHeader { xid: requester.xid, op: OpCode::Sync.code() };
         self.stats.syncs += u64::from(self.is_learner());
@@ -157,6 +160,7 @@ impl Server {
                 return self.abandon_role(&reason, out);
             }
         };
+
         self.last_assigned = zxid;
         if self.mode == Mode::Following {
             self.stats.proposals_received += 1;
@@ -164,6 +168,7 @@ impl Server {
                 self.stats.proposal_ms.record(ms);
             }
         }
+
         if !logged {
             let len = record.len();
             out.push(Output::Append { zxid, record: record.clone() });
@@ -171,6 +176,7 @@ impl Server {
                 out.push(Output::RollLog);
             }
         }
+
         self.proposals.push(Proposal {
             zxid,
             op: OpCode::from_code(header.op).unwrap_or(OpCode::Error),

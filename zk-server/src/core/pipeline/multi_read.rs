@@ -25,9 +25,11 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
             _ => return Err(ErrorCode::MarshallingError.into()),
         }
     }
+
     let start = read.out.len();
     let header = read.header;
     reply::write_frame(read.out, header, |_| {});
+
     for (op, path) in asked {
         answer_op(read, op, path);
         // A request of a few bytes a path could ask for gigabytes.
@@ -35,6 +37,7 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
             return Err(ErrorCode::BadArguments.into());
         }
     }
+
     MultiHeader::END.write(read.out);
     let len = (read.out.len() - start - 4) as u32;
     read.out[start..start + 4].copy_from_slice(&len.to_be_bytes());

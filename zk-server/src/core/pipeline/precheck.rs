@@ -33,16 +33,19 @@ impl Server {
         let Some(timeout) = self.tracker.upgrade(session) else {
             return Ok(());
         };
+
         self.push_event(Event::SessionUpgraded { session });
         if let Some(conn) = self.conns.get_mut(slot) {
             conn.lease = ConnLease::requested_at(self.now.mono_us);
         }
+
         self.begin_lease(slot);
         if !self.is_learner() {
             let create = Write::CreateSession { timeout };
             self.propose_internal(session, &create, out);
             return Ok(());
         }
+
         // The leader tracks it from here on.
         self.tracker.remove(session);
         self.upgrading.insert(session);
@@ -69,6 +72,7 @@ impl Server {
             }
             _ => return Ok(()),
         };
+
         let tree = self.db.tree();
         match tree.find(path) {
             Some(id) => acl::check(providers, tree.acls().get_ref(tree.node(id).acl), perm, ids),

@@ -87,6 +87,7 @@ impl Prep<'_> {
             time: self.at.time,
             op: write.op().code(),
         };
+
         header.write(out);
         let start = out.len();
         match self.write(write, out) {
@@ -149,6 +150,7 @@ impl Prep<'_> {
             0i32.write(out);
             let body = out.len();
             self.reserved = (ops.len() - i - 1) * ERROR_IN_MULTI;
+
             let done =
                 if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.write(op, out) };
             if let Err(err) = done {
@@ -161,9 +163,11 @@ impl Prep<'_> {
                 out[start..start + 4].copy_from_slice(&OpCode::Error.code().to_be_bytes());
                 err.code().write(out);
             }
+
             let len = (out.len() - body) as u32;
             out[start + 4..body].copy_from_slice(&len.to_be_bytes());
         }
+
         if !failed {
             self.overlay.commit();
         }
@@ -211,14 +215,17 @@ impl Prep<'_> {
         } else {
             self.allowed.any?;
         }
+
         if op.path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
+
         let slash = path::last_slash(op.path).ok_or(ErrorCode::BadArguments)?;
         let parent_path = &op.path[..slash];
         let acl = self.fixup_acl(&op.acl, out)?;
         let mut parent = self.find(parent_path)?;
         self.check_acl(&parent, perms::CREATE)?;
+
         let numbered;
         let path = if sequential {
             numbered = format!("{}{:010}", op.path, parent.stat.cversion);
@@ -233,21 +240,25 @@ impl Prep<'_> {
         if self.tree.types().classify(parent.stat.ephemeral_owner) == EphemeralType::Normal {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
+
         quota_text(path, op.data)?;
         self.check_quota(path, op.data.map_or(0, <[u8]>::len) as i64, 1)?;
         let cversion = parent.stat.cversion.wrapping_add(1);
         path.write(out);
         op.data.write(out);
         out.extend_from_slice(acl.bytes());
+
         match kind {
             Kind::Plain => false.write(out),
             Kind::Ephemeral => true.write(out),
             Kind::Container | Kind::Ttl(_) => {}
         }
+
         cversion.write(out);
         if let Kind::Ttl(ttl) = kind {
             ttl.write(out);
         }
+
         self.check_record_size(out)?;
         let record = Record {
             stat: new_stat(self.at, owner_of(kind, self.at.session)),
@@ -256,6 +267,7 @@ impl Prep<'_> {
             crc: Crc { prefix: self.tree.prefix_crc(path, op.data), whole: 0 },
             data_len: op.data.map_or(0, <[u8]>::len),
         };
+
         self.growth.add(self.snapshot_bytes(path, &record))?;
         parent.children += 1;
         parent.stat.cversion = cversion;
@@ -271,11 +283,13 @@ impl Prep<'_> {
         if mode.is_ttl() && !self.tree.types().extended {
             return Err(ErrorCode::Unimplemented);
         }
+
         let ttl_fits = if mode.is_ttl() { ttl_owner(op.ttl).is_some() } else { op.ttl < 0 };
         // A createTTL without a TTL stops Java's server.
         if !ttl_fits || (op.op == OpCode::CreateTtl && !mode.is_ttl()) {
             return Err(ErrorCode::BadArguments);
         }
+
         let kind = match op.op {
             OpCode::CreateTtl => Kind::Ttl(op.ttl),
             OpCode::CreateContainer => Kind::Container,
@@ -290,11 +304,13 @@ impl Prep<'_> {
         let parent_path = deletable_parent(op.path)?;
         let parent = self.find(parent_path)?;
         self.check_acl(&parent, perms::DELETE)?;
+
         let node = self.find(op.path)?;
         next_version(node.stat.version, op.version)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
+
         op.path.write(out);
         self.check_record_size(out)?;
         self.unlink(parent_path, parent, op.path, &node);
@@ -310,6 +326,7 @@ impl Prep<'_> {
         if self.tree.types().classify(node.stat.ephemeral_owner) == EphemeralType::Normal {
             return Err(ErrorCode::BadVersion);
         }
+
         let parent = self.find(parent_path)?;
         path.write(out);
         self.check_record_size(out)?;
@@ -341,6 +358,7 @@ impl Prep<'_> {
         let mut node = self.find(op.path)?;
         self.check_acl(&node, perms::WRITE)?;
         quota_text(op.path, op.data)?;
+
         let len = op.data.map_or(0, <[u8]>::len);
         self.check_quota(op.path, len as i64 - node.data_len as i64, 0)?;
         let version = next_version(node.stat.version, op.version)?;
@@ -348,6 +366,7 @@ impl Prep<'_> {
         op.data.write(out);
         version.write(out);
         self.check_record_size(out)?;
+
         let before = self.snapshot_bytes(op.path, &node);
         node.data_len = len;
         self.growth.add(self.snapshot_bytes(op.path, &node) - before)?;
@@ -364,12 +383,14 @@ impl Prep<'_> {
         let acl = self.fixup_acl(&op.acl, out)?;
         let mut node = self.find(op.path)?;
         self.check_acl(&node, perms::ADMIN)?;
+
         let version = next_version(node.stat.aversion, op.version)?;
         op.path.write(out);
         out.extend_from_slice(acl.bytes());
         version.write(out);
         self.check_record_size(out)?;
         node.stat.aversion = version;
+
         let before = self.snapshot_bytes(op.path, &node);
         // Java's record keeps the old list until the transaction is applied: a write behind it
         // would be checked against permissions that are gone.
@@ -395,12 +416,14 @@ impl Prep<'_> {
         let mut paths: std::collections::BTreeSet<String> =
             self.tree.ephemerals_of(self.at.session).into_iter().collect();
         self.overlay.adjust_ephemerals(self.at.session, &mut paths);
+
         for path in &paths {
             let parent_path = path::parent(path);
             if let (Ok(parent), Ok(node)) = (self.find(parent_path), self.find(path)) {
                 self.unlink(parent_path, parent, path, &node);
             }
         }
+
         if self.settings.close_session_txn {
             (paths.len() as i32).write(out);
             for path in &paths {
@@ -416,6 +439,7 @@ impl Prep<'_> {
         let Some((prefix, limits, current)) = self.tree.quota_of(path) else {
             return Ok(());
         };
+
         let counted = ("count", count, limits.count(), limits.count_hard_limit(), current.count());
         let sized = ("bytes", bytes, limits.bytes(), limits.byte_hard_limit(), current.bytes());
         for (what, more, soft, hard, now) in [counted, sized] {
@@ -425,6 +449,7 @@ impl Prep<'_> {
             if more == 0 || limit < 0 || then <= limit {
                 continue;
             }
+
             self.quota_events.push(QuotaExceeded {
                 prefix: prefix.to_owned(),
                 what,

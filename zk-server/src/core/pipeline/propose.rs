@@ -73,6 +73,7 @@ impl Server {
         if self.mode == Mode::Leading && self.zxids_are_used_up(out) {
             return self.last_assigned;
         }
+
         self.last_assigned = self.last_assigned.next();
         let zxid = self.last_assigned;
         self.containers.ages.on_write(zxid, self.now);
@@ -85,6 +86,7 @@ impl Server {
             Writer::Server => (&[][..], Allowed::ALL, None),
             Writer::Learner { ids, allowed } => (ids, allowed, None),
         };
+
         let mut prep = Prep {
             tree: self.db.tree(),
             overlay: &mut self.overlay,
@@ -99,6 +101,7 @@ impl Server {
             reconfig_refused: None,
             reserved: 0,
         };
+
         let record = self.records.build_record(|out| prep.record(xid, write, out));
         let next_view = prep.next_view;
         let refused = prep.reconfig_refused;
@@ -108,16 +111,19 @@ impl Server {
         if let Some(why) = refused {
             self.push_event(crate::core::Event::ReconfigRefused { why });
         }
+
         self.stats.proposed += 1;
         let op = write.op();
         if op == OpCode::CloseSession {
             self.tracker.set_closing(session);
             self.stats.closings += 1;
         }
+
         out.push(Output::Append { zxid, record: record.clone() });
         if self.snapshots.on_appended(zxid, record.len()) {
             out.push(Output::RollLog);
         }
+
         self.proposals.push(Proposal { zxid, op, session, record, requester });
         zxid
     }

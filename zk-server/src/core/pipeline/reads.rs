@@ -91,6 +91,7 @@ impl Server {
         let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
+
         let op = match OpCode::from_code(header.op) {
             Some(op) if self.mode == io::Mode::ReadOnly && (is_write(op) || op == OpCode::Sync) => {
                 if op == OpCode::CloseSession && self.tracker.is_local(conn.session) {
@@ -112,6 +113,7 @@ impl Server {
                 return self.close(slot, out);
             }
         };
+
         self.stats.ops.add(op);
         let start = conn.out.len();
         let xid = if op == OpCode::Ping { xid::PING } else { header.xid };
@@ -129,6 +131,7 @@ impl Server {
             looked_at: Cell::new(0),
             events: 0,
         };
+
         let done = read.run(op, body);
         let events = read.events;
         let looked_at = read.looked_at.get();
@@ -139,6 +142,7 @@ impl Server {
             reply::write_error(&mut conn.out, xid, zxid, code);
             full = code == ErrorCode::SystemError;
         }
+
         self.read_bytes += conn.out.len() - start + looked_at;
         let looked_at = u32::try_from(looked_at).unwrap_or(u32::MAX);
         conn.looked_at = conn.looked_at.saturating_add(looked_at);
@@ -146,6 +150,7 @@ impl Server {
         conn.stats.record_reply(header.xid, zxid, short_name(op), at_us, now);
         conn.stats.sent += events;
         self.stats.packets_sent += 1 + events;
+
         let bytes = conn.out.len() - start - 4;
         self.stats.record_response_size(bytes);
         let latency = now.saturating_sub(at_us);
@@ -158,6 +163,7 @@ impl Server {
             // All that are counted begin with their path.
             self.count_path(op, || Jute::from_bytes(body).ok());
         }
+
         if full {
             let what = "watches";
             self.push_event(Event::LimitReached { client, what });
@@ -296,6 +302,7 @@ impl Read<'_> {
         if request.path.contains('\0') {
             return Err(ErrorCode::BadArguments.into());
         }
+
         let id = self.tree.find(request.path);
         if let Some(id) = id {
             self.check_acl(self.tree.node(id), perms::READ)?;
@@ -303,6 +310,7 @@ impl Read<'_> {
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::DATA)?;
         }
+
         let stat = self.tree.stat(self.tree.node(id.ok_or(ErrorCode::NoNode)?));
         self.namespaces.record_read(request.path, 0);
         self.reply_ok(|out| stat.write(out));
@@ -314,6 +322,7 @@ impl Read<'_> {
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::DATA)?;
         }
+
         let node = self.tree.node(id);
         let stat = self.tree.stat(node);
         self.namespaces.record_read(request.path, node.data_len());
@@ -335,6 +344,7 @@ impl Read<'_> {
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::CHILD)?;
         }
+
         let tree = self.tree;
         let header = self.header;
         let mut names = 0;
@@ -356,6 +366,7 @@ impl Read<'_> {
         let list = self.tree.acls().get_ref(node.acl);
         let stat = self.tree.stat(node);
         let header = self.header;
+
         reply::write_frame(self.out, header, |out| {
             if admin {
                 out.extend_from_slice(list.bytes());
@@ -415,6 +426,7 @@ fn read_set_watches<'a>(op: OpCode, r: &mut Reader<'a>) -> Result<SetWatches2<'a
     if op == OpCode::SetWatches2 {
         return Jute::read(r);
     }
+
     let old = SetWatches::read(r)?;
     Ok(SetWatches2 {
         relative_zxid: old.relative_zxid,

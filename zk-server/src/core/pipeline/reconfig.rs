@@ -36,10 +36,12 @@ impl Views {
         if self.seen.version() != self.active.version() {
             return Err(ErrorCode::ReconfigInProgress);
         }
+
         let from = request.cur_config_id;
         if from != -1 && Zxid(from) != self.seen.version() {
             return Err(ErrorCode::BadVersion);
         }
+
         let lists = [request.joining_servers, request.leaving_servers, request.new_members];
         let entries = lists.into_iter().flatten().flat_map(|l| l.split([',', '\n']));
         if entries.count() > MAX_SERVERS {
@@ -48,6 +50,7 @@ impl Views {
             ));
             return Err(ErrorCode::BadArguments);
         }
+
         let mut next = match request.new_members {
             Some(members) => parse_members(members, settings)?,
             None => self.apply_incremental(request, settings.multi_address, why)?,
@@ -56,11 +59,13 @@ impl Views {
             *why = Some(twice);
             return Err(ErrorCode::BadArguments);
         }
+
         next.version = zxid;
         let least = if settings.standalone_enabled { 2 } else { 1 };
         if next.voter_count() < least {
             return Err(ErrorCode::BadArguments);
         }
+
         let view = View::new(next.clone());
         let mut ids = self.synced.clone();
         ids.insert(settings.server_id);
@@ -81,15 +86,18 @@ impl Views {
         if next.hierarchical {
             return Err(ErrorCode::BadArguments);
         }
+
         for id in list(request.leaving_servers) {
             let id: i64 = id.parse().map_err(|_| ErrorCode::MarshallingError)?;
             next.servers.retain(|server| server.id != id);
         }
+
         for line in list(request.joining_servers) {
             let mut parts = line.split('=').map(str::trim).filter(|part| !part.is_empty());
             let (Some(key), Some(text), None) = (parts.next(), parts.next(), parts.next()) else {
                 return Err(ErrorCode::BadArguments);
             };
+
             let id = key.rsplit('.').next().unwrap_or_default();
             let id: i64 = id.parse().map_err(|_| ErrorCode::MarshallingError)?;
             let place = Place { source: "reconfig".into(), line: 1 };
@@ -98,6 +106,7 @@ impl Views {
             if server.client.is_none() && server.secure_client.is_none() {
                 return Err(ErrorCode::BadArguments);
             }
+
             next.servers.retain(|other| other.id != id);
             let mut others = next.servers.iter();
             if let Some(other) = others.find(|other| share_an_address(&server, other)) {
@@ -109,6 +118,7 @@ impl Views {
             }
             next.servers.push(server);
         }
+
         next.servers.sort_by_key(|server| server.id);
         Ok(next)
     }
@@ -180,6 +190,7 @@ impl Prep<'_> {
         if !self.settings.reconfig_enabled {
             return Err(ErrorCode::ReconfigDisabled);
         }
+
         self.allowed.any?;
         // A server alone has none.
         let views = self.views.ok_or(ErrorCode::Unimplemented)?;
@@ -187,6 +198,7 @@ impl Prep<'_> {
         let next = views.next_config(request, self.settings, self.at.zxid, why)?;
         let mut node = self.find(CONFIG)?;
         self.check_acl(&node, perms::WRITE)?;
+
         let text = next.to_string();
         let data = Some(text.as_bytes());
         CONFIG.write(out);

@@ -46,11 +46,13 @@ impl Delivery<'_> {
             let Some(conn) = self.conns.get(slot) else {
                 continue;
             };
+
             if acl::check(self.providers, acl, perms::READ, &conn.ids).is_err()
                 || mutants::is_active(Mutant::LoseWatchEvents)
             {
                 continue;
             }
+
             if let Some(conn) = self.conns.get_for_write(slot) {
                 let start = conn.out.len() + 4;
                 reply::write_event(&mut conn.out, kind, path, zxid);
@@ -113,6 +115,7 @@ pub(super) fn set_watches(read: &mut Read<'_>, asked: &SetWatches2<'_>) -> Resul
             sent += 1;
         }
     };
+
     for path in &asked.data_watches {
         match find(path) {
             None => send(read, EventType::NodeDeleted, path, None),
@@ -122,12 +125,14 @@ pub(super) fn set_watches(read: &mut Read<'_>, asked: &SetWatches2<'_>) -> Resul
             Some(_) => read.watches.add(path, read.watcher, Mode::DATA)?,
         }
     }
+
     for path in &asked.exist_watches {
         match find(path) {
             Some(node) => send(read, EventType::NodeCreated, path, Some(node)),
             None => read.watches.add(path, read.watcher, Mode::DATA)?,
         }
     }
+
     for path in &asked.child_watches {
         match find(path) {
             None => send(read, EventType::NodeDeleted, path, None),
@@ -137,9 +142,11 @@ pub(super) fn set_watches(read: &mut Read<'_>, asked: &SetWatches2<'_>) -> Resul
             Some(_) => read.watches.add(path, read.watcher, Mode::CHILD)?,
         }
     }
+
     for path in &asked.persistent_watches {
         read.watches.add(path, read.watcher, Mode::PERSISTENT)?;
     }
+
     for path in &asked.persistent_recursive_watches {
         read.watches.add(path, read.watcher, Mode::RECURSIVE)?;
     }

@@ -37,11 +37,13 @@ pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<TcpListener>, Str
         if tries == 1 {
             net.runtime.spawn(probe_own_address(net.clone()));
         }
+
         if net.settings.bind_retry != 0 && tries >= net.settings.bind_retry {
             return Err(format!(
                 "{error} As I'm leaving the listener thread, I won't be able to participate in leader election any longer ({tries} tries: electionPortBindRetry)."
             ));
         }
+
         // With few tries the error of the last one is soon there.
         let many_tries = net.settings.bind_retry == 0 || net.settings.bind_retry > MANY_TRIES;
         if many_tries && tries % TRIES_BETWEEN_LINES == 1 {
@@ -76,6 +78,7 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
         let Ok((mut stream, at)) = server::connect(address, limit, tls).await else {
             continue;
         };
+
         // this machine, which 0.0.0.0 is too; when the port was free, this server
         let local = stream.socket().local_addr();
         let here = local.is_ok_and(|local| local.ip() == at);
@@ -83,15 +86,19 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
         if here && net.is_bound() {
             continue;
         }
+
         let mut hello = Vec::new();
         let initial = InitialMessage { server: net.settings.me.0, addresses: own.clone() };
         initial.encode(net.settings.multi_address, &mut hello);
         net.probing.store(true, Ordering::Release);
+
         let sent = stream.write_all(&hello).await;
         let _ = timeout(limit, stream.read_buf(&mut BytesMut::new())).await;
+
         // A translated address may have led back to this server.
         let elsewhere = net.probing.swap(false, Ordering::AcqRel);
         certain &= elsewhere;
+
         if elsewhere && sent.is_ok() && net.is_bound() {
             tracing::warn!(
                 "Another server listens at {address}, the address of this server's own line {}: if this is not server {}, correct its myid",
@@ -138,6 +145,7 @@ async fn accept(
                 continue;
             }
         };
+
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let crowded = net.descriptors.is_crowded(&stream);
         let place = pending_handshakes.acquire(remote.ip(), crowded);
@@ -152,6 +160,7 @@ async fn accept(
             task.on_accepted(wire, remote, initial);
             task.run(wire, &slot, stream, read).await;
         });
+
         // When it can go itself: it may be the one that another acceptor has evicted.
         if crowded {
             pending_handshakes.wait_for_evictions().await;
@@ -180,6 +189,7 @@ async fn read_initial_message(
             Err("it has not said who it is, and its place is needed".to_owned())
         }
     };
+
     match received {
         Ok(first) => first.map(|(stream, initial)| (stream, read, initial)),
         Err(why) => {
@@ -205,6 +215,7 @@ async fn first_message(
     let Some(mut stream) = secured.map_err(|error| error.to_string())? else {
         return Ok(None);
     };
+
     loop {
         if let Some(initial) = InitialMessage::decode(read).map_err(|error| error.to_string())? {
             if is_own_probe(net, &stream, remote, &initial) {
@@ -215,6 +226,7 @@ async fn first_message(
                 .map_err(|error| error.to_string())?;
             return Ok(Some((stream, initial)));
         }
+
         match stream.read_buf(read).await {
             Ok(0) if read.is_empty() => return Ok(None),
             Ok(0) => return Err(format!("it ended after {} bytes", read.len())),
@@ -245,6 +257,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
             "server {me} is not in the configuration: write a line server.{me}, or another number in myid."
         ));
     }
+
     let mut listeners = Vec::new();
     for address in own {
         let host = if net.settings.listen_on_all { "" } else { &address.host };
@@ -258,6 +271,7 @@ async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>
                 &error,
             )
         })?;
+
         if let Ok(at) = listener.local_addr() {
             warn_of_loopback(net, address, at.ip());
             tracing::info!(

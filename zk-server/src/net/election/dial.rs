@@ -41,6 +41,7 @@ pub(super) async fn run(
             });
         }
     };
+
     set_socket_options(stream.socket(), &net.settings);
     let mut hello = Vec::new();
     initial.encode(net.settings.multi_address, &mut hello);
@@ -51,12 +52,14 @@ pub(super) async fn run(
             .await
             .map_err(|error| (DialFailure::Login, error.to_string()))
     };
+
     if let Err((failure, why)) = greeting.await {
         let reason = format!("{remote}: {why}");
         return net.update_and_forward(|links, now, out| {
             links.on_dial_failed(server, failure, &reason, now, out);
         });
     }
+
     let (wire, slot) = net.add();
     net.update_and_forward(|links, now, out| links.on_dialled(server, wire, remote, now, out));
     net.run(wire, &slot, stream, BytesMut::new()).await;
@@ -93,6 +96,7 @@ async fn connect(
             dial::connect(&address, connect_timeout, tls.as_deref()).await
         });
     }
+
     let mut all = Failed { refused: true, reason: String::new() };
     while let Some(tried) = tries.join_next().await {
         match tried {

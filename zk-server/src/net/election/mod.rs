@@ -171,6 +171,7 @@ impl ElectionNet {
                 accept::run(net, listeners).await;
             }
         });
+
         let is_limited = self.settings.bind_retry > 0;
         tokio::select! {
             // A reconfiguration that moves the port binds it again.
@@ -285,6 +286,7 @@ impl ElectionNet {
         let mut state = self.lock();
         let before = state.links.next_deadline();
         f(&mut state.links, self.clock.now(), &mut orders);
+
         for order in orders {
             match order {
                 Order::Dial { server, addresses } => {
@@ -312,6 +314,7 @@ impl ElectionNet {
                 Order::Info(text) => tracing::info!("{text}"),
             }
         }
+
         if state.links.next_deadline() != before {
             self.wake.notify_one();
         }

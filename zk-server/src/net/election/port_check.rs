@@ -44,6 +44,7 @@ impl ElectionNet {
         let Some(tls) = self.settings.tls.as_deref() else {
             return PortState::Listening;
         };
+
         let secured = peer_tls::secure_outgoing(Some(tls), &address.host, stream, STEP_TIMEOUT);
         let error = match secured.await {
             // With TLS 1.3 the other side judges this one's certificate after the handshake.

@@ -148,6 +148,7 @@ async fn receive(
                 }
             }
         }
+
         match tls::read_buf(reader, writer, &mut read).await {
             Ok(0) => return "closed by the other server".to_owned().into(),
             Ok(_) => {}
@@ -183,6 +184,7 @@ fn next_message(read: &mut BytesMut) -> Result<Option<Bytes>, i32> {
     let Some(head) = read.first_chunk::<4>() else {
         return Ok(None);
     };
+
     let length = i32::from_be_bytes(*head);
     let size = usize::try_from(length).map_err(|_| length)?;
     if size == 0 || size > Notification::MAX_MESSAGE_BYTES {
@@ -191,6 +193,7 @@ fn next_message(read: &mut BytesMut) -> Result<Option<Bytes>, i32> {
     if read.len() < 4 + size {
         return Ok(None);
     }
+
     read.advance(4);
     Ok(Some(read.split_to(size).freeze()))
 }

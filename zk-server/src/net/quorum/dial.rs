@@ -23,6 +23,7 @@ pub(super) async fn connect(
         let tls = tls.clone();
         tries.spawn(async move { dial::connect(&address, connect_timeout, tls.as_deref()).await });
     }
+
     let mut failed = Vec::new();
     while let Some(tried) = tries.join_next().await {
         match tried {
@@ -31,6 +32,7 @@ pub(super) async fn connect(
             Err(error) => failed.push(error.to_string()),
         }
     }
+
     if failed.is_empty() {
         failed.push("the configuration has no address for this server".to_owned());
     }

@@ -123,6 +123,7 @@ impl Link {
         if out.broken.is_some() || out.closing {
             return;
         }
+
         out.record_queued();
         let before = out.tail.len();
         match &packet.data {
@@ -139,6 +140,7 @@ impl Link {
                 out.bytes += out.tail.len() - before;
             }
         }
+
         if out.bytes > GIVE_UP {
             let why = format!("it does not read, {} bytes wait for it", out.bytes);
             out.abort(why);
@@ -212,6 +214,7 @@ impl Link {
         if out.closing {
             return Todo::Close(None);
         }
+
         if let Some(Item::Snapshot(_)) = out.items.front() {
             if let Some(Item::Snapshot(image)) = out.items.pop_front() {
                 // until the task calls `flush_more`
@@ -227,12 +230,14 @@ impl Link {
             out.blocked = true;
             return;
         };
+
         if out.items.is_empty() && !out.tail.is_empty() {
             // Mostly that is all, and the socket takes it.
             if let Ok(n) = socket.try_write(&out.tail) {
                 out.advance_tail(n);
             }
         }
+
         out.close_tail();
         loop {
             let mut slices = [IoSlice::new(&[]); PIECES];
@@ -244,6 +249,7 @@ impl Link {
                 *slice = IoSlice::new(bytes);
                 count += 1;
             }
+
             if count == 0 {
                 if !out.items.is_empty() {
                     // a snapshot: the task's work
@@ -253,6 +259,7 @@ impl Link {
                 out.record_drained();
                 return;
             }
+
             match socket.try_write_vectored(&slices[..count]) {
                 Ok(n) => out.consume_written(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

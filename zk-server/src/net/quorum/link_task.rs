@@ -58,6 +58,7 @@ pub(super) async fn run_outgoing(
         connected = connecting => connected,
         () = wait_until_closed(&link) => Err(String::new()),
     };
+
     let end = match connected {
         Ok(mut stream) => {
             let auth = settings.auth.as_deref();
@@ -65,6 +66,7 @@ pub(super) async fn run_outgoing(
             if let Err(why) = peer_auth::log_in(auth, &host, &mut stream, limit).await {
                 return finish(&net, &core, &link, Err(why.to_string()));
             }
+
             let socket = stream.socket();
             let peer = socket.peer_addr().map_or(String::new(), |a| a.to_string());
             set_socket_options(socket, settings.dialled_nodelay, settings.keep_alive);
@@ -72,6 +74,7 @@ pub(super) async fn run_outgoing(
             let (read, write) = stream.into_halves(&mut buf);
             link.open(write);
             core.handle_peer_input(PeerInput::Connected { link: link.id });
+
             let mut task = LinkTask::new(&net, &core, &link, read, peer, true);
             task.buf = buf;
             task.run().await
@@ -103,6 +106,7 @@ pub(super) async fn run_incoming(
             Err("it has not said who it is, and its place is needed".to_owned())
         }
     };
+
     drop(place);
     let (stream, packet) = match received {
         Ok(Some(first)) => first,
@@ -113,11 +117,13 @@ pub(super) async fn run_incoming(
         return core
             .warn_of_non_server(peer, "it is in no configuration, and file descriptors are short");
     }
+
     let link = net.add(net.next_accepted());
     let (read, write) = stream.into_halves(&mut buf);
     link.open(write);
     core.handle_peer_input(PeerInput::Accepted { link: link.id, peer });
     core.handle_packets(link.id, [packet]);
+
     let mut talk = LinkTask::new(&net, &core, &link, read, peer.to_string(), false);
     talk.buf = buf;
     let end = match talk.deliver_packets() {
@@ -138,9 +144,11 @@ async fn first_packet(
     let Some(mut stream) = secured.map_err(|error| error.to_string())? else {
         return Ok(None);
     };
+
     peer_auth::accept_login(settings.auth.as_deref(), hosts, &mut stream, buf)
         .await
         .map_err(|error| error.to_string())?;
+
     loop {
         match QuorumPacket::decode(buf, LONGEST_FIRST) {
             Ok(Some(packet)) => return Ok(Some((stream, packet))),
@@ -156,6 +164,7 @@ async fn first_packet(
                 });
             }
         }
+
         match stream.read_buf(buf).await {
             Ok(0) if buf.is_empty() => return Ok(None),
             Ok(0) => return Err(format!("it ended after {} bytes", buf.len())),
@@ -182,6 +191,7 @@ fn finish(net: &QuorumNet, core: &Core, link: &Link, end: End) {
             ensemble.metrics().closing_ms.record(ms as u64);
         }
     }
+
     if let (Err(reason), false) = (end, link.is_closed()) {
         core.handle_peer_input(PeerInput::Gone { link: link.id, reason });
     }
@@ -235,6 +245,7 @@ impl<'a> LinkTask<'a> {
                 }
                 Todo::Wait { write } => write,
             };
+
             if let Some(zxid) = self.link.take_snapshot_request() {
                 self.receive_snapshot(zxid).await?;
                 if self.link.is_ending() {
@@ -245,6 +256,7 @@ impl<'a> LinkTask<'a> {
                 self.deliver_packets()?;
                 continue;
             }
+
             self.make_room();
             tokio::select! {
                 biased;
@@ -284,11 +296,13 @@ impl<'a> LinkTask<'a> {
                 Err(error) => break Err(error),
             }
         };
+
         if !packets.is_empty() {
             self.core.handle_packets(self.link.id, packets.drain(..));
         } else if !self.buf.is_empty() {
             self.core.handle_peer_input(PeerInput::Receiving { link: self.link.id });
         }
+
         // The peer logs it when it closes the link.
         result.map_err(|error| error.to_string())
     }
@@ -302,6 +316,7 @@ impl<'a> LinkTask<'a> {
                 give.blocking_send(piece).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
             })
         });
+
         let mut sent = 0;
         while let Some(mut piece) = pieces.recv().await {
             sent += piece.len();
@@ -311,11 +326,13 @@ impl<'a> LinkTask<'a> {
                 return Ok(());
             }
         }
+
         match walking.await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(error.to_string()),
             Err(error) => return Err(error.to_string()),
         }
+
         tracing::info!(
             "Sent a snapshot of {sent} bytes as of zxid 0x{:x} to {}",
             zxid.0,
@@ -330,6 +347,7 @@ impl<'a> LinkTask<'a> {
         let Some(socket) = self.link.socket() else {
             return Err("not connected".to_owned());
         };
+
         while !piece.is_empty() {
             match socket.try_write(piece) {
                 Ok(n) => drop(piece.split_to(n)),
@@ -364,6 +382,7 @@ impl<'a> LinkTask<'a> {
                     return Err(error.to_string());
                 }
             }
+
             self.buf.reserve(SNAPSHOT_CHUNK_BYTES);
             let read = tokio::select! {
                 read = timeout(
@@ -372,6 +391,7 @@ impl<'a> LinkTask<'a> {
                 ) => read,
                 () = wait_until_closed(self.link) => return Ok(()),
             };
+
             match read {
                 Err(_) => return Err(stalled_message(settings.stall_timeout)),
                 Ok(Ok(0)) => {
@@ -381,12 +401,14 @@ impl<'a> LinkTask<'a> {
                 Ok(Err(error)) => return Err(format!("cannot read: {error}")),
             }
         }
+
         let (nodes, bytes) = receiver.progress();
         tracing::info!(
             "Got a snapshot of {bytes} bytes with {nodes} znodes as of zxid 0x{:x} from {}",
             zxid.0,
             self.peer
         );
+
         let database =
             deferred_flush::flush_and_block(|| receiver.finish(zxid, &self.net.settings.database));
         self.core.handle_peer_input(PeerInput::Snapshot { link: self.link.id, database });

@@ -87,6 +87,7 @@ async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
                 Unbound::because("the name service has no answer yet for the name of this server")
             }
         };
+
         let waited = began.elapsed();
         let is_lasting =
             waited > REPORT_AFTER && !*is_passing.get_or_insert_with(|| unbound.is_passing());
@@ -97,6 +98,7 @@ async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
             given_up = true;
             net.report_cannot_lead("learners can't connect: the quorum port can't be bound");
         }
+
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(2 * REPORT_AFTER);
     }
@@ -112,6 +114,7 @@ pub(super) async fn wait_until_bindable(net: Weak<QuorumNet>) {
             // A leader has it.
             return;
         }
+
         match bound {
             Ok(_) => return net.report_can_lead(),
             Err(unbound) if net.is_voter() => log_unbound(&net, Port::Quorum, &unbound),
@@ -171,6 +174,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpList
     let Some(server) = net.server(net.settings.me) else {
         return Err(Unbound::because("this server is not in the configuration"));
     };
+
     let mut listeners = Vec::new();
     for (host, port) in net.addresses(&server, which) {
         let bound_host = if net.settings.listen_on_all { "" } else { &host };

@@ -52,6 +52,7 @@ impl Input {
             if self.end == self.buf.len() {
                 self.make_room();
             }
+
             let got = match self.source.read(&mut self.buf[self.end..]) {
                 Ok(got) => got,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,

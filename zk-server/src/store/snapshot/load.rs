@@ -90,11 +90,13 @@ fn read(input: &mut Input, zxid: Zxid, sink: &mut dyn ImageSink) -> io::Result<L
     if input.peek(4)? != MAGIC {
         return Err(invalid_data("this is not a snapshot"));
     }
+
     // magic, version, database id
     input.peek(16)?;
     input.consume(16);
     read_sessions(input, sink)?;
     read_acls(input, sink)?;
+
     let (nodes, longest) = read_nodes(input, sink)?;
     verify_seal(input)?;
     let trailer = read_trailer(input)?;
@@ -134,6 +136,7 @@ fn read_nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, u
             input.consume(5);
             return Ok((count, longest));
         }
+
         let data_len = peek_length(input, 4 + path_len)?;
         let whole = 4 + path_len + 4 + data_len.unwrap_or(0) + NODE_END;
         let bytes = input.peek(whole)?;
@@ -172,6 +175,7 @@ fn verify_seal(input: &mut Input) -> io::Result<()> {
     if sealed != actual {
         return Err(invalid_data(format!("its checksum is {actual}, the seal says {sealed}")));
     }
+
     input.consume(8);
     match input.string()?.as_str() {
         "/" => Ok(()),
@@ -187,6 +191,7 @@ fn read_trailer(input: &mut Input) -> io::Result<Trailer> {
     if left == 0 {
         return Ok(trailer);
     }
+
     if left != zxid_alone {
         trailer.digest = Some(read_digest(input)?);
         verify_seal(input)?;

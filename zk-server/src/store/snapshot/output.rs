@@ -30,6 +30,7 @@ pub(super) fn write(
     let mut out = Output { stream, buf: Vec::with_capacity(CHUNK + 4096), adler: Adler32::new() };
     write_body(&mut out, image)?;
     out.write_seal()?;
+
     // Without a digest the zxid would stand where a reader that knows digests expects one.
     if let Some(digest) = image.digest() {
         digest.zxid.write(&mut out.buf);
@@ -49,6 +50,7 @@ fn write_body(out: &mut Output, image: &dyn ImageSource) -> io::Result<()> {
     buf.extend_from_slice(MAGIC);
     VERSION.write(&mut buf);
     DB_ID.write(&mut buf);
+
     let result = write_tree(&mut buf, image, &mut |buf| {
         if buf.len() >= CHUNK {
             out.write_bytes(buf)?;
@@ -76,6 +78,7 @@ pub(super) fn write_tree(
             buf.clear();
         }
     };
+
     (image.session_count() as i32).write(buf);
     image.sessions(&mut |id, timeout| {
         id.write(buf);

@@ -87,15 +87,18 @@ impl<R: Read> Reader<R> {
                 Err(invalid_data("the Snappy stream is cut off"))
             };
         };
+
         let len = u32::from_be_bytes(len) as usize;
         let mut compressed = Vec::new();
         if len > MAX_BLOCK {
             return Err(invalid_data("a Snappy block's length is impossible"));
         }
+
         (&mut self.inner).take(len as u64).read_to_end(&mut compressed)?;
         if compressed.len() < len {
             return Err(invalid_data("the Snappy stream is cut off"));
         }
+
         self.block.clear();
         self.at = 0;
         xerial::decompress(&compressed, MAX_BLOCK, &mut self.block).map_err(

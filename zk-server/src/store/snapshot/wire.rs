@@ -157,6 +157,7 @@ impl Receiver {
                     let text = String::from_utf8_lossy(&text[..text.len().min(32)]);
                     return Err(WireError::Signature(text.into_owned()));
                 }
+
                 self.part = Part::Done;
                 return Ok(Some(4 + text.len()));
             }
@@ -170,6 +171,7 @@ impl Receiver {
         let (Ok(key), Ok(entries)) = (r.i64(), r.i32()) else {
             return Ok(None);
         };
+
         let mut list = Vec::new();
         for _ in 0..entries {
             if r.position() > ENTRIES * self.limit {
@@ -190,6 +192,7 @@ impl Receiver {
             }
             list.push(Acl::new(perms, Id::new(texts[0], texts[1])));
         }
+
         let used = r.position();
         self.database.acl(key, list);
         Ok(Some(used))
@@ -199,6 +202,7 @@ impl Receiver {
         let Some(path_len) = self.peek_length("a path", bytes, 0)? else {
             return Ok(None);
         };
+
         let path_len = path_len.unwrap_or(0);
         if path_len == 1 && bytes.get(4) == Some(&b'/') {
             self.part = Part::Signature;
@@ -207,10 +211,12 @@ impl Receiver {
         let Some(data_len) = self.peek_length("a znode", bytes, 4 + path_len)? else {
             return Ok(None);
         };
+
         let whole = 4 + path_len + 4 + data_len.unwrap_or(0) + NODE_END;
         let Some(bytes) = bytes.get(..whole) else {
             return Ok(None);
         };
+
         let path = std::str::from_utf8(&bytes[4..4 + path_len])
             .map_err(|_| WireError::Bad("a path is not valid UTF-8".to_owned()))?;
         let mut r = Reader::new(&bytes[4 + path_len..]);

@@ -111,6 +111,7 @@ pub fn command(name: &'static str) -> Command {
             _ => ValueHint::Other,
         })
     };
+
     let options = [
         value(
             "config",
@@ -163,6 +164,7 @@ pub fn command(name: &'static str) -> Command {
         ),
         flag(None, "version", "Print the version"),
     ];
+
     let views = VIEWS.map(|(name, _, help)| PossibleValue::new(name).help(help));
     let view = Arg::new("VIEW").help("View of the znode PATH to print").value_parser(views);
     let path = Arg::new("PATH").help("Path of a znode").value_hint(ValueHint::Other);
@@ -184,6 +186,7 @@ fn respell(command: &Command, args: &[String]) -> Vec<String> {
                 || arg.get_all_aliases().is_some_and(|all| all.contains(&name))
         })
     };
+
     let mut respelled = Vec::new();
     let mut rest = args.iter().peekable();
     while let Some(word) = rest.next() {
@@ -212,17 +215,21 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
             error.into()
         }
     })?;
+
     if matches.get_flag("version") {
         return Ok((Action::Version, Options::default()));
     }
+
     let value = |id| first_value(&matches, id);
     if let Some((dir, _)) = value("zoo-cfg").and_then(|file| file.rsplit_once('/')) {
         parse_option("--config", if dir.is_empty() { "." } else { dir })?;
     }
+
     // The script takes --config away if it is the first option.
     if value("config").is_some() {
         return Err(UsageError::LateConfig);
     }
+
     let folder = |id, option| value(id).map(|name| parse_option(option, name)).transpose();
     let connection =
         CONNECTION_OPTIONS.iter().filter_map(|id| Some(format!("-{id}={}", value(id)?)));
@@ -235,6 +242,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
         auth_file: value("auth-file").map(str::to_owned),
         connection: connection.collect(),
     };
+
     let to = folder("to", "--to")?;
     let keep = value("keep").map(count).transpose()?;
     let restore = value("restore").map(path).transpose()?;
@@ -250,12 +258,14 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
     if connects && restore.is_none() {
         return Err(UsageError::ConnectionWithoutRestore);
     }
+
     if keep.is_some() && to.is_none() {
         return Err(UsageError::Needs("--keep", "--to"));
     }
     if options.is_skipping_counters && restore.is_none() {
         return Err(UsageError::Needs("--skip-counters", "--restore"));
     }
+
     if let Some(action) = whole_backup.pop() {
         let is_alone = whole_backup.is_empty() && to.is_none() && restore.is_none();
         return if is_alone && view.is_none() && options.at.is_none() && options.from.is_some() {
@@ -264,6 +274,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
             Err(UsageError::WholeBackupOptions)
         };
     }
+
     let action = match (to, restore, view, value("PATH")) {
         (Some(_), None, None, _) if options.at.is_some() => return Err(UsageError::BackupAtMoment),
         (Some(to), None, None, _) => Action::BackUp { to, keep },
@@ -271,6 +282,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
         (None, None, Some(view), Some(root)) => Action::Show(view, path(root)?),
         _ => return Err(UsageError::NoAction),
     };
+
     if view == Some(View::Diff) && options.at.is_none() {
         return Err(UsageError::Needs("diff", "--at"));
     }

@@ -40,6 +40,7 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
                 .chain(notification.cloned())
                 .collect::<Vec<Op>>()
         };
+
         if parents.contains(path.as_str())
             && !is_allowed_to_world(&node.acl, perms::CREATE | perms::DELETE)
         {
@@ -72,6 +73,7 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
         if let Some(acl_version) = protect(zk, path, &node).await? {
             pending.insert(path, acl_version);
         }
+
         let set_data = Op::SetData {
             path: path.clone(),
             data: node.data.map(Bytes::copy_from_slice),
@@ -106,6 +108,7 @@ fn create(path: &str, node: &Znode<'_>, further_acl: Option<OwnedAcl>) -> Op {
         }
         EphemeralType::Void | EphemeralType::Normal => (CreateMode::Persistent, 0),
     };
+
     Op::Create {
         path: path.to_owned(),
         data: node.data.map(Bytes::copy_from_slice),
@@ -121,6 +124,7 @@ async fn protect(zk: &ZkClient, path: &str, node: &Znode<'_>) -> Result<Option<i
     if has_former_acl(&acl, &stat, node) {
         return Ok(None);
     }
+
     let write = async |entry: Option<OwnedAcl>| {
         let acl: Vec<OwnedAcl> = node.acl.iter().cloned().chain(entry).collect();
         zk.set_acl(path, &acl, stat.aversion).await.map(drop)
@@ -128,6 +132,7 @@ async fn protect(zk: &ZkClient, path: &str, node: &Znode<'_>) -> Result<Option<i
     if is_allowed_to_world(&node.acl, perms::WRITE) {
         return write(None).await.map(|()| None);
     }
+
     let has_entry = write_with_own_entry(node, perms::WRITE, write).await?;
     Ok(has_entry.then_some(stat.aversion.wrapping_add(1)))
 }
@@ -164,6 +169,7 @@ async fn raise_counter(zk: &ZkClient, path: &str, mut count: i64) -> Result<(), 
         },
         Op::Delete { path: child.clone(), version: -1 },
     ];
+
     let pairs_per_multi = (MAX_MULTI_BYTES / (2 * (child.len() + OP_OVERHEAD_BYTES))).max(1);
     while count > 0 {
         let pairs = pairs_per_multi.min(usize::try_from(count).unwrap_or(usize::MAX));
@@ -212,9 +218,11 @@ impl<'a> Batch<'a> {
                 bytes += path.len() + data.as_ref().map_or(0, Bytes::len) + acl.sum::<usize>();
             }
         }
+
         if self.bytes + bytes > MAX_MULTI_BYTES {
             self.flush().await?;
         }
+
         self.bytes += bytes;
         self.ops.extend(ops);
         Ok(())

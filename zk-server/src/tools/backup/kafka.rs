@@ -107,6 +107,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
         let data = json!({ "version": 2, "entity_path": names[1..].join("/") });
         setting("config/changes", "config_change_", data.to_string(), topic)
     };
+
     Some(match *names {
         ["controller_epoch"] => Role::Owned(State::ControllerEpoch),
         ["latest_producer_id_block"] => Role::Owned(State::ProducerIds),
@@ -193,6 +194,7 @@ impl<'a> Clusters<'a> {
         if let Some(known) = self.by_chroot.get(chroot) {
             return Ok(*known);
         }
+
         let marks = ["brokers/ids", "controller_epoch"].map(|name| format!("{chroot}/{name}"));
         let ids = self.zk.exists(&marks[0], false).await?;
         let is_present = ids.is_some() || self.zk.exists(&marks[1], false).await?.is_some();
@@ -206,6 +208,7 @@ impl<'a> Clusters<'a> {
                 (false, false) => Presence::Lost,
             });
         }
+
         self.by_chroot.insert(chroot.to_owned(), presence);
         Ok(presence)
     }
@@ -247,6 +250,7 @@ impl<'a> Clusters<'a> {
         let Some((chroot, presence, role)) = self.locate(path).await? else {
             return Ok(Verdict::Restore);
         };
+
         let is_running = presence == Presence::Running;
         if presence == Presence::Stopped && self.is_of_other_topic(chroot, path, exists).await? {
             let is_same = exists && {
@@ -255,6 +259,7 @@ impl<'a> Clusters<'a> {
             };
             return Ok(Verdict::LeaveOut((!is_same).then_some(Reason::OtherTopic)));
         }
+
         Ok(match role {
             Role::Request => Verdict::LeaveOut((!exists).then_some(Reason::Request)),
             Role::EventFolder => Verdict::RestoreWithoutCounter,
@@ -281,6 +286,7 @@ impl<'a> Clusters<'a> {
                         return Ok(Verdict::LeaveOut(Some(Reason::UnknownTopic)));
                     }
                 }
+
                 // Stopped brokers read all settings at their start. One that is only disconnected reads the notification.
                 if is_running || self.folder_acl(&notification.folder).await?.is_some() {
                     Verdict::RestoreAndNotify(notification)
@@ -302,10 +308,12 @@ impl<'a> Clusters<'a> {
         let Some(name) = path.strip_prefix(&folder).and_then(|it| it.split('/').next()) else {
             return Ok(false);
         };
+
         let topic = format!("{folder}{name}");
         let Some(former) = self.past.get(&topic) else {
             return Ok(false);
         };
+
         let (live, stat) = match self.zk.get_data(&topic, false).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => return Ok(false),
             found => found?,
@@ -340,6 +348,7 @@ impl<'a> Clusters<'a> {
         if let Some(known) = self.acls.get(folder) {
             return Ok(known.clone());
         }
+
         let mut found = None;
         if self.zk.exists(folder, false).await?.is_some() {
             let (acl, _) = self.zk.get_acl(folder).await?;
@@ -351,6 +360,7 @@ impl<'a> Clusters<'a> {
                 acl
             });
         }
+
         self.acls.insert(folder.to_owned(), found.clone());
         Ok(found)
     }

@@ -60,6 +60,7 @@ pub fn run(args: &[String]) -> ExitCode {
             return ExitCode::from(INVALID_INVOCATION);
         }
     };
+
     match execute(action, &options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -80,6 +81,7 @@ fn execute(action: Action, options: &Options) -> Result<(), ToolError> {
         }
         _ => "Nothing was changed. Run the same command to begin again.",
     };
+
     progress::start(advice).map_err(ToolError::Signals)?;
     let source = source_folders(options)?;
     if source.set_aside_snapshot().is_some() {
@@ -89,6 +91,7 @@ fn execute(action: Action, options: &Options) -> Result<(), ToolError> {
     } else if options.from.is_some() && !matches!(action, Action::Verify | Action::RestoreDataDir) {
         print_notes(&check_source(&source)?);
     }
+
     match action {
         Action::Version => Ok(()),
         Action::BackUp { to, keep } => copy(&source, &to, keep),
@@ -196,6 +199,7 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError
             format_time(time_ms)
         );
     }
+
     let restore = DataDirRestore::new(backup, &verified, config);
     let files = restore.plan()?.len();
     out!("copy the snapshots to {}", restore.target.snapshot_dir.display());
@@ -204,6 +208,7 @@ fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError
         out!("Nothing was changed. Add --execute to copy {files} file(s).");
         return Ok(());
     }
+
     progress::set_advice(DATA_DIR_ADVICE);
     restore.execute().map_err(ToolError::DataDirIncomplete)?;
     out!("Restored {files} file(s). The server starts with zxid {:#x}.", verified.end.0);

@@ -30,6 +30,7 @@ pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, MomentError> {
         let number = i64::from_str_radix(text.strip_prefix("0x")?, 16).ok();
         number.filter(|number| *number >= 0)
     };
+
     if typed == "now" {
         return Ok(Moment::End);
     }
@@ -39,6 +40,7 @@ pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, MomentError> {
     if let Some(zxid) = typed.strip_prefix("before ").and_then(zxid) {
         return Ok(Moment::Zxid(Zxid(zxid - 1)));
     }
+
     let time = match parse_time(&typed, now) {
         Some(Typed::Exact(time)) => time,
         Some(Typed::Local(civil)) => resolve_local(text, civil, now.time_zone())?,
@@ -70,6 +72,7 @@ fn resolve_local(text: &str, civil: DateTime, zone: &TimeZone) -> Result<Timesta
             ("never occurs, because the clocks go forward", before, after)
         }
     };
+
     let with_offset = |offset| {
         let zoned = civil.to_zoned(TimeZone::fixed(offset));
         let zoned = zoned.map_err(|_| syntax_error(text))?;
@@ -94,10 +97,12 @@ fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
         let span: Span = span.parse().ok()?;
         return Some(Typed::Exact(now.checked_sub(span).ok()?.timestamp()));
     }
+
     let yesterday = now.date().yesterday().ok()?;
     if typed == "yesterday" {
         return Some(Typed::Local(yesterday.to_datetime(now.time())));
     }
+
     let begins_with_clock = typed.find(':').is_some_and(|colon| colon <= 2);
     let (day, rest) = match typed.split_once([' ', 't']) {
         _ if begins_with_clock => (now.date(), typed),
@@ -107,6 +112,7 @@ fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
         None if typed.contains('-') => (typed.parse().ok()?, "00:00"),
         None => return None,
     };
+
     let zone_at = rest.find(|c: char| !c.is_ascii_digit() && !":.,".contains(c));
     let (clock, zone) = rest.split_at(zone_at.unwrap_or(rest.len()));
     let clock: Time = match clock.find(':') {
@@ -117,6 +123,7 @@ fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
     if zone.is_empty() {
         return Some(Typed::Local(day.to_datetime(clock)));
     }
+
     let offset = parse_offset(zone.trim())?;
     let day = if begins_with_clock { offset.to_datetime(now.timestamp()).date() } else { day };
     Some(Typed::Exact(offset.to_timestamp(day.to_datetime(clock)).ok()?))

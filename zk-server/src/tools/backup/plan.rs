@@ -91,6 +91,7 @@ impl Plan {
         let _step = progress::begin("Comparing", Some(total), Unit::Items("znodes"));
         let mut plan = Self::default();
         let mut clusters = Clusters::new(zk, past);
+
         // Paths whose counter is below that of the files, with both counters.
         let mut behind = Vec::new();
         let mut compare_counter = |path: &str, live: Option<&Stat>| {
@@ -100,6 +101,7 @@ impl Plan {
                 behind.push((path.to_owned(), next, reached));
             }
         };
+
         let ancestors = root.match_indices('/').map(|(end, _)| &root[..end.max(1)]);
         for path in ancestors.filter(|path| *path != root) {
             let live = zk.exists(path, false).await?;
@@ -109,6 +111,7 @@ impl Plan {
                 }
                 continue;
             }
+
             let verdict = match past.get(path) {
                 Some(node) => clusters.judge(path, &node, false).await?,
                 None => Verdict::Restore,
@@ -120,12 +123,15 @@ impl Plan {
                     ..Self::default()
                 });
             }
+
             if !matches!(verdict, Verdict::RestoreWithoutCounter) {
                 compare_counter(path, None);
             }
+
             plan.create.push(path.to_owned());
             plan.add_notification(&mut clusters, path.to_owned(), verdict).await?;
         }
+
         let mut missing = HashSet::new();
         // A missing znode that is left out takes its children with it.
         let mut skipped: Option<String> = None;
@@ -140,6 +146,7 @@ impl Plan {
                 plan.ephemerals += 1;
                 continue;
             }
+
             let live = if missing.contains(parent(&path)) {
                 None
             } else {
@@ -149,6 +156,7 @@ impl Plan {
                 plan.newer.push(path);
                 continue;
             }
+
             let verdict = clusters.judge(&path, &node, live.is_some()).await?;
             if let Verdict::LeaveOut(reason) = verdict {
                 if live.is_none() {
@@ -158,9 +166,11 @@ impl Plan {
                 plan.left_out.extend(reason.map(|reason| (path, reason)));
                 continue;
             }
+
             if !matches!(verdict, Verdict::RestoreWithoutCounter) {
                 compare_counter(&path, live.as_ref());
             }
+
             let children = past.children(&path);
             let is_written = match live {
                 Some(_) => plan.compare_znode(zk, &path, &node, &children).await?,
@@ -176,6 +186,7 @@ impl Plan {
                 plan.add_notification(&mut clusters, path, verdict).await?;
             }
         }
+
         // A subtree of which only the brokers' znodes differ is not restored at all.
         plan.is_root_refused |= clusters.is_owned_subtree(root).await?
             && !plan.left_out.is_empty()
@@ -228,10 +239,12 @@ impl Plan {
         if is_changed {
             self.set_data.push((path.to_owned(), stat.version));
         }
+
         let (acl, stat) = zk.get_acl(path).await?;
         if !has_former_acl(&acl, &stat, node) {
             self.set_acl.push((path.to_owned(), stat.aversion));
         }
+
         if stat.num_children > 0 {
             let (mut names, _) = zk.get_children(path, false).await?;
             names.retain(|name| children.binary_search(name).is_err());
@@ -250,33 +263,42 @@ impl Plan {
         for path in &self.create {
             out!("create {path}");
         }
+
         for Raise { path, next, .. } in &self.raise_counter {
             out!("number the sequential children of {path} from {next} on");
         }
+
         for (path, _) in &self.set_acl {
             out!("overwrite the ACL of {path}");
         }
+
         for (path, _) in &self.set_data {
             out!("overwrite the data of {path}");
         }
+
         if !self.notifications.is_empty() {
             let count = self.notifications.len();
             out!("notify Kafka's brokers of {count} changed ACL(s), config(s) or token(s)");
         }
+
         for path in &self.newer {
             out!("keep {path}, which is newer");
         }
+
         for (path, reason) in &self.left_out {
             out!("leave out {path}: {}", reason.describe());
         }
+
         if self.ephemerals > 0 {
             out!("leave out {} ephemeral znode(s)", self.ephemerals);
         }
+
         if self.left_out.iter().any(|it| it.1 == Reason::Running) {
             out!(
                 "Kafka is running, so its topics and its state stay as they are. kafka-backup.sh restores a topic with its records."
             );
         }
+
         for folder in &self.unnotified {
             out!(
                 "Warning: {folder} is missing, so the brokers cannot be notified. Restart them after the restore."
@@ -293,6 +315,7 @@ impl Plan {
             writes += 2 * count;
             bytes += count * (COUNTER_LOG_BYTES + 2 * path_bytes);
         }
+
         let size = match bytes {
             0 => return,
             1..1_000_000 => format!("{bytes} bytes"),

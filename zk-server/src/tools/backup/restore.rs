@@ -27,6 +27,7 @@ pub(super) fn run(
     if is_within(root, "/zookeeper") {
         return Err(ToolError::ServerZnodes);
     }
+
     let config = connection_config(options)?;
     let logins = read_logins(options)?;
     let counters = (!options.is_skipping_counters).then(|| {
@@ -36,6 +37,7 @@ pub(super) fn run(
         }
         counters
     });
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -48,9 +50,11 @@ pub(super) fn run(
             let attempts = zk.reach().describe_failures();
             return Err(ToolError::NoSession { server, error, attempts });
         }
+
         for (scheme, secret) in &logins {
             zk.add_auth(scheme, Some(secret.as_bytes())).await;
         }
+
         out!("Restore of {root} at {} into {server}:", past.describe());
         let done = restore(&zk, past, counters.as_ref(), root, options).await;
         zk.close().await;
@@ -71,6 +75,7 @@ fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
             host => format!("-server={host}:{port}"),
         });
     }
+
     args.extend_from_slice(&options.connection);
     let arguments = Arguments::parse(&args).map_err(Failure::new);
     let config = arguments.and_then(|it| client_config(&it)).map_err(ToolError::Settings)?;
@@ -86,6 +91,7 @@ fn read_logins(options: &Options) -> Result<Vec<(String, String)>, ToolError> {
     let Some(file) = &options.auth_file else {
         return Ok(Vec::new());
     };
+
     let bytes =
         std::fs::read(file).map_err(|error| ToolError::AuthFile { file: file.clone(), error })?;
     let mut logins = Vec::new();
@@ -116,6 +122,7 @@ async fn restore(
     if plan.is_root_refused {
         return Err(ToolError::BrokerZnodes(root.to_owned()));
     }
+
     let steps = plan.steps();
     if steps == 0 {
         out!("Nothing to restore.");
@@ -127,6 +134,7 @@ async fn restore(
             }
             _ => format!("{INCOMPLETE} to continue it."),
         };
+
         progress::set_advice(&advice);
         // Premise: the operator has asked for these steps, and each write names the version that the plan has compared.
         let executed = execute(zk, past, &plan).await;

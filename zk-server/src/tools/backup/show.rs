@@ -85,6 +85,7 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
         Ok(text) => json["data"] = json!(text),
         Err(_) => json["dataBase64"] = json!(STANDARD.encode(node.data.unwrap_or_default())),
     }
+
     let acl = node.acl.iter();
     let acl = acl.map(|acl| format!("{}:{}:{}", acl.scheme, acl.id, format_permissions(acl.perms)));
     json["acl"] = acl.collect();
@@ -97,6 +98,7 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
         EphemeralType::Container => json["container"] = json!(true),
         EphemeralType::Ttl => json["ttl"] = json!(ttl_of(stat.ephemeral_owner)),
     }
+
     json["dataVersion"] = json!(stat.version);
     json["cZxid"] = json!(format!("{:#x}", stat.czxid));
     json["mZxid"] = json!(format!("{:#x}", stat.mzxid));
@@ -111,15 +113,18 @@ fn print_diff(old: &Past, new: &Past, root: &str, out: &mut dyn Write) -> io::Re
             writeln!(out, "- {path}")?;
             continue;
         };
+
         if was.data != is.data {
             let was = preview(was.data);
             let is = preview(is.data);
             writeln!(out, "~ {path} data {was} -> {is}")?;
         }
+
         if was.acl != is.acl {
             writeln!(out, "~ {path} ACL")?;
         }
     }
+
     for path in new.paths(root).filter(|path| old.get(path).is_none()) {
         writeln!(out, "+ {path}")?;
     }
@@ -144,6 +149,7 @@ fn print_history(
         if std::mem::take(&mut is_first) {
             err!("From {:#x} ({}) on:", header.zxid, format_time(header.time));
         }
+
         for change in operations(&entry)?.iter().flat_map(|op| describe_changes(op, root)) {
             let time = format_time(header.time);
             let zxid = header.zxid;
@@ -153,6 +159,7 @@ fn print_history(
             }
         }
     }
+
     let flushed = out.flush();
     for (last, next) in transactions.gaps() {
         let last = last.0;

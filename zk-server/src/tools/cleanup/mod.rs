@@ -23,6 +23,7 @@ pub fn main() -> ExitCode {
     if answer_version(&args) {
         return ExitCode::SUCCESS;
     }
+
     let (config, retain) = match read(&args) {
         Ok(asked) => asked,
         Err(message) => {
@@ -33,6 +34,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(1);
         }
     };
+
     let purged = Store::open(Arc::new(RealDisk), config).and_then(|store| {
         store.purge(retain, &mut |file| {
             let date = medium_date(file.modified_ms);
@@ -64,15 +66,18 @@ fn read(args: &[String]) -> Result<(StoreConfig, usize), String> {
             return Err(format!("Path '{}' does not exist. ", shown.display()));
         }
     }
+
     let retain: i32 =
         count.parse().map_err(|_| format!("'{count}' can not be parsed to integer."))?;
     let retain = usize::try_from(retain)
         .ok()
         .filter(|n| *n >= LEAST_RETAINED)
         .ok_or("count should be greater than or equal to 3")?;
+
     if flag != "-n" {
         return Err(String::new());
     }
+
     let config = StoreConfig { log_dir: log_dir.into(), ..StoreConfig::new(snap_dir) };
     Ok((config, retain))
 }

@@ -70,6 +70,7 @@ pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
         };
         return Ok(tree::visit(zk, &args[0], false, set).await?);
     }
+
     let stat = zk.set_acl(&args[0], &acl, version).await?;
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));

@@ -38,18 +38,21 @@ impl Arguments {
             client_configuration: None,
             command: Vec::new(),
         };
+
         let mut rest = args.iter();
         while let Some(word) = rest.next() {
             if !word.starts_with(HYPHENS) {
                 parsed.command = std::iter::once(word).chain(rest).cloned().collect();
                 break;
             }
+
             let option = word.trim_start_matches(HYPHENS);
             let (option, joined) = match option.split_once('=') {
                 Some((option, value)) => (option, Some(value.to_owned())),
                 None => (option, None),
             };
             let has_value = joined.is_some();
+
             let mut value = || {
                 let value = joined.clone().or_else(|| rest.next().cloned());
                 if value.is_none() {
@@ -57,6 +60,7 @@ impl Arguments {
                 }
                 value
             };
+
             match option {
                 "server" => parsed.server = value().unwrap_or(parsed.server),
                 "timeout" => parsed.timeout = value().unwrap_or(parsed.timeout),
@@ -69,6 +73,7 @@ impl Arguments {
                 _ => return Err(unknown_option_message(word)),
             }
         }
+
         for (option, value) in [("server", &parsed.server), ("timeout", &parsed.timeout)] {
             if let Some(stray) = Stray::find(value) {
                 let at = stray.position;
@@ -112,6 +117,7 @@ impl Settings {
                 settings.set_property(key, value, variable)?;
             }
         }
+
         if let Some(file) = file {
             let bytes = std::fs::read(Path::new(file))
                 .map_err(|error| format!("client configuration {file}: {error}"))?;

@@ -70,6 +70,7 @@ pub(super) fn parse(known: &[Opt], group: Group, words: &[String]) -> Result<Par
     for word in words {
         parser.parse_word(word)?;
     }
+
     parser.check_open()?;
     if group == Group::ExactlyOne && parser.parsed.options.is_empty() {
         let one = |o: &Opt| format!("-{} {}", o.name, o.help);
@@ -135,6 +136,7 @@ impl<'a> Parser<'a> {
         };
         let name = name.trim_start_matches('-');
         let whole = self.find(name).filter(|_| !word.starts_with("--"));
+
         // Only a letter that takes a value may have `=`.
         let allows_equals = whole.is_some_and(|o| o.takes_value && o.name.len() == 1);
         match whole {
@@ -172,6 +174,7 @@ impl<'a> Parser<'a> {
                 return Err(parse_error("AlreadySelected", message));
             }
         }
+
         let value = value.filter(|_| option.takes_value);
         self.parsed.options.push((name, value.map(str::to_owned)));
         self.open = (option.takes_value && value.is_none()).then_some(option);

@@ -31,10 +31,12 @@ fn client_config(data: &str) -> String {
     let Ok(config) = Properties::parse("/zookeeper/config", data.as_bytes()) else {
         return String::new();
     };
+
     let version = config.value("version").unwrap_or_default().trim();
     let mut servers: Vec<_> = config.iter().filter(|p| p.key.starts_with("server.")).collect();
     let buckets = java_buckets(config.len());
     servers.sort_by_key(|p| java_bucket(&p.key, buckets));
+
     let address = |value: &str| {
         let client = value.rsplit_once(';').map_or("", |(_, client)| client.trim());
         match client {
@@ -69,6 +71,7 @@ pub(super) async fn reconfig(zk: &ZkClient, command: &Command, parsed: &Parsed) 
     if file.or(members).or(add).or(remove).is_none() {
         return fail(&command.usage_text());
     }
+
     let version = match parsed.value("v") {
         None => -1,
         Some(hex) => match i64::from_str_radix(hex, 16) {
@@ -76,14 +79,17 @@ pub(super) async fn reconfig(zk: &ZkClient, command: &Command, parsed: &Parsed) 
             Err(_) => return fail("-v must be followed by a long (configuration version)"),
         },
     };
+
     if file.or(members).is_some() && add.or(remove).is_some() {
         return fail(
             "Can't use -file or -members together with -add or -remove (mixing incremental and non-incremental modes is not allowed)",
         );
     }
+
     if file.is_some() && members.is_some() {
         return fail("Can't use -file and -members together (conflicting non-incremental modes)");
     }
+
     let lower = |text: Option<&str>| text.map(str::to_lowercase);
     let members = match file {
         Some(file) => Some(read_members(file)?),
@@ -111,6 +117,7 @@ fn read_members(file: &str) -> Result<String, Failure> {
         };
         wrong(format!("{file} ({why})"))
     })?;
+
     let properties = Properties::parse(file, &bytes).map_err(|error| wrong(error.to_string()))?;
     let kinds = ["server.", "group.", "weight.", "version"];
     let lines: Vec<_> = properties

@@ -30,6 +30,7 @@ impl From<Error> for Failure {
         let Error::Keeper { code, path } = &error else {
             return Self::new(error.to_string());
         };
+
         let path = path.as_deref().unwrap_or("null");
         let text = match code {
             ErrorCode::NoNode => "Node does not exist: ",

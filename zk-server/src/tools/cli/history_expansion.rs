@@ -26,6 +26,7 @@ impl CommandHistory {
             let new = new.split('^').next().unwrap_or_default();
             return Some(self.lines.last()?.replace(old, new));
         }
+
         let mut out = String::new();
         let mut rest = line;
         let mut quoted = false;
@@ -37,6 +38,7 @@ impl CommandHistory {
                 rest = behind;
                 continue;
             }
+
             out.push(c);
             if c == '\'' {
                 quoted = !quoted;

@@ -29,12 +29,14 @@ impl ZnodeCompleter {
         let Some(zk) = self.zk.as_ref().filter(|zk| zk.state().is_connected()) else {
             return Vec::new();
         };
+
         let at = token.rfind('/').unwrap_or(0);
         let dir = if at == 0 { "/" } else { &token[..at] };
         let prefix = &token[at + 1..];
         let Ok((children, _)) = self.runtime.block_on(zk.get_children(dir, false)) else {
             return Vec::new();
         };
+
         let matching = children.iter().filter(|child| child.starts_with(prefix));
         let mut paths: Vec<_> = matching.map(|child| format!("{}/{child}", &token[..at])).collect();
         paths.sort();
@@ -83,6 +85,7 @@ impl Input {
         if !std::io::stdin().is_terminal() {
             return pipe();
         }
+
         let config = Config::builder()
             .completion_type(CompletionType::List)
             // Lines that are pasted together are commands one after the other.
@@ -92,6 +95,7 @@ impl Input {
         let Ok(mut editor) = editor else {
             return pipe();
         };
+
         editor.set_helper(Some(ZnodeCompleter { runtime: runtime.clone(), zk: None }));
         Self::Terminal(Box::new(editor))
     }
@@ -115,11 +119,13 @@ impl Input {
                     // The reader of the output may be gone.
                     let _ = out.write_all(prompt.as_bytes()).and_then(|()| out.flush());
                 }
+
                 let mut line = Vec::new();
                 let read = from.read_until(b'\n', &mut line);
                 if !read.is_ok_and(|n| n > 0) {
                     return None;
                 }
+
                 let line = String::from_utf8_lossy(&line);
                 Some(line.trim_end_matches(['\n', '\r']).to_owned())
             }

@@ -29,6 +29,7 @@ fn create_mode(parsed: &Parsed) -> Result<(CreateMode, i64), Failure> {
             "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential.",
         );
     }
+
     let text = parsed.value("t").unwrap_or("0");
     let Ok(ttl) = text.parse::<i64>() else {
         let instead = text::number_hint(text, Unit::Time(1.0));
@@ -44,6 +45,7 @@ fn create_mode(parsed: &Parsed) -> Result<(CreateMode, i64), Failure> {
         let message = format!("ttl must be positive and cannot be larger than: {MAX_TTL}");
         return fail(&message);
     }
+
     let mode = match (e, s, t) {
         _ if c => CreateMode::Container,
         (true, true, _) => CreateMode::EphemeralSequential,
@@ -89,6 +91,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
             command.usage_text()
         )));
     }
+
     if args.len() > 1 {
         err!(
             "'delete path [version]' has been deprecated. Please use 'delete [-v version] path' instead."
@@ -121,6 +124,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     } else {
         args[1].as_bytes()
     };
+
     let stat = zk.set_data(&args[0], Some(data), parsed.version(args.get(2))?).await?;
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
@@ -148,6 +152,7 @@ pub(super) async fn get(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     } else {
         out!("{}", text::lossy_text(Some(bytes)));
     }
+
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
     }
@@ -159,6 +164,7 @@ pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Don
         let options = format_help(command.options.unwrap_or_default());
         out!("usage: ls [options] path\n{}", options.trim_end_matches('\n'));
     }
+
     let args = parsed.args.get(1..).unwrap_or_default();
     let old = if command.name == "ls2" {
         err!("'ls2' has been deprecated. Please use 'ls [-s] path' instead.");
@@ -166,12 +172,14 @@ pub(super) async fn ls(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Don
     } else {
         has_legacy_watch("ls", "ls [-w]", args)
     };
+
     let args = command.arguments(parsed, 1)?;
     let path = &args[0];
     let watch = old || parsed.has("w");
     if parsed.has("R") {
         return Ok(tree::visit(zk, path, watch, async |path| out!("{path}")).await?);
     }
+
     let (mut children, stat) = zk.get_children(path, watch).await?;
     tree::sort_like_java(&mut children);
     out!("[{}]", children.join(", "));

@@ -103,6 +103,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
         out!("Quota does not exist for {path}");
         return Ok(());
     }
+
     let mut quota = read(zk, &limits).await?;
     match KEYS.iter().find(|(option, _)| parsed.has(option)) {
         Some((_, key)) => {
@@ -142,6 +143,7 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     if zk.exists(path, false).await?.is_none() {
         return Err(Failure::new(format!("{path} does not exist.")));
     }
+
     check_below(zk, path).await?;
     check_above(zk, path).await?;
     let parent = make_parents(zk, path).await?;
@@ -200,6 +202,7 @@ async fn check_below(zk: &ZkClient, path: &str) -> Done {
         Err(error) if error.code() != Some(ErrorCode::NoNode) => return Err(error.into()),
         _ => {}
     }
+
     match found {
         Some(child) => Err(Failure::new(format!("{path} has a child {child} which has a quota"))),
         None => Ok(()),

@@ -84,6 +84,7 @@ pub fn run(args: &[String]) -> ! {
         }
         _ => {}
     }
+
     let arguments = Arguments::parse(args).unwrap_or_else(|why| {
         err!("{why}");
         std::process::exit(INVALID_INVOCATION)
@@ -106,6 +107,7 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
         .tls
         .connector()
         .map_err(|message| Failure::new(message).with_code(INVALID_INVOCATION))?;
+
     let timeout: i32 = arguments.timeout.parse().map_err(|_| {
         let text = &arguments.timeout;
         Failure::new(format!("-timeout {text} is not a number of milliseconds"))
@@ -119,10 +121,12 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
         .login
         .apply(&mut config)
         .map_err(|error| Failure::new(error.to_string()).with_code(INVALID_INVOCATION))?;
+
     // Java's client continues without a login, too.
     if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
         err!("{missing}");
     }
+
     config.max_frame = settings.max_buffer.unwrap_or(config.max_frame);
     Ok(config)
 }
@@ -169,10 +173,12 @@ impl Shell {
             self.process_command(&command);
             return self.exit_code;
         };
+
         out!("Welcome to ZooKeeper!");
         let is_plain = matches!(input, Input::Pipe { has_prompt: false, .. });
         out!("JLine support is {}", if is_plain { "disabled" } else { "enabled" });
         self.wait_for_first_event();
+
         let mut past = CommandHistory::default();
         loop {
             input.set_client(Some(self.zk.clone()));
@@ -184,6 +190,7 @@ impl Shell {
                 return self.exit_code;
             }
         }
+
         // What Java prints when its input ends.
         if matches!(input, Input::Pipe { has_prompt: true, .. }) {
             out!("JLine support is disabled");
@@ -275,6 +282,7 @@ impl Shell {
         if let Some(warning) = stray_in_path(words).filter(|_| checked.is_ok()) {
             err!("{warning}");
         }
+
         match checked.and_then(|()| self.dispatch_command(words)) {
             Ok(Flow::Exit) => Flow::Exit,
             Ok(Flow::Continue) => {
@@ -289,6 +297,7 @@ impl Shell {
                     too_large_hint(&failure, words),
                     stray_character_hint(words)
                 );
+
                 // Java's client logs it.
                 let why = self.zk.reach().describe_failures();
                 if matches!(self.zk.state(), States::Connecting | States::AuthFailed)
@@ -310,6 +319,7 @@ impl Shell {
             print_usage();
             return Err(Failure::not_found(name));
         };
+
         match (command.name, words.get(1)) {
             ("quit" | "exit", _) => {
                 self.close();
@@ -332,10 +342,12 @@ impl Shell {
             }
             _ => {}
         }
+
         if !self.zk.state().is_alive() {
             out!("Not connected");
             return Ok(Flow::Continue);
         }
+
         let parsed = match command.options {
             Some(options) => parse(options, command.group, words).map_err(Failure::new)?,
             None => Parsed::default(),
@@ -343,6 +355,7 @@ impl Shell {
         if command.name == "close" {
             self.close();
         }
+
         self.block_on_with_events(run_server_command(&self.zk, command, &parsed))?;
         Ok(Flow::Continue)
     }
@@ -371,15 +384,18 @@ impl Shell {
         let Ok(index) = number.parse::<i64>() else {
             return Err(Failure::new(format!("redo: \"{number}\" is not a command number")));
         };
+
         let last = self.history.len().saturating_sub(1);
         let line = usize::try_from(index).ok().filter(|&index| index < last);
         let Some(line) = line.map(|index| self.history[index].clone()) else {
             return Err(Failure::new("Command index out of range"));
         };
+
         let words = words::split(&line);
         if words.first().is_some_and(|word| word == "redo") {
             return Err(Failure::new("No redoing redos"));
         }
+
         self.history[last] = line;
         Ok(self.process_command(&words))
     }
@@ -450,11 +466,13 @@ fn refuse_joined_path(words: &[String], line: &str) -> Result<(), Failure> {
     let Some(path) = path.filter(|path| !is_quoted(path)) else {
         return Ok(());
     };
+
     let mut characters = path.chars().zip(1..);
     let Some((character, position)) = characters.find(|(c, _)| c.is_whitespace() && !c.is_ascii())
     else {
         return Ok(());
     };
+
     let stray = Stray { character, position };
     Err(Failure::new(format!(
         "The path {path} has {stray} as its character {position}, and nothing was created: type a blank there. To keep the \

@@ -66,6 +66,7 @@ pub(super) fn hex_dump(data: &[u8]) -> String {
     if data.is_empty() {
         return String::new();
     }
+
     let rule = "+--------+-------------------------------------------------+----------------+";
     let mut text = format!(
         "         +-------------------------------------------------+\n         \
@@ -80,6 +81,7 @@ pub(super) fn hex_dump(data: &[u8]) -> String {
         // Writing to a string does not fail.
         let _ = write!(text, "\n|{:08x}|{hex:<48} |{ascii:<16}|", row * 16);
     }
+
     text.push('\n');
     text.push_str(rule);
     text

@@ -56,6 +56,7 @@ impl TlsProperties {
         let Some(key) = key.strip_prefix("zookeeper.ssl.") else {
             return Ok(());
         };
+
         match key {
             "keyStore.location" => self.key_store.location = value.to_owned(),
             "keyStore.password" => self.key_store.password = value.to_owned(),
@@ -85,6 +86,7 @@ impl TlsProperties {
         if !self.is_secure {
             return Ok(None);
         }
+
         let speaks = |protocol: &str| {
             self.protocols.is_empty() || self.protocols.iter().any(|name| name == protocol)
         };
@@ -102,12 +104,14 @@ impl TlsProperties {
             revocation: self.revocation.clone(),
             ..Settings::default()
         };
+
         let [tool, launcher] = java_options::BEFORE_COMMAND_LINE;
         let variables =
             [tool, launcher, "CLIENT_JVMFLAGS", "JVMFLAGS", java_options::AFTER_COMMAND_LINE];
         let options: Vec<String> =
             variables.into_iter().filter_map(java_options::variable).collect();
         settings.trust_defaults(&options.join(" "));
+
         if settings.trust_store.is_none() {
             return Err(
                 "zookeeper.client.secure=true: set zookeeper.ssl.trustStore.location to a file with the certificate \
@@ -115,6 +119,7 @@ impl TlsProperties {
                     .to_owned(),
             );
         }
+
         let rule = HostRule::apache(!self.forbids_lookups);
         Connector::for_zookeeper("zkCli.sh", settings, rule)
             .map(Some)

@@ -33,12 +33,14 @@ pub(super) async fn delete(zk: &ZkClient, root: &str, batch: usize) -> Result<bo
     validate(root)?;
     let mut tree = list_breadth_first(zk, root).await?;
     tree.reverse();
+
     if batch == 0 {
         for path in &tree {
             zk.delete(path, -1).await?;
         }
         return Ok(true);
     }
+
     for paths in tree.chunks(batch) {
         let delete = |path: &String| Op::Delete { path: path.clone(), version: -1 };
         let ops: Vec<_> = paths.iter().map(delete).collect();

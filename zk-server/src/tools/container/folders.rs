@@ -50,11 +50,13 @@ pub(super) fn choose(
         ));
         settings.retain(|key| key != "dataLogDir");
     }
+
     if settings.get("dataLogDir").is_none() {
         if let Some(folder) = choose_log_dir(host, &data, notes)? {
             settings.set("dataLogDir", folder);
         }
     }
+
     settings.set("dataDir", data);
     Ok(())
 }
@@ -72,6 +74,7 @@ fn choose_data_dir(
     let known = [BITNAMI, own, other, DEBEZIUM, "/opt/zookeeper/data"];
     let mut all = known.map(str::to_owned).to_vec();
     all.extend(versioned_homes(host).into_iter().map(|home| home + "/data"));
+
     let used: Vec<&String> = all.iter().filter(|it| has_data(host, it)).collect();
     let mounted = all.iter().find(|folder| host.is_on_volume(folder));
     match named {
@@ -91,6 +94,7 @@ fn choose_data_dir(
         )),
         None => {}
     }
+
     match used[..] {
         [] => Ok(mounted.map_or(own, String::as_str).to_owned()),
         [folder] => Ok(folder.clone()),
@@ -112,6 +116,7 @@ fn choose_log_dir(
         _ if data.starts_with("/var/lib/zookeeper/") => CONFLUENT_LOGS,
         _ => OFFICIAL_LOGS,
     };
+
     // The server refuses to start if both folders have logs.
     if has_files(host, usual, "log.") {
         return Ok(Some(usual));
@@ -119,6 +124,7 @@ fn choose_log_dir(
     if has_files(host, data, "log.") {
         return Ok(None);
     }
+
     let has_snapshots = has_files(host, data, "snapshot.");
     // A variable may name the folder of the snapshots, while the logs stay where the former image has them.
     let pairs = [(OFFICIAL, OFFICIAL_LOGS), (CONFLUENT, CONFLUENT_LOGS)];
@@ -130,6 +136,7 @@ fn choose_log_dir(
     if has_data(host, usual) || host.is_on_volume(usual) {
         return Ok(Some(usual));
     }
+
     // A server of ours may have had no write yet, and wurstmeister's image has one folder for both.
     let has_no_logs =
         host.exists(&format!("{data}/.why-history")) || data.starts_with("/opt/zookeeper");
@@ -146,6 +153,7 @@ fn choose_log_dir(
             "{finding}: any later changes are in the former container's volume at {usual}."
         ));
     }
+
     // Snapshots that outlive their logs would be an outdated tree, so both have the same kind of storage.
     let is_anonymous = |folder| host.mounts().covering(folder) == Some(Storage::Anonymous);
     Ok((is_anonymous(data) && is_anonymous(usual)).then_some(usual))

@@ -69,12 +69,14 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Result<Set
         let Some(rest) = strip_prefix(name) else {
             continue;
         };
+
         let Some(key) = key_of_variable(name) else {
             if !is_read_elsewhere(rest) {
                 notes.push(format!("{name} has no effect in this image."));
             }
             continue;
         };
+
         // Bitnami's switches are yes and no.
         let value = match key.as_str() {
             "admin.enableServer" | "fips-mode" | "quorumListenOnAllIPs" | "reconfigEnabled" => {
@@ -88,12 +90,14 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Result<Set
         };
         settings.set(key, value);
     }
+
     read_members(variables, &mut settings)?;
     // The remaining two forms win over all others.
     if let Some(list) = variables.get("ZOO_CFG_EXTRA") {
         let advice = "ZOO_CFG_EXTRA takes KEY=VALUE, separated by blanks: for a value with blanks, set ZOO_CFG_KEY=VALUE.";
         read_pairs(list, advice, &mut settings)?;
     }
+
     for (name, value) in variables.iter() {
         match name.strip_prefix("ZOO_CFG_") {
             None | Some("" | "EXTRA") => {}
@@ -128,6 +132,7 @@ fn read_members(variables: &Variables, settings: &mut Settings) -> Result<()> {
             read_pairs(list, &advice, settings)?;
             continue;
         }
+
         // Confluent's: a:2888:3888;b:2888:3888. Bitnami's has commas, and may have ids: a:2888:3888::7.
         let entries = list.split(|c: char| c == ',' || c == ';' || c.is_whitespace());
         for (position, entry) in (1..).zip(entries.filter(|entry| !entry.is_empty())) {
@@ -137,11 +142,13 @@ fn read_members(variables: &Variables, settings: &mut Settings) -> Result<()> {
             settings.set(format!("{kind}.{id}"), value);
         }
     }
+
     // Debezium's servers have fixed names.
     let count = variables.get("SERVER_COUNT").unwrap_or("1");
     let Ok(count) = count.parse::<u8>() else {
         return refuse("SERVER_COUNT must be the number of servers.");
     };
+
     for id in (1..=count).filter(|_| count > 1) {
         let host = if variables.get("SERVER_ID").unwrap_or("1") == id.to_string() {
             "0.0.0.0".to_owned()

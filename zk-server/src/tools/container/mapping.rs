@@ -70,11 +70,13 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             add_files(&variables, host, id, &mut settings, &mut plan)?
         }
     };
+
     if let Some(data) = settings.get("dataDir") {
         plan.add_data_folder(host, data);
         if let Some(logs) = settings.get("dataLogDir") {
             plan.add_data_folder(host, logs);
         }
+
         // The id belongs to the data: a variable does not change it.
         let kept = stored_id(host, data).unwrap_or_else(|| id.to_string());
         let note = format!("Server {kept} keeps its data in {data}.");
@@ -100,6 +102,7 @@ fn refuse_incomplete_file(
             "SERVER_COUNT has no effect with the mounted {path}: write the server.N lines into that file."
         ));
     }
+
     let logs = folders::DEBEZIUM_LOGS;
     let is_kept = file.get("dataDir").is_some_and(|data| host.is_on_volume(data));
     if file.get("dataLogDir") == Some(logs) && is_kept && host.mounts().covering(logs).is_none() {
@@ -132,6 +135,7 @@ fn read_id(variables: &Variables) -> Result<Option<u64>> {
             _ => Ok(None),
         };
     };
+
     let text = variables.get(name).unwrap_or_default();
     match text.trim().parse() {
         Ok(id) => Ok(Some(id)),
@@ -181,6 +185,7 @@ fn add_files(
         let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
         settings.set_default("metricsProvider.className", provider);
     }
+
     security::add_tls(variables, settings)?;
     let mut java_env = security::add_logins(variables, host, settings, plan)?;
     if host.exists("/conf/java.env") {
@@ -189,10 +194,12 @@ fn add_files(
     if !java_env.is_empty() {
         plan.add_file("java.env", java_env);
     }
+
     let levels = ["ZOO_LOG_LEVEL", "ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "ZOO_LOG4J_PROP"];
     let is_level = |word: &&str| ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"].contains(word);
     let of_debezium = variables.get("LOG_LEVEL").filter(is_level);
     plan.set_log_level(variables.first_of(&levels).or(of_debezium))?;
+
     let place = match (settings.get("reconfigEnabled"), settings.get("dataDir")) {
         (Some("true"), Some(data)) => {
             let folder = format!("{data}/conf");
@@ -220,6 +227,7 @@ fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut S
         ),
         Family::Confluent => (&[], "srvr,ruok"),
     };
+
     let common = [("initLimit", "10"), ("syncLimit", "5"), ("4lw.commands.whitelist", words)];
     let options = java_options(variables);
     for (key, value) in defaults.iter().chain(&common) {
@@ -228,11 +236,13 @@ fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut S
             settings.set_default(*key, *value);
         }
     }
+
     let has_members = settings.iter().any(|(key, _)| is_member_key(key));
     let own_key = format!("server.{id}");
     if !has_members && settings.get("standaloneEnabled") == Some("false") {
         settings.set(&own_key, "localhost:2888:3888");
     }
+
     let has_port = settings.get(&own_key).is_some_and(|it| it.contains(';'));
     // A server with a port for TLS gets no port without TLS that was not asked for.
     if !has_port && settings.get("secureClientPort").is_none() {
@@ -253,6 +263,7 @@ fn keep_members(
     if !host.exists(&path) {
         return Ok(());
     }
+
     if let Some(members) = read_properties(host, &path)?.trimmed_value("dynamicConfigFile") {
         let name = members.rsplit('/').next().unwrap_or_default();
         plan.notes.push(format!(

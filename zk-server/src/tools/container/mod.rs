@@ -41,6 +41,7 @@ fn run(arguments: &[String]) -> Result<Infallible> {
         ["cli"] => (&["zkCli.sh"], false),
         _ => (&words, words.iter().any(|word| word.contains("zkServer.sh"))),
     };
+
     let mut process = Command::new(command[0]);
     process.args(&command[1..]);
     if is_server {
@@ -64,6 +65,7 @@ fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {
             }
         }
     }
+
     driver::write_files(&start.plan, CONFIG_DIR)?;
     if let Some(folder) = start.plan.data_folders.first() {
         if mapping::stored_id(host, folder).is_none() {
@@ -71,6 +73,7 @@ fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {
             driver::write_file(&format!("{folder}/myid"), id.as_bytes())?;
         }
     }
+
     for note in &start.plan.notes {
         driver::print_note(note);
     }

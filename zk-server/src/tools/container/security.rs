@@ -29,6 +29,7 @@ pub(super) fn add_tls(variables: &Variables, settings: &mut Settings) -> Result<
         if !variables.is_on(&format!("{names}_ENABLE"))? {
             continue;
         }
+
         settings.set_default(switch, value);
         for (name, key) in [
             ("KEYSTORE_FILE", "keyStore.location"),
@@ -67,14 +68,17 @@ pub(super) fn add_logins(
             "ALLOW_ANONYMOUS_LOGIN=no needs ZOO_ENABLE_AUTH=yes, with ZOO_SERVER_USERS and ZOO_SERVER_PASSWORDS.",
         );
     }
+
     if for_members {
         for key in ["enableSasl", "learnerRequireSasl", "serverRequireSasl"] {
             settings.set_default(format!("quorum.auth.{key}"), "true");
         }
     }
+
     if !for_clients && !for_members {
         return Ok(String::new());
     }
+
     let jaas = if host.exists(MOUNTED_JAAS_FILE) {
         host.read_for("The login", MOUNTED_JAAS_FILE)?
     } else {
@@ -83,6 +87,7 @@ pub(super) fn add_logins(
     let text = String::from_utf8_lossy(&jaas).into_owned();
     let has_client = text.split([' ', '{', '\n', '\t']).any(|word| word == "Client");
     plan.add_file("jaas.conf", jaas);
+
     let line = |name: &str| {
         format!("{name}=\"-Djava.security.auth.login.config={CONFIG_DIR}/jaas.conf ${name}\"\n")
     };
@@ -103,6 +108,7 @@ fn jaas_sections(variables: &Variables, for_clients: bool, for_members: bool) ->
             text += &digest_section("Client", &login.client_options())?;
         }
     }
+
     if for_members {
         let users = Login::read_list(variables, "ZOO_QUORUM_SERVER")?;
         text += &digest_section("QuorumServer", &server_options(&users))?;
@@ -124,12 +130,14 @@ pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) 
     ] {
         needed.extend(variables.is_on(name)?.then_some((name, key)));
     }
+
     for (name, value) in variables.iter() {
         let key = super::keys::key_of_variable(name);
         let key = PROTECTING_KEYS.into_iter().find(|known| key.as_deref() == Some(known));
         let is_off = value.is_empty() || variables.is_on(name) == Ok(false);
         needed.extend(key.filter(|_| !is_off).map(|key| (name, key)));
     }
+
     let is_enforced = file.value("enforce.auth.enabled").is_some_and(is_yes);
     if !variables.is_on("ALLOW_ANONYMOUS_LOGIN")? && !is_enforced {
         if variables.is_on("ZOO_ENABLE_AUTH")? {
@@ -138,6 +146,7 @@ pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) 
             needed.push(("ALLOW_ANONYMOUS_LOGIN", LOGIN_KEY));
         }
     }
+
     match needed.into_iter().find(|(_, key)| !is_set(key)) {
         Some((name, key)) => refuse(format!(
             "{name} has no effect with the mounted {}: set {key} in that file, or remove the variable.",

@@ -55,6 +55,7 @@ impl Comparison {
         if !letters.is_empty() {
             return Err(OptionError::MissingOptions(letters));
         }
+
         let text = |long| first_value(&parsed, long).unwrap_or_default().to_owned();
         let number = |long| {
             let number = text(long).parse::<i32>().map(i64::from);
@@ -101,9 +102,11 @@ impl Side {
                 let label = format!("{label}/{}", tree.node(*child).name);
                 open.push((*child, label, depth + 1, Some(at)));
             }
+
             if side.depths.len() <= depth {
                 side.depths.push(Vec::new());
             }
+
             side.depths[depth].push(at);
             side.by_label.insert(label.clone(), at);
             side.items.push(Item {
@@ -114,6 +117,7 @@ impl Side {
             });
             parents.push(parent);
         }
+
         for at in (0..parents.len()).rev() {
             let Some(parent) = parents[at] else { continue };
             let bytes = side.items[at].bytes;
@@ -123,6 +127,7 @@ impl Side {
             item.nodes += nodes;
             item.children.push(at);
         }
+
         // Java compares UTF-16 units; so does this.
         let labels: Vec<Vec<u16>> =
             side.items.iter().map(|i| i.label.encode_utf16().collect()).collect();
@@ -199,10 +204,12 @@ impl Run<'_> {
                  immediate subtree of a node. Path must start with '/'."
             )?;
             out.flush()?;
+
             let mut line = String::new();
             if input.read_line(&mut line)? == 0 {
                 return Ok(());
             }
+
             let line = line.trim_end_matches(['\r', '\n']);
             self.print_thresholds(out)?;
             if line.is_empty() {
@@ -279,6 +286,7 @@ impl Run<'_> {
                     order
                 }
             };
+
             let a = l.next_if(|_| order.is_le()).map(|i| &self.left.items[*i]);
             let b = r.next_if(|_| order.is_ge()).map(|i| &self.right.items[*i]);
             match (a, b) {

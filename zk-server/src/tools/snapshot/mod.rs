@@ -95,6 +95,7 @@ pub fn main() -> ExitCode {
     if options::answer_version(args) {
         return ExitCode::SUCCESS;
     }
+
     match run(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure(code, message)) => {
@@ -111,6 +112,7 @@ fn run_format(args: &[String]) -> Result<(), Failure> {
         println!("{USAGE}");
         return Ok(());
     }
+
     // For Java the first other argument is the file, also if it begins with a hyphen.
     let respelled = args.iter().map_while(|arg| match arg.as_str() {
         "-d" => Some("-d"),
@@ -120,18 +122,21 @@ fn run_format(args: &[String]) -> Result<(), Failure> {
     let mut respelled: Vec<&str> = respelled.collect();
     let rest = args[respelled.len()..].iter().map(String::as_str);
     respelled.extend(std::iter::once("--").chain(rest));
+
     let parsed = format_command("zk-snapshot").try_get_matches_from(respelled);
     let parsed = parsed.map_err(|_| Failure(2, USAGE.to_owned()))?;
     let data = parsed.get_flag("data");
     let as_json = parsed.get_flag("json");
     let file = first_value(&parsed, "FILE").unwrap_or_default();
     check_file(file)?;
+
     if data && as_json {
         return Err(Failure(
             2,
             "Cannot specify both data dump (-d) and json mode (-json) in same call".to_owned(),
         ));
     }
+
     let (tree, loaded) = load(file)?;
     let mut out = BufWriter::new(io::stdout().lock());
     if as_json {
@@ -190,6 +195,7 @@ fn run_compare(args: &[String]) -> Result<(), Failure> {
             return Err(Failure(2, String::new()));
         }
     };
+
     let mut out = BufWriter::new(io::stdout().lock());
     writeln!(out, "Successfully parsed options!")?;
     let (left, _) = load(&asked.left)?;

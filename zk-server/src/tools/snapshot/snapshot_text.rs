@@ -25,6 +25,7 @@ pub fn print_details(tree: &Tree, zxid: Zxid, data: bool, out: &mut dyn Write) -
             open.push((*child, format!("{path}/{}", tree.node(*child).name)));
         }
     }
+
     writeln!(out, "----\nSession Details (sid, timeout, ephemeralCount):")?;
     for (id, timeout) in tree.sessions() {
         writeln!(out, "{id:#016x}, {timeout}, {}", tree.ephemeral_count(*id))?;
@@ -44,6 +45,7 @@ fn print_stat(node: &Node, data: bool, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "  dataVersion = {}", s.version)?;
     writeln!(out, "  aclVersion = {}", s.aversion)?;
     writeln!(out, "  ephemeralOwner = {:#016x}", s.ephemeral_owner)?;
+
     if data {
         let text = STANDARD.encode(node.data.as_deref().unwrap_or_default());
         writeln!(out, "  data = {text}")
@@ -62,6 +64,7 @@ pub fn print_json(tree: &Tree, now_ms: i64, out: &mut dyn Write) -> io::Result<(
         out,
         "[1,0,{{\"progname\":\"SnapshotFormatter.java\",\"progver\":\"0.01\",\"timestamp\":{now_ms}}}"
     )?;
+
     let mut inode = 1000;
     let mut steps = vec![Step::Open(tree.find("/").unwrap_or(0))];
     while let Some(step) = steps.pop() {
@@ -69,6 +72,7 @@ pub fn print_json(tree: &Tree, now_ms: i64, out: &mut dyn Write) -> io::Result<(
             write!(out, "]")?;
             continue;
         };
+
         let node = tree.node(index);
         inode += 1;
         let folder = if node.children.is_empty() { "" } else { "[" };
@@ -120,11 +124,13 @@ pub fn print_summary(
         if node.children.is_empty() || max_depth != 0 && level > max_depth {
             continue;
         }
+
         let (count, bytes) = tree.subtree_totals(index);
         let tab = "--".repeat(level.max(0) as usize);
         writeln!(out, "{tab} {path}")?;
         writeln!(out, "{tab}   children: {}", count - 1)?;
         writeln!(out, "{tab}   data: {bytes}")?;
+
         let slash = if path == "/" { "" } else { "/" };
         for child in node.children.iter().rev() {
             let name = &tree.node(*child).name;

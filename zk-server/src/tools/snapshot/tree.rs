@@ -44,6 +44,7 @@ impl Tree {
             tree.nodes[i].children =
                 sort_like_hash_map(children, 8, |child| hash_code(&tree.nodes[*child].name));
         }
+
         tree.sessions = sort_like_hash_map(std::mem::take(&mut tree.sessions), 16, |(id, _)| {
             (id ^ ((*id as u64) >> 32) as i64) as i32
         });
@@ -102,6 +103,7 @@ impl Tree {
             .filter_map(|(path, _)| path.strip_prefix(quotas)?.strip_suffix("/zookeeper_limits"))
             .map(str::to_owned)
             .collect();
+
         for path in limits {
             let (count, bytes) = match self.find(&path) {
                 Some(index) => self.subtree_totals(index),
@@ -135,6 +137,7 @@ impl ImageSink for Tree {
             self.nodes[again] = Node { children, ..node };
             return Ok(());
         }
+
         let index = self.nodes.len();
         if !n.path.is_empty() {
             let parent = *self.by_path.get(parent).ok_or_else(|| {
@@ -142,6 +145,7 @@ impl ImageSink for Tree {
             })?;
             self.nodes[parent].children.push(index);
         }
+
         self.by_path.insert(n.path.to_owned(), index);
         self.nodes.push(node);
         Ok(())

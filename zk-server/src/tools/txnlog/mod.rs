@@ -45,6 +45,7 @@ pub fn main() -> ExitCode {
     if options::answer_version(&args) {
         return ExitCode::SUCCESS;
     }
+
     let mut command = command("zk-txnlog");
     let help = format_help(USAGE, &command);
     let parsed = match options::parse(&mut command, &args) {
@@ -55,6 +56,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(1);
         }
     };
+
     if parsed.get_flag("help") {
         println!("{help}");
         return ExitCode::SUCCESS;
@@ -63,6 +65,7 @@ pub fn main() -> ExitCode {
         println!("{help}");
         return ExitCode::from(1);
     };
+
     let result = match first_value(&parsed, "zxid").filter(|_| parsed.get_flag("chop")) {
         Some(zxid) => run_chop(file, zxid),
         None if parsed.get_flag("cut") => run_cut(file),
@@ -102,6 +105,7 @@ fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
         out.flush()?;
         return result.map(|_| ());
     }
+
     let fixed_file = format!("{file}.fixed");
     let to = OpenOptions::new().write(true).create_new(true).open(&fixed_file).map_err(|_| {
         ToolError::Exit(1, format!("Recovery file {fixed_file} already exists or not writable"))
@@ -116,12 +120,14 @@ fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
     let result = dump(name(file), from, Some(repair), &mut out);
     to.flush()?;
     to.get_ref().sync_all()?;
+
     if let Ok(fixed) = result {
         writeln!(
             out,
             "Recovery file {fixed_file} has been written with {fixed} fixed CRC error(s)"
         )?;
     }
+
     out.flush()?;
     result.map(|_| ())
 }
@@ -132,6 +138,7 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
         .ok_or_else(|| ToolError::Exit(1, format!("For input string: \"{zxid}\"")))?;
     let mut out = io::stdout().lock();
     let target = format!("{file}.chopped{zxid}");
+
     // Premise: no file has the name of the result. An earlier result may be all that is left of another log, so it is kept.
     if Path::new(&target).exists() {
         let mut names = (1..u32::MAX).map(|number| format!("{target}.{number}"));
@@ -139,9 +146,11 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
         std::fs::rename(&target, &kept)?;
         eprintln!("The former {target} is kept as {kept}");
     }
+
     let mut to = BufWriter::new(File::create(target)?);
     let result = chop(from, &mut to, zxid, &mut out, &mut io::stderr().lock());
     to.flush()?;
+
     // As in Java a failure is printed to standard output, and the exit code is 0 all the same.
     match result {
         Ok(true) => {}
@@ -161,12 +170,14 @@ fn run_cut(file: &str) -> Result<(), ToolError> {
         println!("{file} is not damaged: {} transactions, nothing was cut.", done.kept_records);
         return Ok(());
     }
+
     match done.last_good {
         Some(zxid) => {
             println!("{file} keeps {} transactions, the last is 0x{:x}.", done.kept_records, zxid.0)
         }
         None => println!("{file} held no whole transaction."),
     }
+
     for copy in done.copies {
         println!("Kept for you: {}", copy.display());
     }

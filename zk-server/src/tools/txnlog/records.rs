@@ -54,10 +54,12 @@ impl<R: Read> Records<R> {
         if read_up_to(&mut self.from, &mut prefix)? < PREFIX_LEN {
             return Ok(None);
         }
+
         let (crc, len) = read_prefix(&prefix);
         let Ok(len) = u64::try_from(len) else {
             return Err(exit_error(format!("Unreasonable length = {len}")));
         };
+
         self.bytes.clear();
         (&mut self.from).take(len).read_to_end(&mut self.bytes)?;
         if len > MAX_RECORD_BYTES && (self.bytes.len() as u64) < len {
@@ -100,6 +102,7 @@ fn file_header(
     if &header[..4] != MAGIC {
         return Ok(None);
     }
+
     let mut version = [0; 4];
     let mut dbid = [0; 8];
     version.copy_from_slice(&header[4..8]);
@@ -123,9 +126,11 @@ pub fn dump(
     let Some(header) = file_header(&mut from, out)? else {
         return Err(ToolError::Exit(2, format!("Invalid magic number for {name}")));
     };
+
     if let Some(repair) = &mut repair {
         repair.to.write_all(&header)?;
     }
+
     let mut records = Records { from, bytes: Vec::new() };
     let mut count = 0;
     let mut fixed = 0;
@@ -138,12 +143,14 @@ pub fn dump(
         if repair.as_ref().is_none_or(|r| r.verbose) {
             print(&records.bytes, "", out)?;
         }
+
         records.end_mark()?;
         if let Some(repair) = &mut repair {
             write_record(repair.to, crc, &records.bytes)?;
         }
         count += 1;
     }
+
     writeln!(out, "EOF reached after {count} txns.")?;
     Ok(fixed)
 }
@@ -162,6 +169,7 @@ fn confirm_fix(
         print(bytes, "CRC FIXED - ", out)?;
         return Ok(true);
     }
+
     print(bytes, "CRC ERROR - ", out)?;
     loop {
         write!(out, "Would you like to fix it (Yes/No/Abort) ? ")?;
@@ -170,6 +178,7 @@ fn confirm_fix(
         if repair.answers.read_line(&mut line)? == 0 {
             return Err(exit_error("Recovery aborted: no answer came."));
         }
+
         match line.trim_start().chars().next().map(|c| c.to_ascii_uppercase()) {
             Some('Y') => return Ok(true),
             Some('N') => return Ok(false),
@@ -206,6 +215,7 @@ pub fn chop(
         writeln!(err, "Invalid magic number in txn log file")?;
         return Ok(false);
     };
+
     to.write_all(&header)?;
     let mut records = Records { from, bytes: Vec::new() };
     let mut count = 0;
@@ -216,14 +226,17 @@ pub fn chop(
         if crc != actual {
             return Err(exit_error(format!("CRC doesn't match {crc} vs {actual}")));
         }
+
         let at = TxnHeader::from_bytes(&records.bytes).map_err(|e| exit_error(e.to_string()))?.zxid;
         if let Err(e) = records.end_mark() {
             writeln!(out, "Last transaction was partial.")?;
             return Err(e);
         }
+
         found |= at == zxid;
         print_gap(previous, at, out)?;
         previous = at;
+
         if at > zxid {
             if count == 0 || !found {
                 writeln!(out, "This log does not contain zxid {zxid:x}")?;
@@ -232,9 +245,11 @@ pub fn chop(
             writeln!(out, "Chopping at {zxid:x} new log has {count} records")?;
             return Ok(true);
         }
+
         write_record(to, crc, &records.bytes)?;
         count += 1;
     }
+
     writeln!(out, "EOF reached after {count} txns.")?;
     Ok(false)
 }

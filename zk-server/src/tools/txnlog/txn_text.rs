@@ -22,6 +22,7 @@ pub fn format_record(bytes: &[u8]) -> Result<Vec<u8>, ReadError> {
         op_name(h.op)
     )
     .into_bytes();
+
     write_body(&record.body, &mut out);
     if !out.ends_with(b"\n") {
         out.push(b'\n');
@@ -48,6 +49,7 @@ fn short_date(millis: i64) -> String {
 pub fn medium_date(millis: i64) -> String {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
     let t = LocalTime::from_millis(millis);
     let (hour, half) = to_12_hour(t.hour);
     format!(

@@ -156,11 +156,13 @@ impl Handlers {
         if packet.kind != PacketType::AckEpoch {
             return Err(format!("{:?} is not ACKEPOCH", packet.kind));
         }
+
         let epoch = packet.acked_epoch().map_err(|error| error.to_string())?;
         let zxid = Zxid(packet.zxid);
         if zxid < Zxid::NONE {
             return Err(format!("its history ends at 0x{zxid:x}, which can't be"));
         }
+
         let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Elected { zxid };
@@ -237,6 +239,7 @@ impl Handlers {
             if only.is_some_and(|role| role != learner.role) {
                 continue;
             }
+
             if learner.acks.awaited().is_some_and(is_overdue) {
                 late.push(link);
             } else {
@@ -313,6 +316,7 @@ pub(super) fn parse_learner_info(
             return Err(format!("First packet {kind:?} is not FOLLOWERINFO or OBSERVERINFO!"));
         }
     };
+
     let info = LearnerInfo::read(packet);
     let server = match info.server {
         Some(server) if info.protocol >= PROTOCOL_VERSION => ServerId(server),
@@ -323,11 +327,13 @@ pub(super) fn parse_learner_info(
             "it calls itself server {server}, as this server does: two servers have the same myid"
         ));
     }
+
     if info.config_version.is_some_and(|theirs| Zxid(theirs) > config_version) {
         return Err(
             "Follower is ahead of the leader (has a later activated configuration)".to_owned()
         );
     }
+
     let accepted_epoch = Zxid(packet.zxid).epoch();
     if !(Zxid::NONE.epoch()..MAX_EPOCH).contains(&accepted_epoch) {
         return Err(format!("it accepted epoch {accepted_epoch}, which can't be"));

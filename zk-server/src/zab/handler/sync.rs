@@ -104,10 +104,12 @@ impl Handlers {
             Plan::Snap | Plan::ReadLog { .. } => Sync::Snap,
         };
         self.check_sync_limit(link, sync)?;
+
         let deadline = self.init_deadline_us(now);
         let Some(learner) = self.all.get_mut(&link) else {
             return Ok(Begun::Waits);
         };
+
         learner.stage = Stage::Syncing;
         learner.sync = Some(sync);
         learner.deadline_us = (sync != Sync::Snap).then_some(deadline);
@@ -122,6 +124,7 @@ impl Handlers {
             min_committed: db.committed().min_zxid().unwrap_or(leader_zxid),
             max_committed: db.committed().max_zxid().unwrap_or(leader_zxid),
         }));
+
         let before = out.len();
         match plan {
             Plan::Diff { announce, then } => {
@@ -136,6 +139,7 @@ impl Handlers {
                 out.push(Effect::SendSnapshot { link });
             }
         }
+
         learner.sent += (out.len() - before) as u64;
         Ok(Begun::Sent { server, role })
     }
@@ -148,6 +152,7 @@ impl Handlers {
         } else {
             (self.settings.max_concurrent_diff_syncs, "diff")
         };
+
         let syncs = self.all.values().filter_map(|learner| learner.sync);
         let running = syncs.filter(|&sync| (sync == Sync::Snap) == snap).count();
         let learner = self.all.get(&link);
@@ -192,6 +197,7 @@ impl Handlers {
                 "Next packet was supposed to be an ACK, but received packet: {kind:?}"
             ));
         }
+
         let zxid = Zxid(packet.zxid);
         let ours = epoch.zxid(0);
         if zxid != ours {
@@ -199,6 +205,7 @@ impl Handlers {
                 "NEWLEADER ACK is from a different epoch - current 0x{ours:x} received 0x{zxid:x}"
             ));
         }
+
         let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Synced;

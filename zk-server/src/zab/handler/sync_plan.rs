@@ -68,15 +68,18 @@ pub(super) fn plan_with_log(
     if log.first().is_none_or(|&(first, _)| first > learner) {
         return Plan::Snap;
     }
+
     let last = db.last_zxid();
     let read = log.iter().cloned();
     let read: History = read.take_while(|&(zxid, _)| zxid <= last).collect();
     let read_to = read.last().map_or(learner, |&(zxid, _)| zxid);
+
     // A snapshot was received since, or more has been committed than memory keeps. (That an epoch begins
     // behind it proves nothing: the snapshot may be of an epoch in between.)
     if read_to < db.committed().after() {
         return Plan::Snap;
     }
+
     // Commits went on while the log was read.
     let rest = db.committed().iter().filter(|&(zxid, _)| zxid > read_to);
     let rest: History = rest.map(|(zxid, record)| (zxid, record.clone())).collect();

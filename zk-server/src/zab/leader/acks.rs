@@ -29,6 +29,7 @@ impl Acks {
         if self.contains(server) {
             return false;
         }
+
         if !self.many.is_empty() {
             self.many.push(server);
         } else if self.count < INLINE_SERVERS {

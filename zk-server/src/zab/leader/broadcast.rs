@@ -36,6 +36,7 @@ impl Leader {
             let reason = "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start";
             return self.abandon(reason.to_owned(), out);
         }
+
         debug_assert!(zxid > self.last_proposed, "proposals are in order");
         debug_assert_eq!(zxid.epoch(), self.epoch, "a leader proposes in its epoch");
         let mut views = self.views.clone();
@@ -44,6 +45,7 @@ impl Leader {
             out.push(Effect::Seen(view.clone()));
             views = self.views.clone();
         }
+
         self.last_proposed = zxid;
         let proposal = Proposal { zxid, record, views, acks: Acks::default(), config };
         for (&link, learner) in self.learners.iter_mut() {
@@ -81,6 +83,7 @@ impl Leader {
         let Some(learner) = self.learners.get_mut(&link) else {
             return Ok(());
         };
+
         match packet.kind {
             PacketType::Ack => {
                 let zxid = Zxid(packet.zxid);
@@ -161,6 +164,7 @@ impl Leader {
             let Some(proposal) = self.outstanding.pop_committed(alone) else {
                 break;
             };
+
             let zxid = proposal.zxid;
             debug_assert!(self.last_committed < zxid, "commits are in order");
             debug_assert!(zxid <= self.last_proposed, "a commit was proposed");
@@ -168,6 +172,7 @@ impl Leader {
                 out.extend(done.map(|zxid| Effect::Commit { zxid }));
                 self.send_answers_before(zxid, out);
             }
+
             self.last_committed = zxid;
             done = Some(zxid);
             let leader = proposal.config.as_ref().map(|view| {
@@ -175,12 +180,14 @@ impl Leader {
                 self.designated_leader(view, acks.copied())
             });
             self.send_committed(&proposal, leader, out);
+
             if let (Some(view), Some(leader)) = (proposal.config, leader) {
                 out.push(Effect::Commit { zxid });
                 done = None;
                 self.activate_config(view, leader, out);
             }
         }
+
         if let Some(zxid) = done {
             out.push(Effect::Commit { zxid });
         }
@@ -198,6 +205,7 @@ impl Leader {
             if !learner.is_forwarding() {
                 continue;
             }
+
             let packet = match (learner.role, leader) {
                 (Role::Participant, None) => QuorumPacket::new(PacketType::Commit, zxid.0),
                 (Role::Participant, Some(leader)) => {
@@ -210,6 +218,7 @@ impl Leader {
                     QuorumPacket::inform_and_activate(zxid.0, leader.0, &proposal.record)
                 }
             };
+
             learner.sent += 1;
             learner.last_zxid = zxid;
             send(link, packet, out);
@@ -303,6 +312,7 @@ impl Leader {
         let synced = self.learners.values().filter(counts(self.ticks));
         let mut ids: BTreeSet<ServerId> = synced.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
+
         if self.is_backed_by_oracle() {
             // What the other server would have acknowledged.
             self.commit(out);
@@ -328,10 +338,12 @@ impl Leader {
                 None => {}
             }
         }
+
         for &(link, ms) in &failed {
             let reason = format!("it has been silent for {ms} ms, and its machine does not answer");
             self.close(link, reason, out);
         }
+
         if !failed.is_empty() {
             self.check_quorum(out);
         }

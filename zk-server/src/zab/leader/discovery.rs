@@ -36,15 +36,18 @@ impl Leader {
         if voter && self.phase != Phase::Discovering && accepted_epoch > self.epoch {
             return self.later_epoch(server, accepted_epoch, out);
         }
+
         if !self.views.has_member(server) && self.non_member_count() >= MAX_NON_MEMBERS {
             return Err(format!(
                 "server {server} is in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
             ));
         }
+
         if let Some(older) = self.learners.older_link(server) {
             let reason = format!("server {server} has connected again");
             self.close(older, reason, out);
         }
+
         self.learners.set_identity(link, &who, now, out);
         match self.phase {
             Phase::Discovering => self.record_accepted_epoch(server, accepted_epoch, now, out),
@@ -68,6 +71,7 @@ impl Leader {
                 "it says that it is server {server} and has accepted epoch {accepted}, but that server follows in epoch {epoch}"
             ));
         }
+
         let reason = format!(
             "server {server} has accepted epoch {accepted} and can't follow one of epoch {epoch}: a new election finds a later one"
         );
@@ -93,14 +97,17 @@ impl Leader {
         if server != self.start.me && !self.views.has_member(server) {
             return;
         }
+
         self.epoch = self.epoch.max(accepted.offset(self.epoch_increment()));
         if self.epoch > MAX_EPOCH {
             let reason = format!("there is no epoch after {MAX_EPOCH}");
             return self.abandon(reason, out);
         }
+
         if self.views.active.is_voter(server) {
             self.connecting.insert(server);
         }
+
         let with_me = self.connecting.contains(&self.start.me);
         let enough = self.views.active.is_quorum(&self.connecting) || self.is_backed_by_oracle();
         if with_me && enough {
@@ -161,10 +168,12 @@ impl Leader {
         } else {
             self.foreign_voters.remove(&server);
         }
+
         if !matches!(self.phase, Phase::Accepting | Phase::Electing) {
             self.synchronize(link, zxid, db, now, out);
             return Ok(());
         }
+
         if let Some(epoch) = epoch {
             let ours = self.start.current_epoch;
             let last = self.start.last_zxid;
@@ -179,6 +188,7 @@ impl Leader {
                     last.0
                 ));
             }
+
             // -1: it has no data, and proves nothing about what was committed (as in Java)
             if zxid != Zxid::NONE && self.views.active.is_voter(server) {
                 self.electing.insert(server);
@@ -196,11 +206,13 @@ impl Leader {
         if !with_me || !enough {
             return;
         }
+
         self.phase = Phase::Establishing;
         self.set_deadline(now);
         if self.restore.is_some() {
             return self.request_install(out);
         }
+
         self.write_epoch(EpochFile::Current, now, out);
         self.synchronize_elected(db, now, out);
     }

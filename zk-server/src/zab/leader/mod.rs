@@ -150,6 +150,7 @@ impl Leader {
         if self.start.oracle.is_none() {
             return;
         }
+
         self.start.oracle = Some(grants);
         let me = self.start.me;
         match self.phase {
@@ -219,6 +220,7 @@ impl Leader {
         if self.phase == Phase::Over {
             return;
         }
+
         learner.received += 1;
         let done = match learner.stage {
             Stage::Connected => self.on_learner_info(link, &packet, now, out),
@@ -258,6 +260,7 @@ impl Leader {
         if self.phase == Phase::Over {
             return;
         }
+
         match done {
             DiskDone::EpochWritten { which, value } if value == self.epoch => {
                 self.disk_deadline_us = None;
@@ -309,6 +312,7 @@ impl Leader {
             let reason = "this server's disk does not write the new epoch (dmesg, iostat)";
             return self.abandon(reason.to_owned(), out);
         }
+
         if self.deadline_us.is_some_and(|at| at <= now.mono_us) {
             if !self.gives_a_voter_its_snapshot() {
                 let reason = self.timeout_reason();
@@ -316,10 +320,12 @@ impl Leader {
             }
             self.set_deadline(now);
         }
+
         for link in self.learners.timed_out_links(now) {
             let reason = "it has been silent for too long, or the quorum has not formed in time";
             self.close(link, reason.to_owned(), out);
         }
+
         self.drop_dark_followers(now, out);
         if self.next_half_us <= now.mono_us {
             match self.phase {
@@ -350,8 +356,10 @@ impl Leader {
         let Some(learner) = self.learners.remove_learner(link, reason, out) else {
             return;
         };
+
         self.has_lost_learner = true;
         self.rounds.remove_link(link);
+
         // One that has gone may follow a later leader by the time that this one's own disk is ready.
         if let Some(server) = learner.server.filter(|_| self.phase == Phase::Establishing) {
             let mut others = self.learners.values();

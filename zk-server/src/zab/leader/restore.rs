@@ -75,6 +75,7 @@ impl Leader {
         if self.restore != Some(RestoreStep::Offered) {
             return;
         }
+
         let mut with_me = self.established.clone();
         with_me.insert(self.start.me);
         if self.views.have_quorum(&with_me) {

@@ -114,6 +114,7 @@ impl Leader {
         if self.phase != Phase::Serving || round_us <= self.rounds.confirmed_us {
             return;
         }
+
         let answered = self
             .learners
             .values()
@@ -122,6 +123,7 @@ impl Leader {
         if !self.is_quorum_with_self(&ids.collect()) {
             return;
         }
+
         debug_assert!(round_us <= self.rounds.sent_us);
         self.rounds.confirmed_us = round_us;
         out.push(Effect::Confirmed { at_us: round_us });
@@ -157,6 +159,7 @@ impl Leader {
                 self.covers.on_renewal(member, now);
             }
         }
+
         let has_changed = self.update_early_detection();
         let round_us = self.rounds.sent_us + u64::from(renewal::is_urgent(ask));
         let round_us = (!mutants::leads_without_lease()).then_some(round_us);
@@ -238,11 +241,13 @@ impl Leader {
             if !is_proven(next.round_us, next.zxid) {
                 break;
             }
+
             let (link, answer) = next.answer;
             // The learner counts from its own send time, which is before the arrival. A later proposal confirms that too.
             let age_us =
                 if next.zxid < logged { 0 } else { next.arrived_us.saturating_sub(confirmed_us) };
             self.rounds.revalidations.pop_front();
+
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
             let packet = match has_age {
@@ -254,6 +259,7 @@ impl Leader {
             };
             self.send_to(link, packet, out);
         }
+
         while let Some(next) = self.rounds.syncs.front() {
             if next.zxid > self.last_committed || !is_proven(next.round_us, next.zxid) {
                 break;

@@ -68,6 +68,7 @@ impl Leader {
                 learner.sent += self.outstanding.len() as u64;
             }
         }
+
         // Observers are not sent proposals: they get what is in force.
         let config = if role == Role::Observer && self.phase == Phase::Serving {
             &self.views.active
@@ -112,6 +113,7 @@ impl Leader {
         if !self.is_quorum_with_self(&self.established) {
             return;
         }
+
         debug_assert!(self.epoch > self.start.accepted_epoch, "an epoch is new");
         debug_assert!(self.outstanding.is_empty());
         self.phase = Phase::Serving;
@@ -125,10 +127,12 @@ impl Leader {
             servers: self.established.iter().copied().collect(),
             zxid: self.last_proposed,
         }));
+
         // The server begins with the configuration in its tree.
         self.activate_established(out);
         out.push(Effect::Serve { epoch: self.epoch });
         self.begin_rounds(out);
+
         let synced: Vec<LinkId> = self
             .learners
             .iter()

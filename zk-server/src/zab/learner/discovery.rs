@@ -24,10 +24,12 @@ impl Learner {
         if link != self.link {
             return;
         }
+
         self.dialled = dials;
         self.give_up_us = give_up_us;
         self.silence.reset(now);
         self.phase = Phase::Registering;
+
         let kind = match self.role {
             Role::Participant => PacketType::FollowerInfo,
             Role::Observer => PacketType::ObserverInfo,
@@ -55,6 +57,7 @@ impl Learner {
         if no_longer_leads && server == self.leader && self.masters.is_empty() {
             return self.abandon(format!("leader {server} looks for a leader itself"), out);
         }
+
         let may_leave = self.is_silent(now) && self.may_leave_early();
         if later && server != self.leader && may_leave && self.masters.is_empty() {
             let leader = self.leader;
@@ -71,14 +74,17 @@ impl Learner {
         let Phase::Connecting { give_up_us, retry_us, .. } = &mut self.phase else {
             return;
         };
+
         let jitter = Settings::jitter_us(longest, self.start.me, now);
         if jitter > 0 {
             out.push(Effect::Log(Event::Waiting { ms: jitter / 1000 }));
         }
+
         let wait = self.start.connects_us.saturating_sub(now.mono_us) + jitter;
         if wait == 0 {
             return self.dial(out);
         }
+
         *give_up_us += wait;
         *retry_us = Some(now.mono_us + wait);
     }
@@ -91,6 +97,7 @@ impl Learner {
         let Phase::Connecting { dials, retry_us, .. } = &mut self.phase else {
             return;
         };
+
         self.link = LinkId(self.first_link.0 + *dials);
         let tries_leader = *dials >= LINKS / 2 && *dials % 2 == 1;
         let (server, port) = match self.masters.len() as u64 {
@@ -113,6 +120,7 @@ impl Learner {
         else {
             return;
         };
+
         let whole = self.settings.connect_retry_ms * 1000;
         let pause = whole.min(FIRST_PAUSE_US << (*dials - 1).min(16));
         let mut retry = now.mono_us + pause;
@@ -121,6 +129,7 @@ impl Learner {
             let longest = self.settings.reconnect_delay_ms;
             retry += Settings::jitter_us(longest, self.start.me, now);
         }
+
         let is_gone = *was_accepted && self.dialled < *dials && self.masters.is_empty();
         if *dials < LINKS && retry < *give_up_us && !is_gone {
             // A broken link may be reported twice.
@@ -135,6 +144,7 @@ impl Learner {
             }
             return;
         }
+
         let dials = *dials;
         if *was_accepted && !is_gone {
             out.push(Effect::Log(Event::TurnedAway {
@@ -142,6 +152,7 @@ impl Learner {
                 config_version: self.start.active.version(),
             }));
         }
+
         self.has_reached_no_server_yet = !is_gone;
         let master = self.master_name();
         let reason = format!("{master} can't be reached, {dials} tries: {reason}");
@@ -160,15 +171,18 @@ impl Learner {
             return self
                 .abandon(format!("{leader} is older than 3.4, which is not supported"), out);
         }
+
         if packet.kind != PacketType::LeaderInfo {
             return self.abandon_on_unexpected(packet.kind, out);
         }
+
         let epoch = Zxid(packet.zxid).epoch();
         let accepted = self.start.accepted_epoch;
         if epoch < accepted {
             let reason = format!("Leaders epoch, {epoch} is less than accepted epoch, {accepted}");
             return self.abandon(reason, out);
         }
+
         self.epoch = epoch;
         if epoch == accepted {
             self.send_ack_epoch(None, db, now, out);

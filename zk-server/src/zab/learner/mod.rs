@@ -157,6 +157,7 @@ impl Learner {
             0 => settings.ticks_us(settings.init_limit),
             limit => settings.ticks_us(limit),
         };
+
         let give_up_us = now.mono_us + limit;
         let mut learner = Self {
             role,
@@ -213,6 +214,7 @@ impl Learner {
             }
             return;
         }
+
         self.silence.reset(now);
         match self.phase {
             Phase::Registering => self.on_leader_info(&packet, db, now, out),
@@ -273,12 +275,14 @@ impl Learner {
         if self.phase == Phase::Over {
             return;
         }
+
         if link != self.link {
             if let Some(observers) = &mut self.observers {
                 observers.on_link_closed(link, reason, out);
             }
             return;
         }
+
         // A refusal arrives at once. A leader that has kept the connection was waiting for a quorum, and is not to be passed over.
         let has_waited = self.is_silent(now) && self.masters.is_empty();
         if self.phase == Phase::Registering && !has_waited {
@@ -289,6 +293,7 @@ impl Learner {
                 was_accepted: true,
             };
         }
+
         if matches!(self.phase, Phase::Connecting { .. }) {
             self.on_dial_failed(reason, now, out);
         } else {
@@ -312,11 +317,13 @@ impl Learner {
             }
             _ => {}
         }
+
         if self.leader_deadline_us().is_some_and(|at| at <= now.mono_us) {
             let master = self.master_name();
             let ms = self.silence.elapsed_ms(now);
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
+
         if self.may_leave_early() {
             self.detect_failed_master(now, out);
         }

@@ -39,11 +39,13 @@ impl Learner {
         let Some(observer) = self.renewals.pop_front() else {
             return;
         };
+
         self.all_keep_leases = all_keep_leases;
         self.has_foreign_voter = !all_keep_leases && !renewal::are_all_vouching(&answer);
         if let (true, Some(observers)) = (self.renewals.is_empty(), &mut self.observers) {
             observers.on_caught_up();
         }
+
         out.push(Effect::Renewed { age_us: renewal::age_us(&answer).unwrap_or(0) });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);

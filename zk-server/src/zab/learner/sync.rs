@@ -63,6 +63,7 @@ impl Learner {
         if link != self.link {
             return;
         }
+
         self.silence.reset(now);
         out.push(Effect::Disk(DiskOrder::SaveSnapshot(database.image())));
         out.push(Effect::Install(database));
@@ -90,9 +91,11 @@ impl Learner {
         let Phase::Truncating { zxid } = self.phase else {
             return;
         };
+
         self.truncating = false;
         let end = database.last_zxid();
         out.push(Effect::Install(database));
+
         // No transaction has an epoch's first zxid; what comes before it is here, as the log had
         // transactions of that epoch.
         let same = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
@@ -103,9 +106,11 @@ impl Learner {
                 format!("the leader wants the log to end at 0x{zxid:x}; cut, it ends at 0x{end:x}");
             return self.abandon(reason, out);
         }
+
         self.applied = zxid;
         self.last = zxid;
         self.phase = Phase::Synchronizing;
+
         for packet in std::mem::take(&mut self.held) {
             if self.phase == Phase::Over {
                 return;
@@ -174,6 +179,7 @@ impl Learner {
             self.abandon(reason, out);
             return None;
         }
+
         match config::parse_transaction(zxid, record) {
             Ok(Transaction::Plain) => Some(None),
             Ok(Transaction::Reconfig(view)) => {
@@ -191,6 +197,7 @@ impl Learner {
         if zxid <= self.applied {
             return;
         }
+
         match self.waiting.pop_front() {
             Some(next) if next.zxid == zxid => {
                 self.apply(zxid, next.record, out);
@@ -250,6 +257,7 @@ impl Learner {
             let reason = format!("NEWLEADER of epoch {theirs} from the leader of epoch {epoch}");
             return self.abandon(reason, out);
         }
+
         let text = packet.bytes();
         if text.len() > 1 && self.settings.reconfig_enabled {
             match config::parse_view("the leader's NEWLEADER", text) {
@@ -266,6 +274,7 @@ impl Learner {
                 Err(reason) => return self.abandon(reason, out),
             }
         }
+
         self.phase = Phase::Establishing;
         out.push(Effect::Disk(DiskOrder::WriteEpoch { which: EpochFile::Current, value: epoch }));
     }
@@ -285,6 +294,7 @@ impl Learner {
                 return;
             }
         }
+
         self.phase = Phase::Serving;
         self.acknowledge(self.epoch.zxid(0), out);
         if self.settings.observer_masters && self.role == Role::Participant {
@@ -294,6 +304,7 @@ impl Learner {
                 ObserverMaster::new(self.settings, me, epoch, self.link, self.applied, now);
             self.observers = Some(Box::new(master));
         }
+
         out.push(Effect::Serve { epoch: self.epoch });
         let waiting = std::mem::take(&mut self.waiting);
         if self.role == Role::Observer {
@@ -301,6 +312,7 @@ impl Learner {
             self.last = self.applied;
             return;
         }
+
         for next in waiting {
             self.log_proposal(next.zxid, next.record, next.config, out);
         }
@@ -330,6 +342,7 @@ impl Learner {
         if !self.settings.reconfig_enabled || view.version() <= before.version() {
             return;
         }
+
         let role_changes = role_in(&view, self.start.me) != self.role;
         let leader_changes = match leader {
             Some(leader) => leader != self.leader,
@@ -341,6 +354,7 @@ impl Learner {
                 data(before).is_none() || data(before) != data(&view)
             }
         };
+
         self.start.active = view.clone();
         out.push(Effect::Activate { view, leader });
         if role_changes || leader_changes {

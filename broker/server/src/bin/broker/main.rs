@@ -19,6 +19,7 @@ fn main() -> ExitCode {
     if let Some((value, _)) = java_options::kafka_property(listen::IPV4_PROPERTY) {
         listen::apply_ipv4_property(&value);
     }
+
     let arguments = match parse(proto_runtime::process::console::arguments()) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
@@ -29,10 +30,12 @@ fn main() -> ExitCode {
         print_error(&format_args!("USAGE: {USAGE}"));
         return ExitCode::FAILURE;
     };
+
     let overrides = arguments.overrides;
     if arguments.check {
         return print_check(&file, &overrides, arguments.json);
     }
+
     proto_runtime::process::allocator::configure_trimming();
     let dump = ThreadDump::on_quit(own_version());
     let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
@@ -43,6 +46,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     let code = match run(&file, &overrides, &dump) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {

@@ -229,6 +229,7 @@ impl LogElections {
                 Some(Report::Missing { run }) => run,
                 _ => None,
             };
+
             // An older disk may have the folder of a former topic in the place of this log.
             let is_displaced = *log == LocalLog::OtherTopic
                 && replicas.len() > 1
@@ -238,6 +239,7 @@ impl LogElections {
                         survey.holding(partition, missed_in, None),
                         Holding::Log(Condition::Unsynced | Condition::Older)
                     ));
+
             let position = match log {
                 LocalLog::Ready(log) => Some(log.position),
                 LocalLog::Absent => Some(Position::EMPTY),
@@ -245,6 +247,7 @@ impl LogElections {
                 LocalLog::OtherTopic | LocalLog::WithoutId(_) => continue,
                 LocalLog::Recovering | LocalLog::Failed => None,
             };
+
             let end =
                 position.filter(|_| matches!(log, LocalLog::Ready(_))).map(|position| position.end);
             let accepts_loss = self.settings.accepts_loss
@@ -269,6 +272,7 @@ impl LogElections {
                     Some(Mark::Older)
                 }
             };
+
             // The broker left the ISR before it wrote the mark. If it is there again, it has caught up.
             let earlier =
                 survey.mark_of(partition).filter(|_| !state.isr.contains(&self.settings.id));
@@ -276,12 +280,14 @@ impl LogElections {
             if accepts_loss {
                 mark = mark.min(Mark::Older);
             }
+
             let mut witnessed_isr = [&state.isr[..], &state.reports.last_isr].concat();
             if !witnessed_isr.contains(&self.settings.id) {
                 witnessed_isr.clear();
             }
             self.doubts.entry(partition.clone()).or_insert(Doubt { mark, witnessed_isr, position });
         }
+
         if !older.is_empty() {
             notices::warn_of_older_only_replicas(&older);
         }
@@ -305,6 +311,7 @@ impl LogElections {
             brokers.registered.remove(&id);
             let mut steps = Vec::new();
             due.clear();
+
             for case in cases {
                 let mut log = self.own_log(&case, missing.contains(&case.partition), survey.run);
                 // Another member can lead while this log is checked.
@@ -314,6 +321,7 @@ impl LogElections {
                 {
                     log = OwnLog::Present(Condition::Unsynced, None);
                 }
+
                 let view = View {
                     is_zookeeper_older: survey.is_zookeeper_older,
                     ..self.view(&case, &brokers, log)
@@ -322,9 +330,11 @@ impl LogElections {
                 if step.state == case.state {
                     continue;
                 }
+
                 if case.state.isr.contains(&id) && !step.state.isr.contains(&id) {
                     left.insert(case.partition.clone());
                 }
+
                 due.insert(case.partition.clone());
                 // A controller has seen this broker go, and takes it out by itself. It also tells the leader, which Apache's
                 // controller does not do for a state that another broker has written.
@@ -333,21 +343,26 @@ impl LogElections {
                     steps.push((case, step));
                 }
             }
+
             if due.is_empty() {
                 break;
             }
+
             for refused in self.write(client, steps, &brokers, logs.now_ms()).await? {
                 warn!(
                     "The state of {refused} cannot be written, so its log may lead although it is not whole: look at the znode's ACL"
                 );
                 due.remove(&refused);
             }
+
             if looks > 0 {
                 pause(LOOK_INTERVAL).await;
             }
+
             cases =
                 self.read_cases(client, logs, topics, |partition| due.contains(partition)).await?;
         }
+
         self.log_withdrawal(&left, &due);
         Ok(())
     }
@@ -359,6 +374,7 @@ impl LogElections {
                 self.doubts.get(partition).map_or(Condition::Whole, |doubt| doubt.mark.condition());
             by_condition.entry(condition).or_default().push(partition.clone());
         }
+
         for (condition, partitions) in by_condition {
             let why = match condition {
                 Condition::Whole => "Some logs are still being recovered",
@@ -369,6 +385,7 @@ impl LogElections {
             };
             info!("{why}. This broker has left the ISR of {}", to_partitions(&partitions));
         }
+
         if !due.is_empty() {
             let partitions = to_partitions(&due.iter().cloned().collect::<Vec<_>>());
             warn!(
@@ -389,6 +406,7 @@ impl LogElections {
                 );
                 Some(SHORT_POLL_INTERVAL)
             });
+
             // A copy of the disks or of ZooKeeper from before a change of the roles must differ in its run number.
             let roles = hash_roles(&logs.image(), self.settings.id);
             if roles != recorded_roles {
@@ -401,6 +419,7 @@ impl LogElections {
                     ms => wait = Some(wait.unwrap_or(Duration::MAX).min(Duration::from_millis(ms))),
                 }
             }
+
             pause(LOOK_INTERVAL).await;
             match wait {
                 None => logs.changed().await,
@@ -426,6 +445,7 @@ impl LogElections {
             self.leaderless_since_ms.clear();
             return Ok(None);
         }
+
         let names: BTreeSet<String> =
             wanted.iter().map(|partition| partition.topic.to_string()).collect();
         let topics = read_topics(client, names.into_iter().collect()).await?;
@@ -435,6 +455,7 @@ impl LogElections {
         if !brokers.registered.contains(&id) {
             return Ok(None);
         }
+
         let (run, surveyed_ms) = self.surveyed.unwrap_or_default();
         let now_ms = logs.now_ms();
         // By then the sessions of machines that are off have ended, so a leader in the state lives.
@@ -443,6 +464,7 @@ impl LogElections {
         if !whole.is_empty() {
             logs.on_disk(move |inventory| inventory.unmark(&whole)).await;
         }
+
         let mut since_ms = BTreeMap::new();
         let mut steps = Vec::new();
         let mut is_timed = false;
@@ -457,6 +479,7 @@ impl LogElections {
                 view.waited =
                     Waited { grace: timeout || now_ms - since >= session_timeout_ms, timeout };
             }
+
             let step = rules::step(&view, &case.state);
             let is_limited =
                 matches!(step.news, News::Waits { is_limited: true, .. }) && timeout_ms.is_some();
@@ -464,10 +487,12 @@ impl LogElections {
                 || !step.state.reports.is_empty() && (is_limited || !view.waited.grace);
             steps.push((case, step));
         }
+
         let count = u32::try_from(steps.len()).unwrap_or(u32::MAX);
         let is_open = !since_ms.is_empty();
         self.leaderless_since_ms = since_ms;
         self.write(client, steps, &brokers, now_ms).await?;
+
         // Thousands of partitions that wait must not keep ZooKeeper busy.
         let least = Duration::from_millis(1) * count;
         Ok(if is_timed {
@@ -494,6 +519,7 @@ impl LogElections {
                 whole.push(case.partition.clone());
                 continue;
             }
+
             let has_moved = match case.log {
                 LocalLog::Ready(log) => *doubt.position.get_or_insert(log.position) != log.position,
                 _ => false,
@@ -554,10 +580,12 @@ impl LogElections {
                 .filter(|(_, one)| one.replicas.contains(&self.settings.id.get()));
             own.extend(here.map(|(index, _)| (TopicPartition::new(name, *index), topic.id)));
         }
+
         own.retain(|(partition, _)| wanted(partition));
         if own.is_empty() {
             return Ok(Vec::new());
         }
+
         let names = own.iter().map(|(tp, _)| (tp.topic.to_string(), tp.partition)).collect();
         let partitions: Vec<TopicPartition> =
             own.iter().map(|(partition, _)| partition.clone()).collect();
@@ -570,6 +598,7 @@ impl LogElections {
         if !unclear.is_empty() {
             described.extend(logs.on_disk(|inventory| look_at_folders(unclear, inventory)).await);
         }
+
         // The states are read after the logs, so a log is ahead of its state only if ZooKeeper has lost something.
         retry(|| client.sync(paths::TOPICS)).await?;
         let states = read_states(client, names).await?.into_iter();
@@ -610,6 +639,7 @@ impl LogElections {
         let mut news = ByNews::new();
         let mut jumped = Vec::new();
         let mut to_announce = Vec::new();
+
         for (case, step) in
             steps.into_iter().filter(|(case, _)| !failures.contains_key(&case.partition))
         {
@@ -622,14 +652,17 @@ impl LogElections {
             jumped.extend(step.has_jumped.then(|| case.partition.clone()));
             news.entry(step.news).or_default().push(case.partition);
         }
+
         if !jumped.is_empty() {
             notices::warn_of_older_zookeeper(&jumped);
         }
+
         let silent = Vec::from_iter(brokers.silent.iter().copied());
         self.notices.publish(&news, &silent, self.settings.timeout_ms, now_ms);
         if !to_announce.is_empty() {
             request_assignments(client, &to_announce).await?;
         }
+
         let refused = failures.into_iter().filter(|(_, code)| *code == ErrorCode::NoAuth);
         Ok(refused.map(|(partition, _)| partition).collect())
     }
@@ -647,12 +680,14 @@ impl LogElections {
         if self.surveyed.is_none() || logs.has_failed_dir() {
             return;
         }
+
         let path = paths::run_record(self.settings.id.get());
         let advance = async {
             let known = read_record(client, self.settings.id).await?.map_or(0, |record| record.run);
             if known < least {
                 return Ok(());
             }
+
             let record = match logs.on_disk(move |inventory| inventory.begin_run(known)).await {
                 Ok(record) => record,
                 Err(error) => {
@@ -664,6 +699,7 @@ impl LogElections {
             logs.on_disk(move |inventory| inventory.confirm_run(record.run)).await;
             Ok::<_, Error>(())
         };
+
         if let Err(error) = advance.await {
             if client.state().is_alive() {
                 warn!(

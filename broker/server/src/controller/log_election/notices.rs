@@ -36,6 +36,7 @@ impl Notices {
         if self.silent != silent {
             *self = Self { logged_ms: BTreeMap::new(), silent: silent.to_vec() };
         }
+
         self.logged_ms
             .retain(|news, at_ms| all.contains_key(news) && now_ms < *at_ms + REPEAT_INTERVAL_MS);
         for (news, partitions) in all {
@@ -48,6 +49,7 @@ impl Notices {
                          for the log of {}.",
                         name_brokers(brokers)
                     );
+
                     let advice = match timeout_ms {
                         Some(ms) if *is_limited => format!(
                             "The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms).",

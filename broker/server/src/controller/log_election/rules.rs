@@ -46,6 +46,7 @@ impl LogSummary {
         let log = &partition.log;
         // Retention may have deleted all records, and an empty log that never had any has no epoch to show.
         let epoch = log.last_record_epoch().or(log.latest_epoch()).filter(|_| log.log_end() > 0);
+
         // A log that begins at its leader's start has no epoch yet. It must not pass for one in an old format.
         let is_begun = log.log_end() > 0 && log.log_start() == log.log_end();
         let epoch = epoch.or(is_begun.then_some(LeaderEpoch(0)));
@@ -274,17 +275,20 @@ impl View<'_> {
             }
             return;
         }
+
         // A member whose report is current has been elected for that log.
         let is_elected =
             matches!(reported, Some(Report::Present(..))) && reported == self.own_report(reported);
         if !next.isr.contains(&self.id) || !self.is_doubtful() || is_elected {
             return;
         }
+
         let isr = next.isr.clone();
         next.isr.retain(|id| *id != self.id);
         if next.leader == self.id {
             next.leader = NO_LEADER;
         }
+
         if next.leader == NO_LEADER {
             next.reports.extend_last_isr(&isr);
             if let OwnLog::Missing { run } = self.log {
@@ -320,6 +324,7 @@ impl View<'_> {
         if next.leader != NO_LEADER || next.isr.contains(&self.id) {
             return;
         }
+
         next.reports.extend_last_isr(self.witnessed_isr);
         // A partition that only waits for a whole replica needs no reports.
         let is_missing = matches!(self.log, OwnLog::Missing { .. });
@@ -330,6 +335,7 @@ impl View<'_> {
         if let Report::Present(_, position) = &mut report {
             *position = self.point_of_divergence(&next.reports).unwrap_or(*position);
         }
+
         next.reports.set(self.id, Some(report));
         // The last member has synced all that the previous members have, if it is known to have lived after they left.
         if let (Report::Present(Condition::Whole | Condition::Unsynced, _), Some(log)) =
@@ -358,6 +364,7 @@ impl View<'_> {
         if next.leader != NO_LEADER || next.reports.is_empty() || next.isr.contains(&self.id) {
             return News::Nothing;
         }
+
         let (awaited, is_limited) = self.awaited(next);
         if let Some(heir) = self.silent_heir(next, &awaited) {
             next.leader = heir;
@@ -366,9 +373,11 @@ impl View<'_> {
             next.reports = LogReports::default();
             return News::Nothing;
         }
+
         if !awaited.is_empty() {
             return News::Waits { brokers: awaited, is_limited };
         }
+
         let (best, others, without) = {
             let rank = ranking(self.replicas, &next.reports);
             let most = self.replicas.iter().filter_map(|id| rank(*id)).max();
@@ -380,6 +389,7 @@ impl View<'_> {
             let (others, without): (Vec<_>, Vec<_>) = others.partition(|id| rank(*id).is_some());
             (self.replicas.iter().copied().filter(is_best).collect::<Vec<_>>(), others, without)
         };
+
         // Of equal logs, the first one in the assignment that runs is elected. Each broker elects only itself.
         let runs = |id: &&BrokerId| **id == self.id || self.brokers.registered.contains(id);
         let is_current = self.own_report(next.reports.of(self.id)).is_some();
@@ -388,14 +398,17 @@ impl View<'_> {
             Some(id) if *id == self.id && is_current => {}
             _ => return News::Nothing,
         }
+
         // Starting brokers with equal logs would take the election from each other, and none would get to register.
         if !self.is_registered() && next.isr.iter().any(|id| best.contains(id)) {
             return News::Nothing;
         }
+
         next.isr = vec![self.id];
         // This machine may lose power again before the others have caught up.
         let leader_epoch = next.leader_epoch.next();
         next.before = (!others.is_empty()).then_some(IsrBefore { leader_epoch, isr: others });
+
         // Apache's controller holds an election only when a broker registers.
         if self.is_registered() {
             next.leader = self.id;

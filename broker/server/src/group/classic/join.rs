@@ -84,9 +84,11 @@ impl ClassicGroup {
             }
             return self.add_and_rebalance(token, id, request, ctx);
         }
+
         if let Err(error) = self.check_member(&id, request.group_instance_id.as_deref()) {
             return ctx.reply_join(token, &id, error);
         }
+
         let same = self.members.get(&id).is_some_and(|m| m.protocols == request.protocols);
         match self.state {
             GroupState::CompletingRebalance if same => {
@@ -129,6 +131,7 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.into());
         }
+
         self.add(Member {
             id: id.clone(),
             group_instance_id: request.group_instance_id.map(Into::into),
@@ -184,9 +187,11 @@ impl ClassicGroup {
         self.answer_sync(old, SyncReply::error(ErrorCode::FENCED_INSTANCE_ID), ctx);
         self.rename_member(old, &new);
         self.renew_session(&new, ctx);
+
         let skip_assignment = request.support_skipping_assignment;
         let reason = request.reason.clone();
         self.update(&new, Some(token), request, ctx);
+
         match self.state {
             // The assignment stays valid. The next coordinator must know the new id, or it would fence the member.
             GroupState::Stable if self.select_protocol() == self.protocol => {
@@ -224,6 +229,7 @@ impl ClassicGroup {
         let Some(mut member) = self.members.shift_remove(old) else {
             return;
         };
+
         member.id = new.clone();
         member.timer_at_ms = None;
         if let Some(instance) = &member.group_instance_id {
@@ -256,6 +262,7 @@ impl ClassicGroup {
             self.rename_member(&new, &old);
             return self.renew_session(&old, ctx);
         }
+
         let mut reply = self.join_reply(&new);
         if skip_assignment {
             reply.skip_assignment = self.is_leader(&new);
@@ -281,6 +288,7 @@ impl ClassicGroup {
         if self.state == GroupState::CompletingRebalance {
             self.propagate_assignment_error(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
         }
+
         self.pending_sync.clear();
         let timeout = self.rebalance_timeout_ms();
         let wait = if self.state == GroupState::Empty {
@@ -290,6 +298,7 @@ impl ClassicGroup {
         } else {
             JoinWait { deadline_ms: ctx.now.mono_ms + timeout, initial: None }
         };
+
         ctx.log_step(
             &self.id,
             format!(
@@ -326,6 +335,7 @@ impl ClassicGroup {
         if self.state != GroupState::PreparingRebalance || wait.deadline_ms > ctx.now.mono_ms {
             return;
         }
+
         match wait.initial {
             Some(initial) if self.new_member_added && initial.remaining_ms > 0 => {
                 self.new_member_added = false;
@@ -349,6 +359,7 @@ impl ClassicGroup {
             .filter(|m| m.awaiting_join.is_none() && m.group_instance_id.is_none())
             .map(|m| m.id.clone())
             .collect();
+
         if !gone.is_empty() {
             ctx.log_step(
                 &self.id,
@@ -360,15 +371,18 @@ impl ClassicGroup {
                 ),
             );
         }
+
         for id in &gone {
             self.remove(id);
         }
+
         // Only absent static members are left, and none of them can assign partitions.
         if !self.members.is_empty() && !self.elect_joined_leader() {
             ctx.log(&self.id, "no member joined: the rebalance waits once more".to_owned());
             let deadline_ms = ctx.now.mono_ms + self.rebalance_timeout_ms();
             return self.wait_for_joins(JoinWait { deadline_ms, initial: None }, ctx);
         }
+
         self.generation += 1;
         self.pending_sync.clear();
         if self.members.is_empty() {
@@ -387,6 +401,7 @@ impl ClassicGroup {
             format!("Group {} with generation {} is now empty", self.id, self.generation),
             &format!("is empty in generation {}", self.generation),
         );
+
         let value = Some(self.to_stored(|_| Bytes::new()));
         let record = Record::Group { group: self.id.clone(), value };
         let append = self.append(vec![record], ctx);
@@ -411,6 +426,7 @@ impl ClassicGroup {
                 self.generation
             ),
         );
+
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let reply = self.join_reply(&id);
@@ -421,6 +437,7 @@ impl ClassicGroup {
             }
             self.pending_sync.insert(id);
         }
+
         let timer = Timer::Sync { group: self.id.clone(), generation: self.generation };
         let deadline = ctx.now.mono_ms + self.rebalance_timeout_ms();
         ctx.timers.replace(&mut self.wait_entry, deadline, timer);
@@ -435,6 +452,7 @@ impl ClassicGroup {
         if self.members.get(leader).is_some_and(joined) {
             return true;
         }
+
         match self.members.values().find(|m| joined(m)) {
             Some(member) => {
                 self.leader = Some(member.id.clone());
@@ -468,6 +486,7 @@ impl ClassicGroup {
         self.answer_join(id, JoinReply::error("", ErrorCode::UNKNOWN_MEMBER_ID), ctx);
         self.answer_sync(id, SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID), ctx);
         self.remove(id);
+
         match self.state {
             GroupState::Stable | GroupState::CompletingRebalance => {
                 self.maybe_prepare_rebalance(why, ctx)

@@ -110,10 +110,12 @@ impl ClassicGroup {
         if self.state == GroupState::Dead {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
+
         // Tools, and consumers that choose their own partitions, commit without a generation.
         if request.generation < 0 && self.state == GroupState::Empty {
             return Ok(());
         }
+
         let is_member = request.generation >= 0
             || !member.member_id.is_empty()
             || member.group_instance_id.is_some();
@@ -124,6 +126,7 @@ impl ClassicGroup {
             }
             return Ok(());
         }
+
         // older versions of TxnOffsetCommit name no member
         if self.state == GroupState::Empty || request.producer.is_some() {
             Ok(())
@@ -144,6 +147,7 @@ pub(crate) fn restore(id: Arc<str>, partition: i32, stored: StoredGroup) -> Clas
     for member in stored.members {
         group.add(restore_member(member, stored.protocol.as_ref()));
     }
+
     group.leader = stored.leader;
     group
 }

@@ -129,12 +129,14 @@ impl ClassicGroup {
         debug_assert_ne!(self.state, GroupState::Dead, "the coordinator removes a dead group");
         debug_assert!(self.state != GroupState::Empty || self.members.is_empty());
         debug_assert_eq!(self.join_wait.is_some(), is_preparing);
+
         for member in self.members.values().take(MAX_CHECKED_ITEMS) {
             debug_assert!(
                 member.awaiting_join.is_none() || is_preparing || !self.appends.is_empty()
             );
             debug_assert!(member.awaiting_sync.is_none() || is_completing);
         }
+
         for id in self.pending_sync.iter().take(MAX_CHECKED_ITEMS) {
             debug_assert!(self.members.contains_key(id), "the group waits only for its members");
         }
@@ -172,6 +174,7 @@ impl ClassicGroup {
                 Some(_) => {}
             }
         }
+
         if self.members.contains_key(member_id) {
             Ok(())
         } else {
@@ -233,6 +236,7 @@ impl ClassicGroup {
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }
+
         self.pending.remove(member_id);
         self.pending_sync.remove(member_id);
         member

@@ -18,6 +18,7 @@ impl ClassicGroup {
         if let Err(error) = self.check_sync(&request) {
             return ctx.reply(token, Reply::Sync(SyncReply::error(error)));
         }
+
         let id = request.member_id.as_str();
         match self.state {
             GroupState::Empty | GroupState::Dead => {
@@ -49,10 +50,12 @@ impl ClassicGroup {
         if self.state == GroupState::Dead {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
+
         self.check_member(&request.member_id, request.group_instance_id.as_deref())?;
         if request.generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
+
         let differs = |given: &Option<String>, ours: &Option<Arc<str>>| {
             given.is_some() && given.as_deref() != ours.as_deref()
         };
@@ -81,6 +84,7 @@ impl ClassicGroup {
         if self.appends.values().any(waiting) {
             return;
         }
+
         let assignments: HashMap<Arc<str>, Bytes> =
             request.assignments.into_iter().map(|(id, bytes)| (id.into(), bytes)).collect();
         let value = Some(self.to_stored(|m| assignments.get(&m.id).cloned().unwrap_or_default()));
@@ -101,14 +105,17 @@ impl ClassicGroup {
         if self.state != GroupState::CompletingRebalance || self.generation != generation {
             return;
         }
+
         if let Err(error) = result {
             self.propagate_assignment_error(error, ctx);
             let why = format!("the assignment could not be stored: {error:?}");
             return self.maybe_prepare_rebalance(&why, ctx);
         }
+
         for member in self.members.values_mut() {
             member.assignment = assignments.remove(&member.id).unwrap_or_default();
         }
+
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let reply = self.assignment_reply(&id);
@@ -170,6 +177,7 @@ impl ClassicGroup {
         if generation != self.generation {
             return ErrorCode::ILLEGAL_GENERATION;
         }
+
         match self.state {
             GroupState::Empty | GroupState::Dead => ErrorCode::UNKNOWN_MEMBER_ID,
             GroupState::PreparingRebalance => {
@@ -193,16 +201,19 @@ impl ClassicGroup {
             // An entry from before the deadline moved closer; the right one is still to come.
             return;
         }
+
         member.timer_at_ms = None;
         // The reply to its waiting request starts the timer again.
         if member.is_excused_from_heartbeats() {
             return;
         }
+
         if member.deadline_ms > ctx.now.mono_ms {
             member.timer_at_ms = Some(member.deadline_ms);
             let timer = Timer::Member { group: self.id.clone(), member: id.clone() };
             return ctx.timers.set(member.deadline_ms, timer);
         }
+
         let timeout = text::format_duration(member.session_timeout_ms.unsigned_abs().into());
         let what = if member.is_new {
             "waited too long for its first rebalance".to_owned()

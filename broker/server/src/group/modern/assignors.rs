@@ -65,9 +65,11 @@ pub(super) fn uniform(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitio
         };
         targets[member].extend(partitions.iter().filter(is_kept));
     }
+
     free.retain(|(_, is_free)| is_free.contains(&true));
     // Topics with few subscribers leave the least choice.
     free.sort_by_key(|(topic, _)| topic.subscribers.len());
+
     for (topic, is_free) in free {
         let loads =
             topic.subscribers.iter().map(|&member| Reverse((targets[member].len(), member)));
@@ -79,6 +81,7 @@ pub(super) fn uniform(topics: &[Topic], current: &[&Partitions]) -> Vec<Partitio
             }
         }
     }
+
     let topics = topics.iter().map(|topic| (topic.id, topic)).collect();
     while even_out(&mut targets, &topics) {}
     targets
@@ -89,6 +92,7 @@ fn even_out(targets: &mut [Partitions], topics: &HashMap<Uuid, &Topic>) -> bool 
     let mut by_load: BTreeSet<(usize, usize)> =
         targets.iter().map(Partitions::len).zip(0..).collect();
     let mut has_moved = false;
+
     // pairs of which the first has nothing for the second
     let mut unrelated = HashSet::new();
     // A member that can give nothing stays out of this round.
@@ -102,6 +106,7 @@ fn even_out(targets: &mut [Partitions], topics: &HashMap<Uuid, &Topic>) -> bool 
             unrelated.extend(partition.is_none().then_some((donor, receiver)));
             Some((other, receiver, partition?))
         });
+
         if let Some((other, receiver, partition)) = found {
             targets[donor].remove(&partition);
             targets[receiver].insert(partition);
@@ -170,6 +175,7 @@ fn spread<I: Iterator<Item = (usize, usize)>>(
             places[item] = Some(bin);
         }
     };
+
     current.for_each(|(item, bin)| place(item, bin, &mut places));
     let mut bin = 0;
     for item in 0..items {

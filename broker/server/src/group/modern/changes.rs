@@ -46,6 +46,7 @@ impl Written {
             assignor: Str::from_static(group.assignor.name()),
             ..GroupChanges::default()
         };
+
         let has_new_targets = self.target_epoch != group.target_epoch;
         let may_differ = |one: &&Member| has_new_targets || one.session.last_change > last_change;
         for member in group.members.values().filter(may_differ) {
@@ -59,6 +60,7 @@ impl Written {
             let before = self.members.insert(member.id.clone(), member.clone()).unwrap_or_default();
             changes.members.push(MemberChanges { profile, ..member.progress_since(&before) });
         }
+
         if self.members.len() > group.members.len() {
             self.members.retain(|id, _| {
                 let stays = group.members.contains_key(id);
@@ -66,6 +68,7 @@ impl Written {
                 stays
             });
         }
+
         self.epoch = group.epoch;
         self.target_epoch = group.target_epoch;
         to_versioned(&changes, CHANGES_VERSION).ok()
@@ -79,6 +82,7 @@ impl ModernGroup {
         if changes.previous_epoch != self.epoch {
             return None;
         }
+
         self.epoch = changes.epoch;
         self.target_epoch = changes.epoch;
         self.stable_epoch = changes.epoch;
@@ -88,6 +92,7 @@ impl ModernGroup {
         for id in &changes.removed_members {
             self.members.remove(id.as_str());
         }
+
         for one in &changes.members {
             let before = self.members.remove(one.id.as_str());
             let member = match &one.profile {
@@ -187,6 +192,7 @@ impl Member {
         self.id = to_shared_str(&changes.id);
         self.epoch = changes.epoch;
         self.previous_epoch = changes.previous_epoch;
+
         for (held, changes) in
             [(&mut self.assigned, &changes.assigned), (&mut self.revoking, &changes.revoking)]
         {
@@ -195,6 +201,7 @@ impl Member {
             }
             held.extend(held_in(&changes.added));
         }
+
         for partition in changes.target.removed.iter().flat_map(partitions_of) {
             self.target.remove(&partition);
         }

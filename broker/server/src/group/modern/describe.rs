@@ -81,6 +81,7 @@ impl GroupCoordinator {
         let group = self.groups.get(group_id).ok_or_else(missing)?.modern();
         let group = group.filter(|group| group.kind == kind);
         let group = group.ok_or_else(|| other_kind(group_id, kind))?;
+
         let member = |one: &Member| MemberDescription {
             id: one.id.clone(),
             instance_id: one.instance_id.clone(),
@@ -94,6 +95,7 @@ impl GroupCoordinator {
             target: one.target.clone(),
             is_classic: one.classic.is_some(),
         };
+
         Ok(Description {
             state: group.state_name(),
             epoch: group.epoch,
@@ -147,6 +149,7 @@ impl ModernGroup {
             metadata: subscription,
             assignment: one.assignment_bytes(0, metadata),
         };
+
         GroupDescription {
             error: ErrorCode::NONE,
             state,

@@ -43,6 +43,7 @@ impl GroupCoordinator {
         if self.ctx.topics.generation == 0 {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS.into());
         }
+
         self.reserve_memory(request)?;
         let ctx = &mut self.ctx;
         let mut group = self.groups.get_mut(group_id);
@@ -53,6 +54,7 @@ impl GroupCoordinator {
             let unknown = || unknown_member(group_id, &request.member_id);
             return running.ok_or_else(unknown)?.heartbeat(token, request, ctx);
         }
+
         let is_first = running
             .as_ref()
             .is_none_or(|group| group.members.values().all(|one| one.classic.is_some()));
@@ -62,6 +64,7 @@ impl GroupCoordinator {
         if let Some(running) = running {
             return running.heartbeat(token, request, ctx);
         }
+
         let Some(group) = group else {
             let id: Arc<str> = group_id.into();
             let mut created = ModernGroup::new(id.clone(), partition, request.kind, 0);
@@ -70,10 +73,12 @@ impl GroupCoordinator {
             self.groups.insert(id, group);
             return Ok(());
         };
+
         let classic = group.classic_mut().filter(|_| request.kind == GroupKind::Consumer);
         let classic = classic.ok_or_else(|| other_kind(group_id, request.kind))?;
         let mut converted = ModernGroup::upgrade(classic, ctx)
             .inspect_err(|refusal| classic.warn_of_refusal(refusal, ctx))?;
+
         // A refused heartbeat changes nothing, so the group then stays classic.
         converted.heartbeat(token, request, ctx)?;
         converted.replace(classic, ctx);

@@ -70,34 +70,41 @@ impl ModernGroup {
         } else {
             check_epoch(self.sender(id, instance_id)?, request)?;
         }
+
         // The last check precedes the first change: a refused heartbeat leaves the members as they were.
         self.reserve_record(request, 0, &ctx.topics)?;
         let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
         let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
         let (is_changed, reason) = member.update(request, &mut self.topic_sets, ctx);
+
         // Only changes that the assignor sees need new targets.
         if let Some(what) = if is_new { Some("joined") } else { reason } {
             let why = format!("{} {what}", member.label());
             self.raise_epoch(&why, ctx);
         }
+
         let has_moved = self.reconcile(id, request.owned.as_ref(), ctx);
         if is_changed {
             self.note_change_of(id);
         }
+
         let member = self.members.get_mut(id).ok_or_else(unknown)?;
         // If this reply is lost, the member retries with the epoch of this request.
         if has_moved && member.epoch != request.epoch {
             member.previous_epoch = request.epoch;
         }
+
         // Each revocation gets the whole rebalance timeout.
         if has_moved || member.revoking.is_empty() {
             member.session.rebalance_deadline_ms = None;
         }
+
         // Other members wait for these partitions, so heartbeats alone must not keep this one in the group.
         if !member.revoking.is_empty() {
             member.await_step(ctx);
         }
+
         member.renew_session(&self.id, ctx);
         let is_unsent = std::mem::take(&mut member.session.needs_assignment);
         // A client sends a full request after an error, and a former epoch after a lost reply.
@@ -134,6 +141,7 @@ impl ModernGroup {
         let Some(instance_id) = instance_id else {
             return Ok(());
         };
+
         match self.static_member(instance_id) {
             Some(owner) if *owner.id != *id && !owner.is_away() && owner.classic.is_none() => {
                 Err(Refusal::new(
@@ -163,6 +171,7 @@ impl ModernGroup {
         if is_known || self.members.len() < limit {
             return Ok(());
         }
+
         let message = format!(
             "The {kind} group has reached its maximum capacity of {limit} members (group.{kind}.max.size)."
         );
@@ -184,6 +193,7 @@ impl ModernGroup {
             Some(_) => self.remove(id, "joined again with another instance id", ctx),
             None => {}
         }
+
         let predecessor = instance_id.and_then(|one| self.static_members.get(one)).cloned();
         let predecessor = predecessor.and_then(|former| self.take(&former, ctx));
         let is_new = predecessor.is_none();
@@ -210,6 +220,7 @@ fn check_epoch(member: &Member, request: &HeartbeatRequest) -> Result<(), Refusa
     if member.classic.is_none() && (request.epoch == member.epoch || is_retry) {
         return Ok(());
     }
+
     let message = format!(
         "The member has epoch {}, and the group coordinator has {} for it. The member must abandon all its partitions and rejoin.",
         request.epoch, member.epoch
@@ -238,18 +249,21 @@ impl Member {
         ] {
             is_changed |= set_if_given(field, (**field != **value).then(|| to_shared_str(value)));
         }
+
         is_changed |= set_if_given(
             &mut self.rack,
             request.rack.as_ref().map(|rack| Some(to_shared_str(rack))),
         );
         is_changed |= set_if_given(&mut self.session_timeout_ms, Some(request.session_timeout_ms));
         is_changed |= set_if_given(&mut self.rebalance_timeout_ms, request.rebalance_timeout_ms);
+
         // A first heartbeat has the whole subscription. The member's predecessor may have had another.
         let is_join = request.epoch == JOIN_EPOCH;
         let has_other_assignor = set_if_given(
             &mut self.assignor,
             (is_join || request.assignor.is_some()).then_some(request.assignor),
         );
+
         let no_topics = TopicNames::new();
         let no_pattern = Pattern::default();
         let named = self.named_topics.clone();
@@ -257,12 +271,14 @@ impl Member {
         if let Some(topics) = request.topics.as_ref().or(is_join.then_some(&no_topics)) {
             self.named_topics = sets.share(topics);
         }
+
         if let Some(pattern) = request.pattern.as_ref().or(is_join.then_some(&no_pattern)) {
             is_changed |= set_if_given(&mut self.pattern, Some(pattern.text.clone()));
             self.matched_topics = sets.share(&pattern.topics);
             self.session.pattern_generation = pattern.generation;
             self.session.pattern_expires_ms = ctx.now.mono_ms + PATTERN_REFRESH_MS;
         }
+
         let has_other_sets = named != self.named_topics || matched != self.matched_topics;
         is_changed |= has_other_sets;
         let has_other_topics = has_other_sets

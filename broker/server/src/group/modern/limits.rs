@@ -72,10 +72,12 @@ impl ModernGroup {
         if request.member_id.len() > MAX_ID_BYTES {
             return Err(ErrorCode::INVALID_REQUEST.into());
         }
+
         let predecessor = || self.static_member(request.instance_id.as_deref()?);
         let member = self.members.get(request.member_id.as_str()).or_else(predecessor);
         let mut growth = extra_bytes + request.added_text_bytes(member);
         growth += member.map_or(STORED_MEMBER_BYTES, |_| 0);
+
         for name in request.added_topics(member) {
             let partitions = metadata.topic(name).map_or(0, |topic| topic.partitions.len());
             let gets_partitions = self.kind == GroupKind::Share || partitions > self.members.len();
@@ -87,11 +89,13 @@ impl ModernGroup {
                 growth += name.len() + STORED_TOPIC_BYTES + STORED_PARTITION_BYTES;
             }
         }
+
         let limit = if member.is_some() { MAX_GROWN_RECORD_BYTES } else { MAX_RECORD_BYTES };
         let is_too_large = |group: &Self| growth > 0 && group.writes.record_bytes + growth > limit;
         if is_too_large(self) {
             self.measure_record(metadata);
         }
+
         if is_too_large(self) {
             let message = format!(
                 "The subscriptions and assignments of a group may take {} MiB. Divide its topics among several groups.",
@@ -99,6 +103,7 @@ impl ModernGroup {
             );
             return Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
+
         self.writes.record_bytes += growth;
         Ok(())
     }
@@ -120,6 +125,7 @@ impl GroupCoordinator {
         let mut smaller = request.clone();
         let pattern = smaller.pattern.as_mut().filter(|one| one.text == member.pattern)?;
         pattern.topics.retain(|name| member.subscribes_to(name));
+
         let what = format!("gives {} no further topics of its pattern", member.label());
         self.ctx.log_step(&group.id, format!("{what}. {why}"), &what);
         Some(smaller)
@@ -132,6 +138,7 @@ impl GroupCoordinator {
         if member.is_none() && request.epoch != JOIN_EPOCH {
             return Ok(());
         }
+
         let topic_bytes = |name: &Arc<str>| {
             let partitions = self.ctx.topics.topic(name).map_or(0, |topic| topic.partitions.len());
             name.len() + TOPIC_BYTES + partitions * PARTITION_BYTES
@@ -143,6 +150,7 @@ impl GroupCoordinator {
         if size == 0 || self.reserve(size, is_member) {
             return Ok(());
         }
+
         let message = format!(
             "The members of all groups on this broker may take {} MiB of memory.",
             MEMBERS_MAX >> 20

@@ -136,6 +136,7 @@ impl Member {
         if self.is_reconciled(group_epoch) {
             return false;
         }
+
         // A request without a list confirms no revocation.
         let owns_any = |held: &Held| {
             let mut partitions = held.keys();
@@ -144,12 +145,15 @@ impl Member {
         if owns_any(&self.revoking) {
             return false;
         }
+
         let mut is_changed = self.release_revoked(owners);
         self.revoke_surplus();
+
         // The member keeps its epoch, and gets no further partition, until it has given these up.
         if owns_any(&self.revoking) {
             return true;
         }
+
         is_changed |= self.release_revoked(owners) || self.epoch != group_epoch;
         let free = self.missing().filter(|partition| owners.is_free(partition));
         let free: Vec<Partition> = free.copied().collect();

@@ -75,6 +75,7 @@ impl ModernGroup {
         if classic.state == GroupState::Empty {
             return Ok(group);
         }
+
         let refusal = |why: &str| {
             let message = format!(
                 "Cannot upgrade classic group {} to consumer group because {why}.",
@@ -82,6 +83,7 @@ impl ModernGroup {
             );
             Refusal::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
         };
+
         if !ctx.config.migration_policy.allows_upgrade() {
             return Err(refusal("group.consumer.migration.policy does not allow it"));
         }
@@ -95,14 +97,17 @@ impl ModernGroup {
             let message = format!("Classic group {} is upgraded after its rebalance.", classic.id);
             return Err(Refusal::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));
         }
+
         for member in classic.members.values() {
             let member = Member::upgrade(member, classic, &mut group.topic_sets, &ctx.topics);
             group.insert(member.map_err(refusal)?);
         }
+
         group.measure_record(&ctx.topics);
         if group.writes.record_bytes > MAX_RECORD_BYTES {
             return Err(refusal("its subscriptions are too large"));
         }
+
         group.note_change_of_all();
         Ok(group)
     }
@@ -148,10 +153,12 @@ impl ModernGroup {
         {
             return None;
         }
+
         let mut group = self.hand_over(generation, ctx);
         for (member, subscription) in self.encode_subscriptions() {
             group.add(member.downgrade(&subscription, &ctx.topics));
         }
+
         group.protocol = group.select_protocol();
         group.state = GroupState::Stable;
         group.on_loaded(ctx);
@@ -186,6 +193,7 @@ impl ModernGroup {
             }
             id => id.to_owned(),
         };
+
         self.check_size(&id, instance_id, ctx).map_err(|refusal| refusal.code)?;
         let topics: TopicNames = subscription.topics.iter().map(to_shared_str).collect();
         let as_heartbeat = HeartbeatRequest {
@@ -195,6 +203,7 @@ impl ModernGroup {
             topics: Some(topics.clone()),
             ..HeartbeatRequest::new(self.kind, Default::default(), id.as_str().into(), JOIN_EPOCH)
         };
+
         let known = self.members.get(id.as_str()).and_then(|one| one.classic.as_ref());
         let known_bytes: usize =
             known.iter().flat_map(|one| &one.protocols).map(|name| name.len() + 2).sum();
@@ -206,6 +215,7 @@ impl ModernGroup {
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);
             return Ok(());
         }
+
         let is_new = self.admit(&id, instance_id, ctx);
         let member = self.members.get_mut(id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         member.client_id = request.client_id.as_str().into();
@@ -213,11 +223,13 @@ impl ModernGroup {
         member.rack = subscription.rack_id.as_ref().map(to_shared_str);
         member.session_timeout_ms = request.session_timeout_ms;
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
+
         let protocols: Vec<Arc<str>> =
             request.protocols.iter().map(|(name, _)| name.clone()).collect();
         let protocol = protocols.first().cloned();
         member.classic = Some(Classic { protocols, version });
         member.assignor = None;
+
         let had_pattern = !member.matched_topics.is_empty();
         member.matched_topics = self.topic_sets.share(&TopicNames::new());
         member.pattern = Arc::default();
@@ -231,12 +243,14 @@ impl ModernGroup {
             let why = format!("{} {what}", member.label());
             self.raise_epoch(&why, ctx);
         }
+
         self.reconcile(&id, Some(&to_partitions(&subscription.owned_partitions, &ctx.topics)), ctx);
         self.note_change_of(&id);
         let member = self.members.get_mut(id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         member.session.rebalance_deadline_ms = None;
         member.await_step(ctx);
         member.renew_session(&self.id, ctx);
+
         let reply = JoinReply {
             generation: member.epoch,
             protocol_type: Some(PROTOCOL_TYPE.into()),
@@ -257,10 +271,12 @@ impl ModernGroup {
         if self.kind == GroupKind::Share {
             return Err(inconsistent);
         }
+
         // An empty group becomes classic as soon as its record is committed.
         if self.members.is_empty() || ctx.topics.generation == 0 {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
+
         let policy = ctx.config.migration_policy;
         let others = self.members.values().filter(|one| *one.id != *request.member_id);
         let others: Vec<&Classic> = others.filter_map(|one| one.classic.as_ref()).collect();
@@ -268,6 +284,7 @@ impl ModernGroup {
         for name in others.iter().flat_map(|classic| &classic.protocols) {
             *supporters.entry(name).or_default() += 1;
         }
+
         let is_common = |name: &str| supporters.get(name).copied().unwrap_or(0) == others.len();
         let is_accepted = (policy.allows_upgrade() || policy.allows_downgrade())
             && request.protocol_type == PROTOCOL_TYPE
@@ -312,6 +329,7 @@ impl ModernGroup {
         if request.generation != member.epoch {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
+
         let protocol = match &request.protocol {
             Some(name) => classic.protocols.iter().find(|known| ***known == **name),
             None => classic.protocols.first(),
@@ -321,10 +339,12 @@ impl ModernGroup {
         {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
+
         // A member learns from this reply which partitions it has to give up.
         if member.epoch < self.epoch && member.revoking.is_empty() || metadata.generation == 0 {
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
+
         Ok(SyncReply {
             error: ErrorCode::NONE,
             protocol_type: Some(PROTOCOL_TYPE.into()),
@@ -345,19 +365,23 @@ impl ModernGroup {
             Ok(_) => return ErrorCode::ILLEGAL_GENERATION,
             Err(error) => return error,
         }
+
         if ctx.topics.generation > 0 {
             self.update_targets(ctx);
             self.write_changes(ctx);
         }
+
         let Some(member) = self.members.get_mut(sender.member_id.as_str()) else {
             return ErrorCode::UNKNOWN_MEMBER_ID;
         };
+
         let must_join = member.epoch < self.epoch
             || !member.revoking.is_empty()
             || member.can_get_partitions(&self.owners);
         if must_join {
             member.await_step(ctx);
         }
+
         member.renew_session(&self.id, ctx);
         if must_join { ErrorCode::REBALANCE_IN_PROGRESS } else { ErrorCode::NONE }
     }
@@ -371,6 +395,7 @@ impl ModernGroup {
             }
             instance_id => self.sender(&who.member_id, instance_id).map_err(|refusal| refusal.code),
         };
+
         match member.map(|member| member.id.clone()) {
             Ok(id) => {
                 self.remove(&id, "left", ctx);
@@ -391,6 +416,7 @@ impl Member {
         metadata: &ClusterImage,
     ) -> Result<Self, &'static str> {
         const MALFORMED: &str = "a member's subscription or assignment is malformed";
+
         let protocol = group.protocol.as_deref().unwrap_or_default();
         let (subscription, version) =
             read_subscription(&member.metadata(protocol)).ok_or(MALFORMED)?;
@@ -404,6 +430,7 @@ impl Member {
         {
             return Err("its assignor sends data of its own");
         }
+
         if subscription
             .topics
             .iter()
@@ -411,6 +438,7 @@ impl Member {
         {
             return Err("one of its topics has no id");
         }
+
         let target = to_partitions(&assignment.assigned_partitions, metadata);
         // A cooperative member reads these until it has seen its assignment, and then joins again.
         let owned = to_partitions(&subscription.owned_partitions, metadata);

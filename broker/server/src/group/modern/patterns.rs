@@ -24,6 +24,7 @@ fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, String> {
     let last_line = |text: String| {
         text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
     };
+
     // The parentheses below would complete a pattern such as `a)|(b`.
     syntax::parse_with(pattern, &syntax).map_err(|error| last_line(error.to_string()))?;
     let limits = Regex::config().nfa_size_limit(Some(MAX_AUTOMATON_BYTES)).utf8_empty(false);

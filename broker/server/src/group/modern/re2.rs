@@ -91,6 +91,7 @@ impl<'a> Rest<'a> {
             self.0 = tail;
             return Item::literal(u32::from_str_radix(octal, 8).unwrap_or_default());
         }
+
         match self.take() {
             Some(letter @ ('d' | 'D' | 's' | 'S' | 'w' | 'W')) => {
                 Item::Class(format!("\\{letter}"))

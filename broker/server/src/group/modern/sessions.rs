@@ -85,6 +85,7 @@ impl ModernGroup {
         let Some(member) = self.members.get_mut(id) else {
             return;
         };
+
         let now_ms = ctx.now.mono_ms;
         let duration = |ms: i32| text::format_duration(ms.unsigned_abs().into());
         let what = if member.session.rebalance_deadline_ms.is_some_and(|at_ms| at_ms <= now_ms) {

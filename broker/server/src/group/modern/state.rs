@@ -74,10 +74,12 @@ impl ModernGroup {
         for member in self.members.values().take(MAX_CHECKED_ITEMS) {
             debug_assert!(member.session.last_change <= self.writes.last_change);
         }
+
         for (instance_id, id) in self.static_members.iter().take(MAX_CHECKED_ITEMS) {
             let found = self.members.get(id).and_then(|one| one.instance_id.as_ref());
             debug_assert_eq!(found, Some(instance_id));
         }
+
         if self.kind == GroupKind::Consumer {
             let held = self.members.values().take(MAX_CHECKED_ITEMS).flat_map(Member::held);
             for partition in held.take(MAX_CHECKED_ITEMS) {
@@ -157,6 +159,7 @@ impl ModernGroup {
             let member = self.members.get(member_id);
             return member.ok_or_else(|| unknown_member(&self.id, member_id));
         };
+
         match self.static_member(instance_id) {
             Some(member) if *member.id == *member_id => Ok(member),
             Some(member) => Err(Refusal::new(
@@ -214,12 +217,14 @@ impl ModernGroup {
         } else {
             format!("began a rebalance: {why}")
         };
+
         // An empty group gets no heartbeat that would compute its targets.
         if self.members.is_empty() {
             self.target_epoch = self.epoch;
             self.topics = None;
             self.owners = Owners::default();
         }
+
         ctx.log_step(
             &self.id,
             format!("Bumped group epoch to {} (reason: {why})", self.epoch),
@@ -244,6 +249,7 @@ impl ModernGroup {
         if !is_due && self.topics.as_ref().is_some_and(|(_, seen)| *seen == generation) {
             return;
         }
+
         let mut members: Vec<&Member> = self.members.values().collect();
         // A static member keeps its place in the order when it restarts.
         members.sort_by_key(|one| (one.instance_id.is_none(), one.instance_id.as_ref()));
@@ -259,6 +265,7 @@ impl ModernGroup {
             };
             let is_changed = !targets.iter().eq(current);
             let ids: Vec<Arc<str>> = members.iter().map(|one| one.id.clone()).collect();
+
             // Members may have reached this epoch, so other targets need the next one.
             if is_changed && !is_due {
                 self.raise_epoch("its topics have changed", ctx);
@@ -276,17 +283,20 @@ impl ModernGroup {
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
+
             debug_assert!(
                 self.target_epoch < self.epoch || self.epoch == i32::MAX,
                 "targets do not change within an epoch"
             );
             member.target = target;
+
             if member.is_away() {
                 // It reads nothing, so others need not wait for its return.
                 member.revoke_surplus();
                 member.release_revoked(&mut self.owners);
             }
         }
+
         self.target_epoch = self.epoch;
         self.writes.note_change();
     }
@@ -314,6 +324,7 @@ impl ModernGroup {
         let Some(member) = member.filter(|_| metadata.generation > 0) else {
             return HashSet::new();
         };
+
         let is_foreign = |at: &&TopicPartition| {
             let partition = Partition { topic: metadata.topic_id(&at.topic), index: at.partition };
             !member.assigned.contains_key(&partition) && !member.revoking.contains_key(&partition)
@@ -337,17 +348,21 @@ impl ModernGroup {
         if self.kind == GroupKind::Share {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         }
+
         let sender = &request.member;
         let epoch = request.generation;
+
         // older versions of TxnOffsetCommit name no member
         let is_anonymous = sender.member_id.is_empty() && sender.group_instance_id.is_none();
         if epoch < 0 && (self.members.is_empty() || is_anonymous && request.producer.is_some()) {
             return Ok(());
         }
+
         let member = self.members.get(sender.member_id.as_str());
         if member.is_none() && mutants::is_active(Mutant::AcceptCommitOfRemoved) {
             return Ok(());
         }
+
         let member = member.ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let has_held = |(at, _): &(TopicPartition, _)| {
             let partition =
@@ -355,6 +370,7 @@ impl ModernGroup {
             let since = member.assigned.get(&partition).or_else(|| member.revoking.get(&partition));
             since.is_some_and(|since| *since <= epoch)
         };
+
         if epoch == member.epoch && !member.is_away() {
             Ok(())
         } else if ctx.topics.generation == 0 {
@@ -376,12 +392,14 @@ fn subscribed_topics(members: &[&Member], metadata: &ClusterImage) -> Vec<Topic>
     for (position, member) in members.iter().enumerate() {
         alike.entry(member.subscription_key()).or_default().push(position);
     }
+
     let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for positions in alike.values() {
         for name in members[positions[0]].topics() {
             subscribers.entry(name).or_default().extend(positions);
         }
     }
+
     let topics = subscribers.into_iter().filter_map(|(name, mut subscribers)| {
         subscribers.sort();
         let topic = metadata.topic(name).filter(|topic| !topic.id.is_zero())?;

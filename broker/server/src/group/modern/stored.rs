@@ -72,6 +72,7 @@ impl ModernGroup {
             }
             encode_subscription(topics, to_versioned(&state, STATE_VERSION).ok())
         };
+
         let protocol = match self.kind {
             GroupKind::Share => SHARE_PROTOCOL.into(),
             _ => format!("{CONSUMER_PROTOCOL_PREFIX}{}", self.assignor.name()).into(),
@@ -86,6 +87,7 @@ impl ModernGroup {
             subscription: subscription(one),
             assignment: one.assignment_bytes(0, metadata),
         };
+
         let stored = StoredGroup {
             protocol_type: self.protocol_type().into(),
             generation: self.epoch,
@@ -107,6 +109,7 @@ impl ModernGroup {
     ) -> Option<Self> {
         let protocol = stored.protocol.as_deref();
         let assignor = protocol.and_then(|name| name.strip_prefix(CONSUMER_PROTOCOL_PREFIX));
+
         // Apache's broker writes a group without a protocol when it has dropped the members.
         let is_share = *stored.protocol_type == *SHARE_PROTOCOL_TYPE
             && protocol.is_none_or(|name| name == SHARE_PROTOCOL);
@@ -120,6 +123,7 @@ impl ModernGroup {
         group.changed_at_ms = Some(stored.current_state_timestamp).filter(|at_ms| *at_ms >= 0);
         group.writes.record_bytes =
             id.len() + record_bytes(stored) + changes.iter().map(Bytes::len).sum::<usize>();
+
         let mut names = NameTable::default();
         // A member with an unreadable state is unknown, and joins again.
         let members = stored
@@ -127,11 +131,13 @@ impl ModernGroup {
             .iter()
             .filter_map(|one| Member::restore(one, &mut names, &mut group.topic_sets));
         group.members = members.map(|one| (one.id.clone(), one)).collect();
+
         for bytes in changes {
             if group.apply_changes(bytes, &mut names).is_none() {
                 break;
             }
         }
+
         for member in std::mem::take(&mut group.members).into_values() {
             group.insert(member);
         }
@@ -220,6 +226,7 @@ impl Member {
         } else {
             [names.decode(&state.named_ranges)?, names.decode(&state.matched_ranges)?]
         };
+
         let classic = state.classic.as_ref().map(Classic::restore);
         Some(Self {
             id: stored.member_id.clone(),

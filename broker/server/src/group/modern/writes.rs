@@ -152,6 +152,7 @@ impl ModernGroup {
         if self.writes.journal.take_if(|journal| journal.ends_ms <= now_ms).is_some() {
             self.writes.note_change();
         }
+
         if self.is_stored() || self.writes.in_flight.is_some() {
             return;
         }
@@ -159,6 +160,7 @@ impl ModernGroup {
             let timer = Timer::Write { group: self.id.clone() };
             return ctx.timers.replace(&mut self.writes.pause, self.writes.paused_until_ms, timer);
         }
+
         let (record, bytes) = self.next_changes(ctx).unwrap_or_else(|| self.next_record(ctx));
         self.topic_sets.remove_unused();
         let writes = &mut self.writes;
@@ -175,6 +177,7 @@ impl ModernGroup {
         let changes = journal.written.catch_up(self, self.writes.committed_change)?;
         let bytes = FIXED_CHANGES_BYTES + self.id.len() + changes.len();
         journal.room = journal.room.checked_sub(bytes)?;
+
         let number = journal.count;
         journal.count += 1;
         if number == 0 {
@@ -182,6 +185,7 @@ impl ModernGroup {
             let timer = Timer::Write { group: self.id.clone() };
             ctx.timers.replace(&mut self.writes.journal_timer, journal.ends_ms, timer);
         }
+
         self.writes.journal = Some(journal);
         Some((Record::Changes { group: self.id.clone(), number, changes }, bytes))
     }
@@ -210,6 +214,7 @@ impl ModernGroup {
         let Some((_, change)) = writes.in_flight.take_if(|(id, _)| *id == append) else {
             return;
         };
+
         match result {
             Ok(()) => {
                 writes.committed_change = change;
@@ -226,12 +231,14 @@ impl ModernGroup {
                 // The log may have the failed write or not, so further changes would have no known base.
                 writes.journal = None;
                 writes.paused_until_ms = writes.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
+
                 if !std::mem::replace(&mut writes.has_failed, true) {
                     ctx.log(
                         &self.id,
                         format!("its record could not be stored, and is retried: {error}"),
                     );
                 }
+
                 let error = match commit_error(error) {
                     ErrorCode::INVALID_COMMIT_OFFSET_SIZE => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                     error => error,

@@ -36,6 +36,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
         let why = "Only a ShareFetch opens a share session.";
         return Err(Refusal::new(ErrorCode::INVALID_SHARE_SESSION_EPOCH, why));
     }
+
     let mut acks = Acks::new();
     for topic in request.topics {
         for one in topic.partitions {
@@ -48,6 +49,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
             acks.entry(key).or_default().extend(batches);
         }
     }
+
     let mut acks = PendingAcks::check(call, acks, request.is_renew_ack);
     let session = member.session_request(call, epoch);
     call.broker.shares().with(|state, now_ms| {
@@ -78,6 +80,7 @@ fn response(
             current_leader: LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() },
             ..Default::default()
         };
+
         match responses.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(partition),
             _ => responses.push(TopicResponse {
@@ -87,6 +90,7 @@ fn response(
             }),
         }
     }
+
     let endpoint = |(node_id, (host, port, rack))| NodeEndpoint {
         node_id,
         host,
@@ -94,6 +98,7 @@ fn response(
         rack,
         ..Default::default()
     };
+
     ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms,
         responses,

@@ -121,10 +121,12 @@ impl Acquisition {
         while let Some(mut round) = self.begin_round(call, &denied) {
             // As in Java, errors from the outset do not end the wait. They may last, and the client would spin.
             self.is_urgent &= !is_first;
+
             // the first round does not wait, because the acknowledgements are stored with its records
             let is_quick = is_first || self.is_urgent || !round.without_start.is_empty();
             let until = if is_quick { Instant::now() } else { deadline };
             is_first = false;
+
             let has_chosen = self.choose_starts(call, &round.without_start).await?;
             let found = tokio::select! {
                 biased;
@@ -134,10 +136,12 @@ impl Acquisition {
             };
             let scanned = self.scan_all(call, found, deadline).await?;
             self.acquire(call, scanned);
+
             // The locks of acquired records begin with their write, so the answer waits for no further ones.
             if self.is_urgent || !self.outcome.deliveries.is_empty() {
                 break;
             }
+
             // A partition that has just got its start offset is read once, even after the deadline.
             if Instant::now() >= deadline && !has_chosen {
                 // Only now is a missing group an error: a heartbeat could have created it during the wait.
@@ -148,6 +152,7 @@ impl Acquisition {
                 break;
             }
         }
+
         // A request without any round has not started the write of its acknowledgements yet.
         call.broker.shares().with(|state, now_ms| {
             self.outcome.acks.store(state, now_ms, &self.session);
@@ -170,10 +175,12 @@ impl Acquisition {
                 Err(code) => self.fail(key, code),
             }
         }
+
         self.keys = partitions.iter().map(|led| led.key).collect();
         if partitions.is_empty() {
             return None;
         }
+
         call.broker.shares().with(|state, now_ms| {
             let mut readable = Vec::new();
             let mut without_start = Vec::new();
@@ -190,6 +197,7 @@ impl Acquisition {
                     Position::OverLimit => self.fail(key, ShareLeader::over_limit_refusal()),
                 }
             }
+
             self.keys.retain(|key| !self.outcome.errors.contains_key(key));
             (!self.keys.is_empty()).then(|| Round {
                 readable,
@@ -205,11 +213,13 @@ impl Acquisition {
         if partitions.is_empty() {
             return Ok(false);
         }
+
         // The choice is final, so outdated settings would skip records or deliver aborted ones.
         if let Some(now) = group_configs::read_current_settings(call, &self.session.group).await {
             self.settings.share_auto_offset_reset = now.share_auto_offset_reset;
             self.settings.share_isolation_level = now.share_isolation_level;
         }
+
         let latest = OffsetQuery::Latest(Isolation::HighWatermark);
         let query = match self.settings.share_auto_offset_reset {
             ShareOffsetReset::Latest => latest,
@@ -219,6 +229,7 @@ impl Acquisition {
                 OffsetQuery::At(since.max(0), Isolation::HighWatermark)
             }
         };
+
         // The end counts if no record is new enough. It is read first, so a record that arrives meanwhile is not skipped.
         let ends = list_offsets(call, partitions, latest).await?;
         let starts = list_offsets(call, partitions, query).await?;
@@ -252,6 +263,7 @@ impl Acquisition {
             }
             return Ok(Vec::new());
         }
+
         let limits = self.limits;
         let (isolation, max_bytes) = match self.settings.share_isolation_level {
             ShareIsolationLevel::ReadUncommitted => (Isolation::HighWatermark, limits.max_bytes),
@@ -260,6 +272,7 @@ impl Acquisition {
                 (Isolation::TxnCommitted, max_bytes.max(limits.min_bytes))
             }
         };
+
         let item = |(led, offset): &(Led, i64)| ReadItem {
             partition: led.at.clone(),
             offset: *offset,
@@ -272,6 +285,7 @@ impl Acquisition {
             near: None,
             min_one_batch: true,
         };
+
         let items = partitions.iter().map(item).collect();
         let wait = ReadWait { min_bytes: limits.min_bytes.max(1), max_wait };
         let plans = call.broker.shards().read(items, Some(wait)).await?;
@@ -316,12 +330,14 @@ impl Acquisition {
         if !is_enough && Instant::now() < deadline {
             return Ok(all);
         }
+
         let mut max_records = self.limits.max_records;
         let mut max_bytes = self.limits.max_bytes;
         for one in found {
             if max_records <= 0 || max_bytes == 0 {
                 break;
             }
+
             let Led { key, leader_epoch, .. } = one.led;
             let position = call.broker.shares().with(|state, now_ms| {
                 (state.leader).position(now_ms, &self.session, key, leader_epoch)
@@ -329,10 +345,12 @@ impl Acquisition {
             let Some(Position::At(next_offset)) = position else {
                 continue;
             };
+
             // Other members have released earlier records since the read, or have acquired all of it.
             if !(one.read_offset..one.plan.offsets.high_watermark).contains(&next_offset) {
                 continue;
             }
+
             let limit = ScanLimit {
                 read_offset: one.read_offset,
                 next_offset,
@@ -340,6 +358,7 @@ impl Acquisition {
                 max_bytes,
                 min_one_batch: max_bytes == self.limits.max_bytes,
             };
+
             match scan_plan(&one.plan, limit).await? {
                 Ok(scanned) => {
                     max_records -= scanned.record_count;
@@ -375,6 +394,7 @@ impl Acquisition {
                     taken.push((one, acquired, bytes, ticket, state.await_ticket(ticket)));
                 }
             }
+
             let sizes = taken.iter().map(|(_, _, at, ..)| (at.end - at.start) as usize);
             if !taken.is_empty() && !call.charge_fetch(|| sizes.sum()) {
                 self.is_urgent = true;
@@ -382,9 +402,11 @@ impl Acquisition {
                     state.leader.cancel(now_ms, session, ticket);
                 }
             }
+
             self.outcome.acks.store(state, now_ms, session);
             taken
         });
+
         let mut copyable = MAX_COPIED_BYTES;
         for (one, acquired, bytes, _, confirmation) in taken {
             let Some(file) = one.plan.file else { continue };
@@ -400,6 +422,7 @@ impl Acquisition {
                     Records::Region(Region { file, position, len, in_memory: one.plan.in_memory })
                 }
             };
+
             self.outcome.deliveries.push(Delivery {
                 key: one.led.key,
                 at: one.led.at,
@@ -438,6 +461,7 @@ async fn scan_plan(plan: &ReadPlan, limit: ScanLimit) -> Result<io::Result<Scann
     let (Err(_), Some(file)) = (&cached, plan.file.clone()) else {
         return Ok(cached);
     };
+
     let plan = plan.clone();
     let scan = move || scan(&plan, limit, |position, len| read_at(&file, position, len));
     let scanned = tokio::task::spawn_blocking(scan).await;

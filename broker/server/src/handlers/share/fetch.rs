@@ -34,6 +34,7 @@ pub(in crate::handlers) fn handle(call: Call, request: ShareFetchRequest) -> Han
     if error_code != ErrorCode::SHARE_SESSION_LIMIT_REACHED {
         return call.answer_now(&response);
     }
+
     // clients retry this error without a pause
     Handled::pending(async move {
         tokio::time::sleep(limits.max_wait).await;
@@ -71,6 +72,7 @@ fn begin(
     if !(0..=RECORD_LIMIT_MODE).contains(&request.share_acquire_mode) {
         return invalid("The acquire mode is unknown.");
     }
+
     let key = |topic_id, partition| PartitionKey { topic_id, partition };
     let mut named = Vec::new();
     let mut forgotten = Vec::new();
@@ -88,13 +90,16 @@ fn begin(
             }
         }
     }
+
     for topic in &request.forgotten_topics_data {
         forgotten.extend(topic.partitions.iter().map(|at| key(topic.topic_id, *at)));
     }
+
     let epoch = request.share_session_epoch;
     if epoch == OPENING_EPOCH && !acks.is_empty() {
         return invalid("The first request of a share session has no acknowledgements.");
     }
+
     let mut acks = PendingAcks::check(call, acks, request.is_renew_ack);
     let session = SessionRequest {
         added: &named,
@@ -122,18 +127,22 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
     let Ok(outcome) = acquisition.run(&call).await else {
         return Answer::Close;
     };
+
     let mut partitions = Partitions::default();
     for key in named {
         partitions.entry(key);
     }
+
     for (key, refusal) in outcome.errors {
         let data = partitions.entry(key);
         (data.error_code, data.error_message) = to_wire_error(Err(refusal));
     }
+
     for (key, outcome) in outcome.acks.outcomes().await {
         let data = partitions.entry(key);
         (data.acknowledge_error_code, data.acknowledge_error_message) = to_wire_error(outcome);
     }
+
     for delivery in outcome.deliveries {
         // after a failure the records are available again, and the next fetch waits for the coordinator
         if await_confirmation(delivery.confirmation).await.is_ok() {
@@ -150,6 +159,7 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
             data.acquired_records = delivery.acquired.iter().map(to_wire_range).collect();
         }
     }
+
     call.answer(&ShareFetchResponse {
         acquisition_lock_timeout_ms,
         ..partitions.into_response(&call)
@@ -188,6 +198,7 @@ impl Partitions {
                 data.current_leader =
                     LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() };
             }
+
             match responses.last_mut() {
                 Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(data),
                 _ => responses.push(TopicResponse {
@@ -197,6 +208,7 @@ impl Partitions {
                 }),
             }
         }
+
         let endpoint = |(node_id, (host, port, rack))| NodeEndpoint {
             node_id,
             host,
@@ -204,6 +216,7 @@ impl Partitions {
             rack,
             ..Default::default()
         };
+
         ShareFetchResponse {
             responses,
             node_endpoints: hints.0.into_iter().map(endpoint).collect(),

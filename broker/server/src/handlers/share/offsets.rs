@@ -65,6 +65,7 @@ pub(in crate::handlers) fn describe(
             ..Default::default()
         }
     };
+
     let groups = unique_by(&request.groups, |group| &group.group_id);
     let mut response = DescribeShareGroupOffsetsResponse {
         groups: groups.map(describe_one).collect(),
@@ -73,6 +74,7 @@ pub(in crate::handlers) fn describe(
     if call.api_version == 0 {
         return call.answer_now(&response);
     }
+
     Handled::pending(async move {
         let wanted = started_partitions(&mut response).map(|(at, _)| at);
         let wanted = wanted.collect();
@@ -106,6 +108,7 @@ fn describe_group(
     if !call.authorize(Operation::Describe, ResourceType::Group, &asked.group_id) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
     }
+
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let states = groups.with_machine(|coordinator, _| {
         coordinator.describe_share_states(&asked.group_id, |name| image.topic_id(name))
@@ -117,6 +120,7 @@ fn describe_group(
         let partitions = wanted.entry(topic.topic_name.clone()).or_default();
         partitions.extend(&topic.partitions);
     }
+
     if asked.topics.is_none() {
         for at in states.keys() {
             let partitions = wanted.entry((&*at.topic).into()).or_default();
@@ -127,6 +131,7 @@ fn describe_group(
                 && call.may_list(Operation::Describe, ResourceType::Topic, name)
         });
     }
+
     let denied = call.denied_names(Operation::Describe, ResourceType::Topic, wanted.keys());
     let absent = (LeaderEpoch(0), ShareState::WITHOUT_START);
     let topic = |(name, partitions): (&Str, &BTreeSet<i32>)| {
@@ -150,6 +155,7 @@ fn describe_group(
                 ..Default::default()
             }
         };
+
         describe::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(image, name, is_denied),
@@ -174,6 +180,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     if !call.authorize(Operation::Read, ResourceType::Group, &group) {
         return call.answer_now(&refusal(ErrorCode::GROUP_AUTHORIZATION_FAILED, None));
     }
+
     // the request may create the group
     if let Some(why) = call.broker.refusal_of(GroupProtocol::Share) {
         let why = Some(why.as_str().into());
@@ -182,6 +189,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&refusal(ErrorCode::COORDINATOR_NOT_AVAILABLE, None));
     };
+
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.topic_name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
@@ -200,12 +208,14 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
                     ErrorCode::NONE
                 }
             };
+
             alter::ResponsePartition {
                 partition_index: one.partition_index,
                 error_code,
                 ..Default::default()
             }
         };
+
         response.responses.push(alter::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(&image, name, denied.contains(name)),
@@ -213,6 +223,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
             ..Default::default()
         });
     }
+
     let offsets: Vec<_> = offsets.into_iter().map(|(at, (id, start))| (at, id, start)).collect();
     let count = (MAX_RESET_BYTES / (RESET_RECORD_BYTES + group.len())).max(1);
     // a request without a valid partition still learns the errors of its group
@@ -224,6 +235,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
         })
     };
     let replies: Vec<_> = parts.map(submit).collect();
+
     Handled::pending(async move {
         for reply in replies {
             let code = reply_code(await_reply(&call, OFFSETS_TOPIC, reply).await);
@@ -248,6 +260,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&refusal(ErrorCode::COORDINATOR_NOT_AVAILABLE, &group));
     };
+
     let topics = unique_by(&request.topics, |topic| &topic.topic_name);
     let names: Vec<&Str> = topics.map(|topic| &topic.topic_name).collect();
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names.iter().copied());
@@ -259,6 +272,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
     });
     let image = call.broker.metadata.load_full();
     let mut had_offsets = had_offsets.into_iter();
+
     let topic = |name: &Str| {
         let is_denied = denied.contains(name);
         let (error_code, message) = if is_denied {
@@ -270,6 +284,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
             let why = exists.then_some("There is no offset information to delete.");
             (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
         };
+
         delete::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(&image, name, is_denied),
@@ -278,6 +293,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
             ..Default::default()
         }
     };
+
     let response = DeleteShareGroupOffsetsResponse {
         responses: names.into_iter().map(topic).collect(),
         ..Default::default()

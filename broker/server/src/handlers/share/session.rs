@@ -94,11 +94,13 @@ pub(super) fn check_led(
     if denied.contains(name) {
         return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     }
+
     let known = image.partition(name, key.partition);
     let known = known.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     if known.leader != call.broker.id || !call.broker.may_lead(name, known) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
+
     call.note_topic(Direction::Read, name);
     let at = TopicPartition::new(name, key.partition);
     Ok((at, LeaderEpoch(known.leader_epoch)))

@@ -41,6 +41,7 @@ fn read_response(
         delivery_count,
         ..Default::default()
     };
+
     let partition = |(asked, result): (&read::PartitionData, Result<OpenedState, _>)| match result {
         Ok(found) => read::PartitionResult {
             partition: asked.partition,
@@ -56,6 +57,7 @@ fn read_response(
             ..Default::default()
         },
     };
+
     let topic = |topic: &read::ReadStateData| read::ReadStateResult {
         topic_id: topic.topic_id,
         partitions: (topic.partitions.iter().zip(&mut results).map(partition)).collect(),
@@ -81,12 +83,14 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
                 let results = std::iter::repeat(Err(ErrorCode::INVALID_REQUEST));
                 return call.answer_now(&write_response(&request, results, Some(&why.into())));
             };
+
             let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition };
             let state_epoch = one.state_epoch;
             let new = OpenedState { state_epoch, state };
             states.push((key, LeaderEpoch(one.leader_epoch), new));
         }
     }
+
     let results = write_local(&call.broker, &request.group_id, states);
     Handled::pending(async move {
         let results = results.await.into_iter();
@@ -106,6 +110,7 @@ fn write_response(
             error_message: message.cloned(),
             ..Default::default()
         };
+
     let topic = |topic: &write::WriteStateData| write::WriteStateResult {
         topic_id: topic.topic_id,
         partitions: (topic.partitions.iter().zip(&mut results).map(partition)).collect(),

@@ -109,6 +109,7 @@ impl<'a> MetricsBuilder<'a> {
                 value,
             );
         }
+
         self.add_sample(name, "_count", MetricType::Counter, to_f64(count));
         self.add_sample(name, "_sum", MetricType::Counter, values.sum);
         self.with_named_bean(name, &|bean| {
@@ -167,12 +168,14 @@ impl<'a> MetricsBuilder<'a> {
         if !self.is_for_own_port() {
             return;
         }
+
         let parts = [name.group.0, "_", name.group.1, "_", name.name, suffix].concat();
         let place = *self.places.entry(parts).or_insert_with_key(|parts| {
             let own = parts.to_lowercase().replace(['.', '-'], "_");
             self.families.push(MetricFamily::with_metrics(&own, name.help, kind, Vec::new()));
             self.families.len() - 1
         });
+
         let mut metric = match kind {
             MetricType::Counter => Metric::counter(value),
             _ => Metric::gauge(value),

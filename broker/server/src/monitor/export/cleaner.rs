@@ -68,6 +68,7 @@ pub(super) fn export_cleaner<'a>(
     ] {
         out.add_value(group.named(name, help), value as i64);
     }
+
     for dir in dirs {
         let (partitions, bytes) = cleaner.uncleanable.get(dir).copied().unwrap_or_default();
         let quoted = quote_dir(dir);
@@ -89,6 +90,7 @@ pub(super) fn export_cleaner<'a>(
             );
         }
     }
+
     out.add_meter(
         THROTTLER.named("cleaner-io", "Bytes that compaction has read and written"),
         cleaner.io_bytes,

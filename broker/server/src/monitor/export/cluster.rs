@@ -25,12 +25,14 @@ pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
     if !broker.is_controller() {
         return;
     }
+
     let image = broker.metadata.load_full();
     out.add_gauge(
         "kafka_brokers",
         "Live brokers. Only the controller reports it",
         count_of(image.nodes.len()),
     );
+
     let mut topics: Vec<_> = image.topics.values().collect();
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let counts = topics.iter().map(|topic| {
@@ -63,6 +65,7 @@ pub(super) fn export_partitions(
             offsets: Some((values.start, values.high_watermark)),
         })
     });
+
     let mut all: Vec<PartitionMetrics<'_>> = led.collect();
     if broker.is_controller() {
         all.extend(leaderless_partitions(&image));
@@ -109,6 +112,7 @@ fn export_partition_gauges(all: &[PartitionMetrics<'_>], out: &mut MetricsBuilde
             Some(f64::from(u8::from(Some(p.leader) == p.preferred)))
         }),
     ];
+
     for (name, help, value) in families {
         let metrics = all
             .iter()

@@ -31,6 +31,7 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
         ),
         meters.state(),
     );
+
     for (name, latency) in meters.times() {
         let name = format!("{name}RateAndTimeMs");
         out.add_timer(
@@ -38,6 +39,7 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
             latency,
         );
     }
+
     out.add_latency(
         CONTROLLER_EVENT_MANAGER
             .named("EventQueueTimeMs", "Milliseconds that events waited for the controller"),
@@ -50,6 +52,7 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
         ),
         meters.unclean_elections.get(),
     );
+
     let asked = if broker.is_controller() {
         query_controller(broker).await
     } else {
@@ -58,6 +61,7 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
     let Some(values) = asked else {
         return;
     };
+
     export_deletions(&values, out);
     export_queues(&values, out);
 }
@@ -95,6 +99,7 @@ fn export_cluster(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     ] {
         out.add_value(KAFKA_CONTROLLER.named(name, help), value);
     }
+
     out.add_value(
         METADATA_LOADER
             .named("CurrentControllerId", "Id of the controller; -1 while there is none"),
@@ -126,11 +131,13 @@ fn export_queues(values: &ControllerMetrics, out: &mut MetricsBuilder<'_>) {
         CONTROLLER_EVENT_MANAGER.named("EventQueueSize", "Events that wait for the controller"),
         values.events,
     );
+
     let queue = CONTROLLER_CHANNEL_MANAGER
         .named("QueueSize", "Requests of the controller that wait for a broker");
     for (broker, waiting) in &values.channels {
         out.add_value(queue.tagged(&[("broker-id", &broker.to_string())]), *waiting);
     }
+
     out.add_value(
         CONTROLLER_CHANNEL_MANAGER
             .named("TotalQueueSize", "Requests of the controller that wait for brokers"),

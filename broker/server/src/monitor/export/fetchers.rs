@@ -25,6 +25,7 @@ pub(super) async fn export_fetchers(broker: &Broker, out: &mut MetricsBuilder<'_
             );
         }
     }
+
     let all = reports.iter().flat_map(|(_, report)| &report.lags);
     let most = all.map(|(_, behind)| *behind).max().unwrap_or(0);
     let slowest = reports.iter().map(|(_, report)| report.rate);

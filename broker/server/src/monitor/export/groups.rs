@@ -22,6 +22,7 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
     let mut lag_sums = Vec::new();
     let mut room = MAX_DETAILED_PARTITIONS;
     let mut summed = 0;
+
     for group in all {
         let count: usize = group.topics.values().map(Vec::len).sum();
         let is_detailed = count <= room;
@@ -30,6 +31,7 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
         } else {
             summed += 1;
         }
+
         let of_group = |value| Metric::gauge(value).with_label("consumergroup", &group.group_id);
         members.push(of_group(count_of(group.members)));
         for (topic, partitions) in &group.topics {
@@ -41,6 +43,7 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
                     of_topic(offset_as_f64(value))
                         .with_label("partition", &one.partition.to_string())
                 };
+
                 // -1 as Kafka Exporter has it: no offset is committed
                 let lag = match (one.committed, one.end) {
                     (None, _) => Some(-1),
@@ -51,9 +54,11 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
                     offsets.push(of_partition(one.committed.unwrap_or(-1)));
                     lags.extend(lag.map(of_partition));
                 }
+
                 offset_sum += one.committed.unwrap_or(0);
                 lag_sum += lag.unwrap_or(0).max(0);
             }
+
             offset_sums.push(of_topic(offset_as_f64(offset_sum)));
             // the sum of a part would look like progress
             let is_whole = |one: &crate::monitor::lag::PartitionLag| {
@@ -64,6 +69,7 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
             }
         }
     }
+
     let omitted = all.iter().filter(|group| group.is_omitted).count();
     let total = |count| vec![Metric::gauge(count_of(count))];
     for (name, help, metrics) in [

@@ -26,11 +26,13 @@ pub(super) fn export_network(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         REQUEST_CHANNEL.named("RequestQueueSize", help),
         broker.shards().queued_commands(),
     );
+
     let unsent = broker.metrics.connections.unsent_answers();
     out.add_value(
         REQUEST_CHANNEL.named("ResponseQueueSize", "Answers that wait for sockets"),
         unsent,
     );
+
     if let Some((size, used)) = broker.metrics.listeners.memory() {
         out.add_value(
             SOCKET_SERVER.named(
@@ -107,6 +109,7 @@ fn export_certificates(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         let help = "Whole days until the certificate of a listener expires";
         out.add_gauges("kafka_server_tls_certificate_days_left", help, days);
     }
+
     if let Some((days, _)) = broker.metrics.listeners.client_days_left().into_iter().min() {
         let help = "Whole days until the first certificate of a client expires";
         let days = vec![Metric::gauge(days as f64)];
@@ -130,6 +133,7 @@ fn export_threads(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             average(&idle),
         );
     }
+
     let handlers = broker.metrics.handlers.idle_ratios();
     if !handlers.is_empty() {
         out.add_gauge(
@@ -138,6 +142,7 @@ fn export_threads(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             average(&handlers),
         );
     }
+
     if let Some(idle) = broker.metrics.handlers.idle_time() {
         let help = "Nanoseconds that the threads of the logs idled, on average";
         out.add_time_share(
@@ -146,6 +151,7 @@ fn export_threads(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             broker.metrics.handlers.age(),
         );
     }
+
     let name =
         PROCESSOR.named("IdlePercent", "Share of its time that a network thread idles, 0 to 1");
     for (at, share) in idle.iter().enumerate() {

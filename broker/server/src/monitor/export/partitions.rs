@@ -45,6 +45,7 @@ pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBui
         LOG_FLUSH_STATS.named("LogFlushRateAndTimeMs", "Milliseconds of fsyncs of logs"),
         broker.shards().flush_times(),
     );
+
     let mut hosted = broker.replicas.hosted_partitions();
     hosted.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     let longest_ms = i64::from(broker.config().transaction_max_timeout_ms) + LATE_MS;
@@ -66,15 +67,18 @@ pub(super) async fn export_partitions(broker: &Arc<Broker>, out: &mut MetricsBui
             in_sync: hosted.isr_status(),
         }
     });
+
     // Counts without the logs of a broker that stops would look healthy.
     let Ok(found) = asked.await else {
         return;
     };
+
     let known: Vec<_> =
         hosted.iter().zip(found).filter_map(|(at, values)| Some((at, values?))).collect();
     for (at, values) in &known {
         export_partition(at, values, out);
     }
+
     export_directories(broker, out).await;
     export_replicas(broker, &hosted, &known, out);
     if out.is_for_own_port() {
@@ -90,10 +94,12 @@ async fn export_directories(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         LOG_MANAGER.named("OfflineLogDirectoryCount", "Log directories that have failed"),
         offline,
     );
+
     let name = LOG_MANAGER.named("LogDirectoryOffline", "1: the log directory has failed");
     for (dir, failed) in &dirs {
         out.add_value(name.tagged(&[("logDirectory", &quote_dir(dir))]), u8::from(*failed));
     }
+
     if out.is_for_own_port() {
         export_disk_space(broker, out).await;
     }
@@ -138,6 +144,7 @@ fn export_partition(at: &TopicPartition, log: &LogMetrics, out: &mut MetricsBuil
     ] {
         out.add_value(LOG.named(name, help).tagged(&tags), value);
     }
+
     let (replicas, in_sync) = log.in_sync.map_or((0, 0), |led| (led.replicas, led.in_sync));
     let flag = |is: fn(&InSync) -> bool| u64::from(log.in_sync.as_ref().is_some_and(is));
     for (name, help, value) in [
@@ -217,6 +224,7 @@ fn export_replicas(
     ] {
         out.add_value(REPLICA_MANAGER.named(name, help), value);
     }
+
     let isr = &broker.metrics.isr;
     for (name, help, counter) in [
         ("IsrShrinksPerSec", "Replicas taken out of ISRs here", &isr.shrinks),

@@ -51,6 +51,7 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     if !broker.quotas.are_set() {
         return;
     }
+
     let now_ms = broker.uptime_ms();
     let (all, evicted) = broker.quotas.with_usage(|usage| (usage.metrics(now_ms), usage.evicted()));
     let help = "Clients whose use of a quota was forgotten early, because there were too many";
@@ -60,6 +61,7 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         MetricType::Counter,
         to_f64(evicted),
     );
+
     let max_bytes = if out.is_for_own_port() { usize::MAX } else { MAX_BEAN_ID_BYTES };
     for usage in all.iter().filter(|usage| usage.client.len() <= max_bytes) {
         let kind = format!("{:?}", usage.kind);
@@ -71,6 +73,7 @@ pub(super) fn export_quotas(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             out.with_bean(&kind, &[("user", &user), ("client-id", &usage.client)], &|bean| {
                 bean.add(name, value);
             });
+
             if !value.is_nan() {
                 out.add_sample(
                     QUOTA.named(name, help).tagged(&labels),

@@ -33,6 +33,7 @@ pub(super) fn export_requests(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             out.add_histogram(part.tagged(&[request]), api.count, &api.parts[at]);
         }
     }
+
     let errors =
         REQUEST_METRICS.named("ErrorsPerSec", "Error codes in answers, NONE included, by API");
     for (request, code, count) in broker.metrics.requests.error_counts() {

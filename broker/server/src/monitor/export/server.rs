@@ -22,6 +22,7 @@ pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let metrics = &broker.metrics;
     out.add_value(KAFKA_SERVER.named("BrokerState", "State of the broker: 1 starting, 3 running, 6 handing its leaderships over, 7 stopping"), metrics.state.get());
     out.add_value(KAFKA_SERVER.named("ClusterId", "Id of the cluster"), &*broker.cluster_id);
+
     if let Some(io) = proto_runtime::metrics::process::disk_io() {
         out.add_value(
             KAFKA_SERVER.named("linux-disk-read-bytes", "Bytes that this process read from disks"),
@@ -32,6 +33,7 @@ pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             io.written,
         );
     }
+
     export_session(broker, out);
     export_purgatory(broker, out);
     out.add_meter(
@@ -48,6 +50,7 @@ pub(super) fn export_server(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         ),
         &metrics.verification.times,
     );
+
     let sessions = broker.fetch_sessions.metrics();
     out.add_value(
         FETCH_SESSION_CACHE.named("NumIncrementalFetchSessions", "Fetch sessions that are kept"),
@@ -87,6 +90,7 @@ fn export_session(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     ] {
         out.add_meter(SESSION_EXPIRE_LISTENER.named(name, help), counter.get());
     }
+
     if let Some(latency) = broker.metrics.zookeeper_latency.get() {
         out.add_latency(
             ZOOKEEPER_CLIENT_METRICS
@@ -116,6 +120,7 @@ fn export_purgatory(broker: &Broker, out: &mut MetricsBuilder<'_>) {
             );
         }
     }
+
     let expires = DELAYED_FETCH_METRICS.named("ExpiresPerSec", "Fetches whose wait has expired");
     out.add_meter(expires.tagged(&[("fetcherType", "consumer")]), waiting.fetch_expires.get());
 }
@@ -179,6 +184,7 @@ pub(super) fn export_topics(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     for (name, help, value) in OF_ALL.iter().chain(METERS) {
         out.add_meter(BROKER_TOPIC_METRICS.named(name, help), value(stats.all()));
     }
+
     for (topic, meters) in stats.topics() {
         for (name, help, value) in METERS {
             out.add_meter(
@@ -193,6 +199,7 @@ pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let Some(groups) = broker.groups.get() else {
         return;
     };
+
     let (all, offsets) = groups.with_machine(|coordinator, _| {
         let (_, all) = coordinator.list(&[]);
         (all, coordinator.offset_count())
@@ -204,6 +211,7 @@ pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     for group in &all {
         *states.entry(group.state).or_default() += 1;
     }
+
     out.add_value(
         GROUP_METADATA_MANAGER.named("NumGroups", "Groups that this broker coordinates"),
         all.len(),
@@ -212,6 +220,7 @@ pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder<'_>) {
         GROUP_METADATA_MANAGER.named("NumOffsets", "Offsets that groups here have committed"),
         offsets,
     );
+
     for (state, count) in states {
         let name = format!("NumGroups{state}");
         let help = format!("Groups in the state {state}");

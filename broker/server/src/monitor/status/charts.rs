@@ -44,6 +44,7 @@ impl Charts {
             Subject::Group(name) => Inquiry::GroupCurves(name.clone()),
             _ => return,
         };
+
         let (up, absent): (Vec<i32>, Vec<i32>) = ids.iter().partition(|id| is_up(cluster, **id));
         let fetch = async {
             let replies = peers::inquire(asker, up, &inquiry).await.into_iter();
@@ -77,6 +78,7 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
         };
         ["in", "out"].into_iter().zip(measures).filter_map(line).collect()
     };
+
     // A group whose coordinator has moved has a part of its curve on each broker.
     let lags = curves::highest(merged(Measure::Lag, f32::max), MAX_LINES).into_iter();
     let mut disks: Vec<_> = of(Measure::FreeDisk).collect();
@@ -86,6 +88,7 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
         disks.sort_by_key(|(_, curve)| current(curve));
         disks.truncate(MAX_LINES);
     }
+
     let charts: [(_, _, Vec<_>); 4] = [
         ("Records per second", Unit::Count, traffic([Measure::RecordsIn, Measure::RecordsOut])),
         ("Bytes per second", Unit::Bytes, traffic([Measure::BytesIn, Measure::BytesOut])),
@@ -99,9 +102,11 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
                 .collect(),
         ),
     ];
+
     for (title, unit, lines) in charts {
         page.add_chart(Chart { title, unit, lines });
     }
+
     let missing = all.iter().filter(|(_, curves)| curves.is_none());
     let names = format_first_names(missing.map(|(id, _)| format!("broker {id}")));
     if !names.is_empty() && !page.charts.is_empty() {

@@ -30,12 +30,14 @@ async fn fetch_list(asker: &Asker, cluster: &Cluster, may_read: bool) -> ClientL
     for id in cluster.brokers.keys() {
         asked.push(fetch_report(asker, cluster, *id));
     }
+
     let mut reports = join_bounded(asked).await;
     // Another broker may have an authorizer before this one.
     let is_hidden = !may_read || reports.iter().flatten().any(|report| report.has_authorizer);
     if is_hidden {
         reports.iter_mut().flatten().for_each(Report::hide_users_and_topics);
     }
+
     let mut list = ClientList::merge(cluster.brokers.keys().copied().zip(reports).collect());
     list.notes.extend(is_hidden.then(|| HIDDEN_NOTE.to_owned()));
     list

@@ -62,6 +62,7 @@ impl Asker {
                 by_leader.entry(state.leader).or_default().push(at.clone());
             }
         }
+
         let mut answers = JoinSet::new();
         for (leader, partitions) in by_leader {
             let this = self.clone();
@@ -72,6 +73,7 @@ impl Asker {
                 )
             }));
         }
+
         let answers = answers.join_all().await.into_iter();
         answers.flatten().flatten().flatten().collect()
     }
@@ -105,9 +107,11 @@ impl Memberships {
                 one.since_ms = now_ms;
             }
         }
+
         if known.len() > image.nodes.len() + MAX_FORMER_BROKERS {
             known.retain(|_, one| one.state == BrokerState::Up);
         }
+
         let config = broker.config();
         for (id, node) in &image.nodes {
             let one = known.entry(*id).or_default();
@@ -129,10 +133,12 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
         let asker = asker.clone();
         answers.spawn(async move { (id, timeout(ANSWER_TIMEOUT, log_dirs(&asker, id)).await) });
     }
+
     let mut ports = JoinSet::new();
     for (id, (host, port)) in former_addresses(&cluster) {
         ports.spawn(async move { (id, check_port(&host, port).await) });
     }
+
     let _ = timeout(ANSWER_TIMEOUT, add_change_times(&asker.broker, &mut cluster)).await;
     for (id, answer) in answers.join_all().await {
         let answer = answer.unwrap_or(Err(None));
@@ -146,6 +152,7 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
             broker.since_ms = None;
         }
     }
+
     for (id, port) in ports.join_all().await {
         cluster.brokers.entry(id).or_default().port = port;
     }
@@ -183,13 +190,16 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
             in_sync: one.isr.clone(),
             ..Partition::default()
         });
+
         let min_in_sync = broker.topic_config(&topic.name).min_insync_replicas;
         let described =
             Topic { min_in_sync: min_in_sync.try_into().ok(), partitions: partitions.collect() };
         cluster.topics.insert(topic.name.to_string(), described);
     }
+
     cluster.add_missing_brokers();
     memberships.record_image(broker, &broker.metadata.load());
+
     // A broker that has left and has no replicas was removed on purpose.
     for (id, known) in memberships.lock().iter() {
         if known.state == BrokerState::Up || cluster.brokers.contains_key(id) {
@@ -231,6 +241,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
             }
         }
     }
+
     let space = u64::try_from(dir.usable_bytes).ok().zip(dir.total_bytes.try_into().ok());
     LogDir {
         path: dir.log_dir.to_string(),
@@ -248,12 +259,14 @@ async fn add_change_times(broker: &Broker, cluster: &mut Cluster) {
     let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
         return;
     };
+
     let mut troubled = Vec::new();
     for (name, topic) in &cluster.topics {
         for (at, partition) in topic.partitions.iter().enumerate() {
             troubled.push((topic.health(partition), name, at));
         }
     }
+
     troubled.retain(|(health, ..)| *health != Health::InSync);
     troubled.sort_by_key(|(health, ..)| std::cmp::Reverse(*health));
     troubled.truncate(MAX_DATED_PARTITIONS);

@@ -100,6 +100,7 @@ impl Groups {
                 (groups, is_whole == Ok(Some(true)))
             });
         }
+
         let answers = answers.join_all().await;
         let is_partial = answers.iter().any(|(_, is_whole)| !is_whole);
         let all: Vec<Group> = answers.into_iter().flat_map(|(groups, _)| groups).collect();
@@ -127,6 +128,7 @@ impl Groups {
         let mut groups: Vec<_> =
             groups.map(|group| (group.lag(&self.ends, topic), group)).collect();
         groups.sort_by_key(|&(lag, group)| (Reverse(lag), group.described.group_id.as_str()));
+
         let row = |at: usize| {
             let (lag, group) = groups[at];
             let name = group.described.group_id.to_string();
@@ -139,11 +141,13 @@ impl Groups {
                 group.type_cell(),
             ]
         };
+
         let columns = &["Group", "State", "Members", "Lag", "Coordinator", "Type"];
         page.add(Table::new(query, ("groups", "Groups"), columns, groups.len(), &row));
         if topic.is_none() {
             page.facts.push(("Groups", Cell::count(groups.len())));
         }
+
         if self.is_partial {
             page.notes.push(
                 "Some groups or lags are missing: a broker has not described all of its groups."
@@ -165,6 +169,7 @@ async fn describe(
     let mut listed = connection.list_groups(&[], &[]).await.ok()?;
     // The limits cut the groups without members first.
     listed.groups.sort_by_key(|group| matches!(group.group_state.as_str(), "Empty" | "Dead"));
+
     let names = match name {
         Some(name) => vec![name],
         None => {
@@ -172,9 +177,11 @@ async fn describe(
             listed.groups.iter().take(MAX_GROUPS).map(|group| group.group_id.clone()).collect()
         }
     };
+
     if names.is_empty() {
         return Some(is_whole);
     }
+
     for described in connection.describe_groups(names).await.ok()? {
         if described.error_code.is_some() {
             is_whole = false;
@@ -188,6 +195,7 @@ async fn describe(
             });
         }
     }
+
     // Brokers before Kafka 2.6 list no states.
     groups.sort_by_key(|group| group.described.members.is_empty());
     let mut count = 0;
@@ -233,6 +241,7 @@ pub(super) async fn group_page(
         };
         return Page::missing(title, note);
     };
+
     let members = &group.described.members;
     let mut owners = BTreeMap::new();
     let mut counts = vec![None; members.len()];
@@ -242,6 +251,7 @@ pub(super) async fn group_page(
                 from_versioned_or_later::<ConsumerProtocolAssignment>(&member.member_assignment);
             let topics = assignment.map(|read| read.assigned_partitions).unwrap_or_default();
             *count = Some(topics.iter().map(|topic| topic.partitions.len()).sum::<usize>());
+
             for topic in &topics {
                 // Clients write the assignment: only partitions that exist get a row.
                 let known = cluster
@@ -256,10 +266,12 @@ pub(super) async fn group_page(
             }
         }
     }
+
     let mut page = Page::titled(title);
     if found.is_partial {
         page.notes.push("The coordinator has not returned the offsets of this group.".to_owned());
     }
+
     page.facts = vec![
         ("State", group.state_cell()),
         ("Lag", Cell::number(group.lag(ends, None))),
@@ -267,6 +279,7 @@ pub(super) async fn group_page(
         ("Coordinator", Cell::broker(group.coordinator)),
         ("Type", group.type_cell()),
     ];
+
     let row = |at: usize| {
         let member = &members[at];
         vec![
@@ -277,6 +290,7 @@ pub(super) async fn group_page(
             Cell::Code(member.member_id.to_string()),
         ]
     };
+
     let columns = &["Client", "Host", "Partitions", "Instance", "Member id"];
     page.add(Table::new(query, ("members", "Members"), columns, members.len(), &row));
     let partitions: BTreeSet<&TopicPartition> =
@@ -293,6 +307,7 @@ pub(super) async fn group_page(
             owners.get(at).map_or(Cell::Unknown, |member| Cell::text(&member.client_id)),
         ]
     };
+
     let columns = &["Topic", "Partition", "Committed", "End offset", "Lag", "Client"];
     page.add(Table::new(query, ("partitions", "Partitions"), columns, partitions.len(), &row));
     page

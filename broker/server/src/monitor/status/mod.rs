@@ -74,6 +74,7 @@ impl StatusPage {
             is_https: false,
             client_ports: servers.iter().map(|server| server.port).collect(),
         };
+
         let access = ("metrics.http.status", inquiry::audience(broker));
         Self {
             site: Site::new(
@@ -166,6 +167,7 @@ impl StatusPage {
             }
             _ => self.topic_page(query, name).await,
         };
+
         if !page.is_missing {
             page.tabs = vec![
                 ("State", Subject::Topic(name.to_owned()).href()),
@@ -189,6 +191,7 @@ impl StatusPage {
             _ => return,
         };
         let mut answer = Answer::clone(&*reasons.answer(&question).await);
+
         // The tables have the leaders and replicas already.
         answer.notes.retain(|note| !matches!(note.kind, NoteKind::Leader | NoteKind::Topic));
         events::add_answer(query, page, &answer);
@@ -221,11 +224,13 @@ impl StatusPage {
             let sentence = "This broker has no connection to ZooKeeper: its view of the cluster may be outdated.";
             page.findings.push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
         }
+
         cluster.add_brokers(query, &servers, &mut page);
         page.findings.extend(servers.iter().filter_map(|server| {
             server.finding(&servers, "", self.site.runner(Service::ZooKeeper))
         }));
         page.findings.extend(groups.protocol_finding(broker));
+
         let listeners = &broker.metrics.listeners;
         let days = listeners.all().iter().filter_map(|(_, one)| one.certificate_days_left()).min();
         page.findings.extend(certificates::own_finding(days, "kafka-doctor.sh"));
@@ -249,6 +254,7 @@ impl StatusPage {
         for timestamp in [EARLIEST, LATEST, OLDEST_RECORD] {
             found.push(self.asker.fetch_offsets(&cluster, &partitions, timestamp).await);
         }
+
         let offsets = |partition| {
             let at = TopicPartition::new(name, partition);
             let [first, end, oldest] = [0, 1, 2].map(|kind| found[kind].get(&at));
@@ -261,6 +267,7 @@ impl StatusPage {
                 "Only the first {MAX_TOPIC_PARTITIONS} partitions show their offsets."
             ));
         }
+
         if !page.is_missing {
             page.facts.push(("Retention", retention_cell(&self.asker.broker, name)));
             self.cached_groups(&cluster).await.add_to(query, &mut page, Some(name));
@@ -288,6 +295,7 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
         });
         limits.extend(u64::try_from(config.retention_bytes).ok().map(format_size));
     }
+
     limits.extend(config.cleanup_compact.then(|| "compacted".to_owned()));
     if limits.is_empty() { Cell::text("unlimited") } else { Cell::Text(limits.join(", ")) }
 }

@@ -32,6 +32,7 @@ impl Reasons<'_> {
             self.add_answers_of_others(question, &mut answer).await;
             answer
         };
+
         // A broker that joins or leaves is an event of the controller, and perhaps not of this broker.
         let changes = self.cluster.brokers.values().filter_map(|one| one.since_ms);
         let version = changes.fold(events::newest_ms(), i64::max);
@@ -52,6 +53,7 @@ impl Reasons<'_> {
             Question::Recent => ids.extend(self.cluster.controller),
             _ => {}
         }
+
         ids.retain(|id| *id != self.asker.broker.id && is_up(self.cluster, *id));
         ids.into_iter().collect()
     }
@@ -64,6 +66,7 @@ impl Reasons<'_> {
         let replies = peers::inquire(self.asker, ids, &inquiry).await;
         let has_replica = answer.notes.iter().any(|note| note.kind == NoteKind::Segments);
         let mut fetched = Vec::new();
+
         for mut reply in replies.into_iter().filter_map(|(_, reply)| reply) {
             events::correct_clock(&mut reply.answer.events, reply.now_ms.saturating_sub(asked_ms));
             fetched.append(&mut reply.answer.events);
@@ -74,6 +77,7 @@ impl Reasons<'_> {
                 }
             }
         }
+
         // Lost brokers and moved leaders concern the whole cluster, and only the controller records all of them.
         let is_added = |entry: &Entry| {
             *question != Question::Recent || matches!(entry.kind, Kind::Broker | Kind::Leader)
@@ -87,6 +91,7 @@ impl Reasons<'_> {
             if finding.rule == Rule::Leaderless {
                 finding.command = format!("{COMMAND} --bootstrap-server HOST:PORT");
             }
+
             let since_ms = finding.since_ms;
             let reason = |events: &[Entry], is_cause: &dyn Fn(&Entry) -> bool| {
                 let newest = events.iter().rfind(|entry| is_cause(entry));

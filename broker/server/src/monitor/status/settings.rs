@@ -21,12 +21,14 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
         let mut partitions = topic.partitions.values();
         partitions.any(|one| one.replicas.contains(&broker.id))
     });
+
     let read = timeout(ANSWER_TIMEOUT, broker.try_read_topic_overrides(topic));
     if !has_replica && !matches!(read.await, Ok(Ok(()))) {
         let note = "ZooKeeper has the settings of this topic, and does not answer.";
         page.notes.push(note.to_owned());
         return page;
     }
+
     let mut keys = describe_topic(&broker.config().settings, &broker.topic_overrides(topic));
     keys.sort_by(|a, b| (a.source, &a.name).cmp(&(b.source, &b.name)));
     let row = |at: usize| {
@@ -43,6 +45,7 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
             Cell::text(key.documentation),
         ]
     };
+
     let columns = &["Setting", "Value", "Set by", "Meaning"];
     page.add(Table::new(query, ("settings", "Settings"), columns, keys.len(), &row));
     page

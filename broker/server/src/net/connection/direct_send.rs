@@ -51,6 +51,7 @@ impl Shared {
         let State::Waiting(request, stream, broker) = &mut *state else {
             return false;
         };
+
         let waker = Waker::from(self.clone());
         let mut clock = LazyClock::default();
         let len = request.poll(&mut Context::from_waker(&waker), &mut clock);
@@ -66,6 +67,7 @@ impl Shared {
             *state = State::Sent(clock.now());
             return true;
         }
+
         if let State::Waiting(request, ..) = std::mem::replace(&mut *state, State::Returned) {
             *state = State::Answered(request, written);
         }
@@ -109,6 +111,7 @@ impl Connection {
         if !is_alone || !self.in_progress.front().is_some_and(is_direct) {
             return;
         }
+
         // after an answer from another thread, only the peer's next request wakes this task
         let is_listening = self.wants_read();
         if !is_listening || !self.outbox.is_empty() || self.outbox.tls().is_some() {
@@ -117,10 +120,12 @@ impl Connection {
         let Some(request) = self.in_progress.pop_front() else {
             return;
         };
+
         let waiting = State::Waiting(request, self.stream.clone(), self.broker.clone());
         let shared =
             Arc::new(Shared { state: Mutex::new(waiting), connection: cx.waker().clone() });
         self.loan = Some(Loan(shared.clone()));
+
         // gives the request its new waker
         shared.wake();
     }

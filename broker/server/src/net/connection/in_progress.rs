@@ -44,6 +44,7 @@ impl InProgress {
         let Work::Answering(future) = &mut self.work else {
             return 0;
         };
+
         match (future.as_mut().poll(cx), &mut self.timed) {
             (Poll::Ready(answer), timed) => {
                 if let (Answer::Frame(_, account), Some(timed)) = (&answer, timed) {

@@ -90,6 +90,7 @@ impl Entry {
         if known.has_more || known.names.contains(topic) {
             return;
         }
+
         topics.rcu(|known| {
             let mut next = Topics::clone(known);
             let bytes = topic.len() + next.names.iter().map(String::len).sum::<usize>();
@@ -164,6 +165,7 @@ impl List {
                 self.evict(true, now_ms);
             }
         }
+
         let has_room = self.entries.len() < MAX_CLIENTS;
         self.dropped = self.dropped.saturating_add(usize::from(!has_room));
         has_room
@@ -174,12 +176,14 @@ impl List {
         if self.entries.len() < MAX_CLIENTS {
             return;
         }
+
         let idle = self
             .entries
             .iter()
             .filter(|(key, entry)| key.is_old == is_old && !entry.is_connected());
         let mut idle = Vec::from_iter(idle.map(|(key, entry)| (entry.idle_ms(now_ms), key)));
         idle.sort_unstable_by_key(|(idle_ms, _)| *idle_ms);
+
         let longest = idle.into_iter().rev().take(EVICTED_PER_SCAN);
         for (idle_ms, key) in Vec::from_iter(longest.map(|(idle_ms, key)| (idle_ms, key.clone()))) {
             self.entries.remove(&key);
@@ -202,6 +206,7 @@ impl Clients {
         if list.entries.get(&key).is_some_and(|entry| entry.is_expired(now_ms)) {
             list.entries.remove(&key);
         }
+
         let entry = if list.entries.contains_key(&key) || list.make_room(key.is_old, now_ms) {
             list.entries.entry(key).or_default().clone()
         } else {
@@ -257,6 +262,7 @@ impl Senders {
             let entry = identify().map(|identity| clients.join(Key { identity, is_old }, now_ms));
             self.0.insert(0, Sender { client_id: client_id.into(), is_old, entry });
         }
+
         if let Some(entry) = self.latest() {
             entry.note_request(key, removed, now_ms);
         }

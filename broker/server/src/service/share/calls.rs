@@ -97,6 +97,7 @@ fn call_local<P, T: Send + 'static>(
             (led, payload)
         }));
     }
+
     let mut results = Vec::new();
     let groups = broker.groups.get();
     let groups =
@@ -107,6 +108,7 @@ fn call_local<P, T: Send + 'static>(
             results = call(machine, now, token, known);
         })
     });
+
     let broker = broker.clone();
     Box::pin(async move {
         let reply = match reply {
@@ -178,6 +180,7 @@ pub(super) fn read(
         let partitions = calls.iter().map(|call| (call.key, call.leader_epoch));
         return (local_runtime(broker), read_local(broker, group, partitions));
     }
+
     let topic = |call: &StateCall| read::ReadStateData {
         topic_id: call.key.topic_id,
         partitions: vec![read::PartitionData {
@@ -187,6 +190,7 @@ pub(super) fn read(
         }],
         ..Default::default()
     };
+
     let request = read::ReadShareGroupStateRequest {
         group_id: group.into(),
         topics: calls.iter().map(topic).collect(),
@@ -228,6 +232,7 @@ pub(super) fn write(
         let results = write_local(broker, group, states.collect());
         return (local_runtime(broker), results);
     }
+
     let batch = |(first_offset, last_offset, delivery_state, delivery_count)| write::StateBatch {
         first_offset,
         last_offset,
@@ -235,6 +240,7 @@ pub(super) fn write(
         delivery_count,
         ..Default::default()
     };
+
     let topic = |(call, new): &(StateCall, OpenedState)| write::WriteStateData {
         topic_id: call.key.topic_id,
         partitions: vec![write::PartitionData {
@@ -247,6 +253,7 @@ pub(super) fn write(
         }],
         ..Default::default()
     };
+
     let request = write::WriteShareGroupStateRequest {
         group_id: group.into(),
         topics: writes.iter().map(topic).collect(),
@@ -296,6 +303,7 @@ where
             let response = connection.call_with_version(version, &request).await;
             response.map(parse).map_err(|_| ErrorCode::NETWORK_EXCEPTION)
         };
+
         // a coordinator that has stopped answering is replaced long before the request's timeout
         let group_moved = broker.metadata.wait_for(|image| {
             let topic = image.topic(OFFSETS_TOPIC).into_iter();

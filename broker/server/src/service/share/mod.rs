@@ -64,6 +64,7 @@ impl Broker {
                 waiting: HashMap::new(),
                 wakes_at_ms: u64::MAX,
             };
+
             let shares = Arc::new(Shares {
                 state: Mutex::new(state),
                 broker: Arc::downgrade(self),
@@ -142,11 +143,13 @@ impl Shares {
                 Effect::Wake(group) => drop(state.waiting.remove(&group)),
             }
         }
+
         let due_ms = state.leader.next_deadline_ms().unwrap_or(u64::MAX);
         if due_ms < state.wakes_at_ms {
             state.wakes_at_ms = due_ms;
             self.timer_changed.notify_one();
         }
+
         drop(state);
         if !(reads.is_empty() && writes.is_empty()) {
             self.call_coordinators(reads, writes);
@@ -162,12 +165,14 @@ impl Shares {
         let Some(broker) = self.broker.upgrade() else {
             return;
         };
+
         for (group, calls) in reads {
             for calls in calls.chunks(calls::max_states_in_append(&group)) {
                 let (runtime, results) = calls::read(&broker, &group, calls);
                 self.report(&runtime, calls.to_vec(), results, ShareLeader::on_read);
             }
         }
+
         for (group, mut rest) in writes {
             while !rest.is_empty() {
                 let count = calls::max_states_in_append(&group);
@@ -214,6 +219,7 @@ impl Shares {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => "Brokers need ClusterAction on the cluster",
             _ => "Check the group's coordinator, and its replicas of __consumer_offsets",
         };
+
         let now_ms = self.clock.uptime_ms();
         if now_ms >= self.quiet_until_ms.load(Ordering::Relaxed) {
             let until_ms = now_ms + LOG_INTERVAL_MS;
@@ -272,6 +278,7 @@ impl Drop for ShareConnection {
 async fn run_timers(shares: Weak<Shares>) {
     /// The longest sleep between two looks whether the broker still lives.
     const MAX_SLEEP_MS: u64 = 60_000;
+
     while let Some(shares) = shares.upgrade() {
         shares.with(|state, now_ms| state.leader.tick(now_ms));
         let wait_ms = {

@@ -98,6 +98,7 @@ impl DirtyRange {
                 }
             }
         }
+
         // a segment that lies on the bound stays as a whole
         let bound = bound.max(first);
         let end = if bound >= survey.active {
@@ -106,6 +107,7 @@ impl DirtyRange {
             let holds = survey.segments[survey.segments_between(bound, bound + 1)].first();
             holds.map_or(bound, |segment| segment.base_offset)
         };
+
         let size = |range: Range<usize>| survey.segments[range].iter().map(|s| s.size).sum();
         let mut oldest = i64::MAX;
         let most_lag = survey.config.max_compaction_lag_ms;
@@ -114,6 +116,7 @@ impl DirtyRange {
                 oldest = oldest.min(times.first(segment)?.filter(|t| *t > 0).unwrap_or(i64::MAX));
             }
         }
+
         Ok(Self {
             first,
             end,
@@ -152,6 +155,7 @@ pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec
                 && index_size + next.index_size <= most_index
                 && last_offset - survey.segments[group.start].base_offset <= i64::from(i32::MAX)
         });
+
         match groups.last_mut().filter(|_| fits) {
             Some(group) => {
                 group.end = at + 1;

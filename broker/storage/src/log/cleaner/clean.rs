@@ -153,6 +153,7 @@ impl Job {
         if self.dirt.end <= self.dirt.first {
             return Ok((self.dirt.first, Stats::default()));
         }
+
         let mut round = Round {
             job: self,
             means,
@@ -162,9 +163,11 @@ impl Job {
             legacy_horizon: self.legacy_horizon()?,
             must_decode_all: false,
         };
+
         let aborted = round.aborted_txns()?;
         let (map, end) = round.map_keys(&aborted)?;
         round.stats.map_utilization = map.utilization();
+
         // the map may have keys of the next batch, which it had no room for as a whole
         self.sync_up_to(end + 1)?;
         let mut transactions = Transactions::new(aborted);
@@ -231,6 +234,7 @@ impl NewestRecords {
         if batch.magic < 2 || !self.part.contains(&first) || !self.part.contains(&last) {
             return false;
         }
+
         self.of.forget_keys();
         match &mut self.of {
             NewestIndex::Keys(_) => false,
@@ -301,6 +305,7 @@ impl<A: CleanerHost> Round<'_, A> {
         let later = aborted.iter().filter(|txn| txn.last_offset >= first);
         let mut transactions = Transactions::new(later.copied().collect());
         let mut end = first;
+
         for at in survey.segments_between(first, dirt.end) {
             let sealed = &survey.segments[at];
             let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
@@ -312,6 +317,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? else {
                     break;
                 };
+
                 let header = batch.header;
                 self.around.pace(header.size)?;
                 self.stats.map_bytes += header.size as u64;
@@ -342,9 +348,11 @@ impl<A: CleanerHost> Round<'_, A> {
             transactions.on_control(&batch.header, marker);
             return Ok(true);
         }
+
         if transactions.on_data(&batch.header) {
             return Ok(true);
         }
+
         let offsets = batch.header.offset..=batch.header.last_offset();
         for (count, record) in (1..).zip(batch.records(&mut self.scratch, self.means.decompressed)?)
         {
@@ -389,6 +397,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? else {
                     break;
                 };
+
                 let size = batch.header.size;
                 self.around.pace(size)?;
                 self.stats.read += size as u64;
@@ -398,6 +407,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 };
                 let left =
                     self.filter_batch(&batch, newest, transactions, place, &mut output.aborted);
+
                 match left.map_err(|why| decoding_error(sealed, position, why))? {
                     Filtered::Same => output.push_batch(batch.header, batch.bytes),
                     Filtered::Other(bytes) => {
@@ -408,6 +418,7 @@ impl<A: CleanerHost> Round<'_, A> {
                     }
                     Filtered::Nothing => {}
                 }
+
                 if output.buffered_bytes() >= self.means.buffer {
                     self.write(&mut output)?;
                 }
@@ -445,6 +456,7 @@ impl<A: CleanerHost> Round<'_, A> {
         let clock = &self.job.clock;
         let kept_ms = self.job.survey.config.delete_retention_ms;
         let horizon = header.has_delete_horizon().then_some(header.base_timestamp);
+
         // Premise: readers have had delete.retention.ms to see a tombstone or a marker, by the earliest time that may be right.
         let is_over = horizon.is_some_and(|at| clock.age_ms(at.saturating_sub(kept_ms)) >= kept_ms);
         let mut marker_may_go = false;
@@ -463,6 +475,7 @@ impl<A: CleanerHost> Round<'_, A> {
         } else {
             transactions.on_data(header) || (!self.must_decode_all && newest.has_none_in(header))
         };
+
         // The last batch tells where the segment ended: a start after a crash has to know what it replaces, and a reader
         // of the log's end would wait for ever in front of a gap.
         let keep_empty = place.is_last || self.is_last_of_producer(header);
@@ -470,12 +483,14 @@ impl<A: CleanerHost> Round<'_, A> {
             self.stats.records.read += header.count.max(0) as usize;
             return Ok(Filtered::Nothing);
         }
+
         let filter = Filter {
             delete_horizon: clock.wall_ms().saturating_add(kept_ms),
             marker_may_go,
             keep_empty,
             limit: self.means.decompressed,
         };
+
         let keeps_tombstones = match header.magic {
             2.. => !is_over,
             _ => place.keeps_tombstones,
@@ -488,6 +503,7 @@ impl<A: CleanerHost> Round<'_, A> {
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
             newest.should_keep(record, keeps_tombstones)
         })?;
+
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
         self.stats.records.kept += counts.kept;

@@ -76,6 +76,7 @@ impl OffsetMap {
         // No branch depends on these loads, so the processor fetches many places into its cache at the same time.
         let places = put.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
         std::hint::black_box(places.fold(0, |sum, slot| sum ^ slot[0] ^ slot[2]));
+
         let have_room = put.drain(..).all(|([one, two], offset)| {
             let at = self.find([one, two]);
             if self.slots[at][2] == 0 {

@@ -106,6 +106,7 @@ impl Log {
         if survey.lineage != self.lineage || self.has_damage() {
             return None;
         }
+
         let base = cleaned.segment.base_offset;
         let first = self.segments.iter().position(|s| s.base_offset == base)?;
         let replaced = first..first + cleaned.replaces.len();
@@ -113,6 +114,7 @@ impl Log {
         if replaced.end >= self.segments.len() {
             return None;
         }
+
         let segments = self.segments.range(replaced.clone());
         let mut pairs = segments.zip(&cleaned.replaces);
         pairs.all(|(is, was)| is_same_segment(is, was)).then_some(replaced)

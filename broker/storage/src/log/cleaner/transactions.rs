@@ -46,6 +46,7 @@ impl Transactions {
         if !batch.is_transactional() {
             return false;
         }
+
         match self.aborting.get_mut(&batch.producer_id) {
             Some((_, met)) => {
                 *met = true;
@@ -71,6 +72,7 @@ impl Transactions {
                 _ => Marker::Needed(None),
             };
         };
+
         if marker.commit {
             return if self.committing.remove(&batch.producer_id) {
                 Marker::Needed(None)
@@ -78,6 +80,7 @@ impl Transactions {
                 Marker::MayGo
             };
         }
+
         match self.aborting.remove(&batch.producer_id) {
             Some((txn, true)) => Marker::Needed(Some(txn)),
             _ => Marker::MayGo,

@@ -214,9 +214,11 @@ impl Log {
                 sources.join(" and ")
             )
         };
+
         if let Some(aside) = aside {
             sentence += &format!(" The damaged file is set aside in {}.", aside.dir().display());
         }
+
         tracing::info!("{sentence}");
         self.record_damage_event(&sentence);
     }

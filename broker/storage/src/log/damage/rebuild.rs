@@ -117,6 +117,7 @@ impl Rebuild {
                 break;
             }
         }
+
         self.cursor = self.cursor.max(offset);
         Ok(())
     }

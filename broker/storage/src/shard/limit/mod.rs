@@ -92,6 +92,7 @@ impl Shards {
         let is_on = rules.is_on();
         let limiter = &context.limiter;
         limiter.rules.store(Arc::new(rules));
+
         let mut running = limiter.running();
         if let Some(thread) = limiter.thread.get() {
             thread.unpark();
@@ -132,6 +133,7 @@ impl WatchedDir {
         if self.announced == *rules {
             return;
         }
+
         self.announced = rules.clone();
         self.warned_at = None;
         match &rules.unknown_key {
@@ -173,6 +175,7 @@ fn run_pass(
             }
             return None;
         };
+
         watched.announce(dir, limit, &rules);
         let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
         let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
@@ -182,6 +185,7 @@ fn run_pass(
         if volume.free_bytes < reserve + headroom {
             let _ = dirs.events.send(Event::RoomNeeded(dir.to_owned()));
         }
+
         let capacity = watched.capacity.observe(Reading { used, free: volume.free_bytes }, now);
         let budget =
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
@@ -200,6 +204,7 @@ fn run_pass(
             let free = Volume::read(dir).map_or(volume.free_bytes, |after| after.free_bytes);
             watched.capacity.observe(Reading { used: used.saturating_sub(deleted), free }, now);
         }
+
         if left > allowed && watched.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
             watched.warned_at = Some(now);
             let kept = describe_kept(&logs, left, rules.min_age_ms);
@@ -249,6 +254,7 @@ fn apply(
         else {
             continue;
         };
+
         deleted.files.iter().for_each(|file| file.remove());
         if deleted.segments > 0 {
             partitions.add(&name.topic, name.partition);
@@ -258,9 +264,11 @@ fn apply(
             log_start = deleted.log_start;
         }
     }
+
     if segments == 0 {
         return 0;
     }
+
     let mut sentence = format!(
         "log.dir.limit deleted {} ({bytes} bytes) of {partitions} on this broker: {cause}.",
         format_count(segments, "segment")
@@ -268,6 +276,7 @@ fn apply(
     if partitions.len() == 1 {
         sentence += &format!(" The log starts at offset {log_start}.");
     }
+
     if !outrun.is_empty() {
         sentence += &format!(
             " Replicas that are out of sync (broker {}) have not fetched these records, so they lose their older ones when they catch up.",
@@ -275,6 +284,7 @@ fn apply(
         );
         tracing::warn!("{sentence}");
     }
+
     history::record(history::Event::new(Kind::Retention, &sentence).with_partitions(partitions));
     bytes
 }

@@ -90,6 +90,7 @@ impl Shards {
             is_shortened: hosted.log.is_shortened(),
             has_longer_replica: hosted.longer_replica().is_some(),
         });
+
         all.retain(|log| !log.config.compact);
         all.sort_by_key(|log| Reverse(log.bytes));
         let describe = |dir: &Path| {
@@ -100,17 +101,20 @@ impl Shards {
                 shorter_leaders: here.clone().filter(|log| log.has_longer_replica).count(),
                 ..Outlook::default()
             };
+
             let mut growths = Vec::new();
             let mut read_bytes = 0.0;
             for log in here.clone().take(MAX_READ_LOGS).filter(|log| log.bytes > 0) {
                 let Some(first_ms) = read_first_timestamp(&log.first_file) else { continue };
                 let span_ms = now_ms().saturating_sub(first_ms).max(0);
                 outlook.reach_ms = outlook.reach_ms.max(Some(span_ms.unsigned_abs()));
+
                 if log.is_shortened {
                     outlook.limited_reach_ms = Some(
                         outlook.limited_reach_ms.unwrap_or(u64::MAX).min(span_ms.unsigned_abs()),
                     );
                 }
+
                 let growth = Growth::new(
                     log.bytes,
                     span_ms,
@@ -120,6 +124,7 @@ impl Shards {
                 read_bytes += growth.bytes;
                 growths.push(growth);
             }
+
             // the logs that were not read grow like the others
             let read_share = read_bytes / here.map(|log| log.bytes).sum::<u64>().max(1) as f64;
             let spare = volume.free_bytes as f64 - volume.min_free_bytes(min_free) as f64;

@@ -67,6 +67,7 @@ impl Partition {
                 self.log.roll_for_limit(wall_ms)?;
             }
         }
+
         let log_start = self.log.log_start();
         Ok(Deleted {
             segments,
@@ -110,6 +111,7 @@ impl Partition {
         } else if self.is_limited() {
             text += " log.dir.limit deletes segments sooner if their room is needed.";
         }
+
         if let Some((broker, start)) = self.longer_replica() {
             text += &format!(
                 " log.dir.limit has shortened this replica. Broker {broker} has the records from offset {start} on, and serves them when it leads."

@@ -81,10 +81,12 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
     if used <= allowed {
         return (actions, used);
     }
+
     let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
     let stable: u64 = (0..logs.len()).flat_map(candidates).map(|one| one.bytes).sum();
     let floor = used - stable + budget.limit / KEPT_PART;
     let target = (allowed - allowed / SLACK_PART).max(floor);
+
     // of equally old segments, that of the largest log is first
     let entry = |log: usize, at: usize, log_bytes: u64| {
         let Candidate { age_ms, stored_ms, .. } = *candidates(log).get(at)?;
@@ -93,6 +95,7 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
     };
     let mut oldest: BinaryHeap<_> =
         (0..logs.len()).filter_map(|log| entry(log, 0, logs[log].bytes)).collect();
+
     while used > target {
         let Some((_, log_bytes, Reverse(log), at)) = oldest.pop() else { break };
         let deleted = candidates(log)[at];

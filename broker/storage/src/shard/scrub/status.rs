@@ -131,6 +131,7 @@ fn describe(partition: &TopicPartition, range: &DamagedRange) -> Range {
         RepairState::Lost => RangeState::Lost,
         RepairState::Accepted => RangeState::Accepted,
     };
+
     Range {
         topic: partition.topic.to_string(),
         partition: partition.partition,

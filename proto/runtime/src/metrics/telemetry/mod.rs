@@ -35,6 +35,7 @@ pub fn retain_named(families: &mut Vec<MetricFamily>, names: &[&str]) {
     if names.is_empty() {
         return;
     }
+
     families.retain_mut(|family| {
         let name = family.name.as_deref().unwrap_or_default();
         let asked = |suffix| {
@@ -89,6 +90,7 @@ fn prefers_protobuf(accept: &str) -> bool {
                 _ => {}
             }
         }
+
         match kind {
             "application/vnd.google.protobuf" if delimited && family => {
                 protobuf = weight.max(protobuf);

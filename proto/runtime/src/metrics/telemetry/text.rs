@@ -49,6 +49,7 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
     if let Some(value) = single {
         write_sample(name, "", &metric.label, None, value.unwrap_or_default(), out);
     }
+
     if let Some(summary) = &metric.summary {
         for quantile in &summary.quantile {
             let rank = format_number(quantile.quantile.unwrap_or_default());
@@ -60,6 +61,7 @@ fn write_metric(name: &str, metric: &Metric, out: &mut String) {
         let sum = summary.sample_sum;
         write_totals(name, metric, count, sum, out);
     }
+
     if let Some(histogram) = &metric.histogram {
         for bucket in &histogram.bucket {
             let bound = format_number(bucket.upper_bound.unwrap_or(f64::INFINITY));
@@ -108,12 +110,14 @@ fn write_sample(
         let name = label.name.as_deref().unwrap_or_default();
         (name, label.value.as_deref().unwrap_or_default())
     });
+
     let mut first = true;
     for (name, value) in own.chain(extra) {
         out.push_str(if first { "{" } else { "" });
         first = false;
         write_label(name, value, out);
     }
+
     out.push_str(if first { " " } else { "} " });
     write_number(value, out);
     out.push('\n');

@@ -72,6 +72,7 @@ impl Crl {
             (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
             lists.push(Self::new(place, &list)?);
         }
+
         for der in CertificateRevocationListDer::pem_slice_iter(rest) {
             let der = der.map_err(|_| NotCrl)?;
             let (_, list) = CertificateRevocationList::from_der(&der).map_err(|_| NotCrl)?;
@@ -128,6 +129,7 @@ impl Crl {
         if self.issuer != link.issuer {
             return Err(ListFault::OtherIssuer { issuer: link.issuer_text() });
         }
+
         if self.signer.get().is_none_or(|key| key != issuer.key_der()) {
             let key = issuer.key().ok();
             if !key.is_some_and(|key| key.verifies(*algorithm, &self.signed, &self.signature)) {
@@ -135,6 +137,7 @@ impl Crl {
             }
             self.signer.get_or_init(|| issuer.key_der().to_vec());
         }
+
         algorithm.check_strength(weak)?;
         let next_update = self.next_update.ok_or(ListFault::NoNextUpdate)?;
         if now - MAX_SKEW_SECONDS > next_update {
@@ -143,6 +146,7 @@ impl Crl {
         if now + MAX_SKEW_SECONDS < self.this_update {
             return Err(ListFault::NotYetValid);
         }
+
         if self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
             Ok(())
         } else {
@@ -178,6 +182,7 @@ impl Scope {
 
 fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, ListFault> {
     const DELTA_INDICATOR: [u8; 3] = [0x55, 0x1d, 27];
+
     let mut scope = Scope::default();
     for extension in list.extensions() {
         let oid = extension.oid.as_bytes();
@@ -239,6 +244,7 @@ impl Lists<'_> {
         if self.stored.is_empty() && self.points.is_none() {
             return Ok(());
         }
+
         for (index, link) in path.links.iter().enumerate().rev() {
             // An authority that has changed its key is in the path twice, and may sign its list with either key.
             let above = (index..path.links.len()).filter_map(|at| path.issuer_of(at));
@@ -256,6 +262,7 @@ impl Lists<'_> {
                     }]))
                 }
             });
+
             let is_known = |verdict: &_| !matches!(verdict, Err(Cause::RevocationUnknown(_)));
             let verdict = match verdicts.next() {
                 Some(first) if is_known(&first) => first,
@@ -283,13 +290,16 @@ impl Lists<'_> {
                 Err(why) => obstacles.push(why),
             }
         }
+
         if is_covered {
             return Ok(());
         }
+
         if let (Some(list), true) = (self.stored.first(), obstacles.is_empty()) {
             let issuer = link.issuer_text();
             obstacles.push(Obstacle::NoList { place: list.place.clone(), issuer });
         }
+
         if let Some(look_up) = self.points {
             let before = obstacles.len();
             for point in points_of(link) {
@@ -300,6 +310,7 @@ impl Lists<'_> {
                     Err(why) => obstacles.push(why),
                 }
             }
+
             if obstacles.len() == before {
                 obstacles.push(Obstacle::NoUrl);
             }

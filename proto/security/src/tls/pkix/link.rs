@@ -155,6 +155,7 @@ impl<'a> Link<'a> {
             if extension.critical && !is_known {
                 return Err(Cause::CriticalExtension(format_oid(oid)));
             }
+
             if let ParsedExtension::ParseError { .. } = extension.parsed_extension() {
                 let name = match oid {
                     [0x55, 0x1d, 15] => "keyUsage",
@@ -190,6 +191,7 @@ impl<'a> Link<'a> {
         if extension!(self, KeyUsage).is_some_and(|bits| !bits.digital_signature()) {
             return Err(Cause::NoDigitalSignature);
         }
+
         if let Some(listed) = extension!(self, ExtendedKeyUsage) {
             let mut others = listed.other.iter().map(|oid| format_oid(oid.as_bytes()));
             let is_listed = match usage {
@@ -202,6 +204,7 @@ impl<'a> Link<'a> {
                 return Err(Cause::ExtendedKeyUsage(usage));
             }
         }
+
         let fits = extension!(self, NSCertType).is_none_or(|bits| match usage {
             Usage::Client => bits.ssl_client(),
             Usage::Server => bits.ssl_server(),

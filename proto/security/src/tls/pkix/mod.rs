@@ -142,6 +142,7 @@ impl Trust {
         if anchors.iter().any(|anchor| anchor.der == leaf.der) {
             return leaf.check_key(self.weak).map_err(|c| reject(leaf, c));
         }
+
         let mut search = Search {
             trust: self,
             links: &links,
@@ -186,6 +187,7 @@ pub fn check_own_chain(
         leaf.check_key(weak).map_err(of_leaf)?;
         return leaf.check_validity(now).map_err(of_leaf);
     }
+
     let in_order = all.windows(2).take_while(|two| two[0].issuer == two[1].subject);
     let mut links: Vec<_> = all[..=in_order.count()].iter().collect();
     let has_root = links.len() > 1 && links.last().is_some_and(|last| last.is_self_issued());
@@ -212,6 +214,7 @@ fn read_chain<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Link<'a>>, Reje
         let limit = MAX_LINKS;
         return Err(reject(&leaf, Cause::TooManyLinks { count, limit }));
     }
+
     let mut links = vec![leaf];
     for der in &chain[1..] {
         let link = Link::read(der).ok_or_else(|| Rejection {
@@ -259,6 +262,7 @@ impl<'a> Search<'a> {
                 return Some(index + 1);
             }
         }
+
         let last = self.links.last()?;
         let is_known = self.anchors.iter().any(|one| one.subject == last.issuer);
         is_known.then_some(self.links.len())
@@ -269,6 +273,7 @@ impl<'a> Search<'a> {
         if let Some(path) = self.try_anchors(links, false) {
             return Some(path);
         }
+
         let last = *links.last()?;
         let authorities = links[1..].iter().filter(|link| !link.is_self_issued());
         let is_full = authorities.count() >= MAX_SEARCHED_AUTHORITIES;
@@ -285,6 +290,7 @@ impl<'a> Search<'a> {
                 return found;
             }
         }
+
         // Any other fault outranks this one.
         if self.rejection.is_none() {
             self.note(self.unknown_issuer(links));
@@ -297,6 +303,7 @@ impl<'a> Search<'a> {
         let mut anchors: Vec<_> =
             self.anchors.iter().filter(|one| one.subject == last.issuer).collect();
         anchors.sort_by_cached_key(|anchor| !last.identifies(anchor));
+
         for anchor in anchors {
             let path =
                 Path { links: links.to_vec(), anchor: Some(anchor), place: &self.trust.place };
@@ -309,6 +316,7 @@ impl<'a> Search<'a> {
                 path.check_rules(self.trust.weak, self.now, &mut self.budget)?;
                 if is_ordered { Ok(()) } else { self.check_searched_anchor(&path, anchor) }
             });
+
             match checked {
                 Ok(()) => return Some(path),
                 Err(

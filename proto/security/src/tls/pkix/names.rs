@@ -49,6 +49,7 @@ impl Attribute {
         let Some(text) = std::str::from_utf8(bytes).ok().filter(|_| is_text) else {
             return Self { oid, tag: Some(tag), value: bytes.to_vec() };
         };
+
         let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
         let value = words.join(" ").to_uppercase().to_lowercase().into_bytes();
         let tag = None;
@@ -65,6 +66,7 @@ pub(super) fn check_constraints(
     let Some(constraints) = extension!(authority, NameConstraints) else {
         return Ok(());
     };
+
     let subject = link.x509.subject();
     let listed = extension!(link, SubjectAlternativeName);
     let mut names = match listed {
@@ -74,9 +76,11 @@ pub(super) fn check_constraints(
             addresses.map(GeneralName::RFC822Name).collect()
         }
     };
+
     if !link.subject.0.is_empty() {
         names.push(GeneralName::DirectoryName(subject.clone()));
     }
+
     // The common name stands for a host where the certificate has no other name of that kind.
     let host = common_name(subject.as_raw()).unwrap_or_default();
     let address = host.parse().ok().map(|address| match address {
@@ -92,6 +96,7 @@ pub(super) fn check_constraints(
     let excluded = prepare_bases(constraints.excluded_subtrees.as_deref());
     budget.spend_comparisons(authority.der.len() + link.der.len())?;
     budget.spend_comparisons((names.len() + 1).saturating_mul(permitted.len() + excluded.len()))?;
+
     let mut all = names.iter().chain(&implied);
     match all.find(|name| !is_allowed(&permitted, &excluded, &Prepared::new(name))) {
         Some(name) => {
@@ -106,6 +111,7 @@ pub(super) fn check_readable(authority: &Link<'_>) -> Result<(), Cause> {
     let Some(parsed) = extension!(authority, NameConstraints) else {
         return Ok(());
     };
+
     let lists = [&parsed.permitted_subtrees, &parsed.excluded_subtrees];
     let subtrees = lists.into_iter().flatten().flatten();
     let read = subtrees.filter(|subtree| !matches!(subtree.base, GeneralName::Invalid(..)));
@@ -169,6 +175,7 @@ fn is_same_kind(one: &GeneralName<'_>, other: &GeneralName<'_>) -> bool {
 /// Whether a name is in the subtree of `base`. `None` where the two cannot be compared.
 fn covers(base: &Prepared<'_>, tested: &Prepared<'_>) -> Option<bool> {
     use GeneralName::{DNSName, DirectoryName, IPAddress, RFC822Name, URI};
+
     Some(match (base.name, tested.name) {
         (DNSName(base), DNSName(name)) => prefix_before(name, base).is_some_and(|prefix| {
             prefix.is_empty() || base.is_empty() || prefix.ends_with('.') != base.starts_with('.')

@@ -36,6 +36,7 @@ impl<'a> Path<'a> {
             let Some(issuer) = self.issuer_of(index) else {
                 continue;
             };
+
             budget.spend_signature().map_err(|cause| self.reject(self.links[0], cause))?;
             let key = issuer.key().map_err(|cause| self.reject(issuer, cause))?;
             let is_signed = link.is_signed_by(key);
@@ -65,12 +66,14 @@ impl<'a> Path<'a> {
                 anchor.check_may_sign().map_err(reject)?;
             }
         }
+
         let mut policies = Policies::new();
         for (index, link) in self.links.iter().enumerate().rev() {
             let checked = self.check_link(index, weak, budget);
             let checked = checked.and_then(|()| policies.step(link, index == 0));
             checked.map_err(|cause| self.reject(link, cause))?;
         }
+
         // Last, so that a fault of the clock does not hide a lasting one.
         self.links.iter().rev().try_for_each(|link| {
             let checked = link.check_validity(now);
@@ -88,16 +91,19 @@ impl<'a> Path<'a> {
         link.algorithm()?.check_strength(weak)?;
         link.check_key(weak)?;
         link.check_extensions()?;
+
         if index == 0 || !link.is_self_issued() {
             for authority in &self.links[index + 1..] {
                 names::check_constraints(authority, link, budget)?;
             }
         }
+
         let is_old_root =
             !link.is_version_3() && link.is_self_issued() && index + 1 == self.links.len();
         if index == 0 || is_old_root {
             return Ok(());
         }
+
         link.check_may_sign()?;
         names::check_readable(link)?;
         let below = self.links[1..index].iter();

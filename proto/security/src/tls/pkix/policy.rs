@@ -35,9 +35,11 @@ impl<'a> Policies<'a> {
         self.expected = if is_leaf || valid.is_empty() { valid } else { self.map(link, valid)? };
         let was_required = self.until_required == 0;
         self.count_down(link);
+
         let constraints = extension!(link, PolicyConstraints);
         let required_in = constraints.and_then(|c| c.require_explicit_policy);
         let no_mapping_in = constraints.and_then(|c| c.inhibit_policy_mapping);
+
         // RFC 5280 wants this extension to be critical, and Java ignores it otherwise.
         let inhibit = extension!(link, InhibitAnyPolicy).filter(|_| link.is_critical(INHIBIT_ANY));
         let no_any_in = inhibit.map(|inhibit| inhibit.skip_certs);
@@ -48,6 +50,7 @@ impl<'a> Policies<'a> {
         ] {
             *counter = limit.unwrap_or(u32::MAX).min(*counter);
         }
+
         let is_required = was_required || is_leaf && self.until_required == 0;
         if is_required && self.expected.is_empty() { Err(Cause::NoPolicy) } else { Ok(()) }
     }
@@ -79,6 +82,7 @@ impl<'a> Policies<'a> {
                 valid.insert(id);
             }
         }
+
         if has_any && (self.until_no_any > 0 || !is_leaf && link.is_self_issued()) {
             valid.extend(&self.expected);
         }
@@ -100,6 +104,7 @@ impl<'a> Policies<'a> {
             }
             mapped.entry(from).or_default().push(to);
         }
+
         let has_any = valid.contains(ANY_POLICY);
         mapped.retain(|from, _| valid.remove(from) || has_any);
         if self.until_no_mapping > 0 {

@@ -178,6 +178,7 @@ impl<'a> PublicKey<'a> {
         let std::borrow::Cow::Borrowed(bits) = info.subject_public_key.data else {
             return Err(Cause::Malformed);
         };
+
         let unsupported = |what| Err(Cause::Unsupported(what));
         match format_oid(info.algorithm.algorithm.as_bytes()).as_str() {
             "1.2.840.113549.1.1.1" | "1.2.840.113549.1.1.10" => {
@@ -217,6 +218,7 @@ impl<'a> PublicKey<'a> {
             let key = UnparsedPublicKey::new(algorithm, key);
             return key.verify(message, signature).is_ok();
         }
+
         let verified = match (self, algorithm) {
             (Self::Ec(curve, point), Algorithm::Ecdsa(hash)) => {
                 verify_ecdsa(curve, point, &hash.digest(message), signature)
@@ -234,6 +236,7 @@ impl<'a> PublicKey<'a> {
     ) -> Option<(&'static dyn VerificationAlgorithm, &'a [u8])> {
         use Algorithm::{Ecdsa, Pkcs1};
         use Hash::{Sha256, Sha384, Sha512};
+
         let is_pss = |hash| algorithm == Algorithm::pss(hash);
         Some(match (self, algorithm) {
             (Self::Rsa { der, modulus, .. }, _)
@@ -269,6 +272,7 @@ impl<'a> PublicKey<'a> {
         let Self::Rsa { modulus, exponent, .. } = self else {
             return None;
         };
+
         let [modulus, exponent] = [modulus, exponent].map(BigUint::from_bytes_be);
         let key = RsaPublicKey::new_with_max_size(modulus, exponent, MAX_RSA_BITS).ok()?;
         let verified = match algorithm {

@@ -249,9 +249,11 @@ impl Calls {
         } else {
             path::validate(path)?;
         }
+
         if acl.is_empty() {
             return Err(NO_ACL);
         }
+
         let server_path = self.chroot.to_server(path);
         let acl = self.effective_acl(path, acl);
         let (path, acl, flags): (&str, _, _) = (&server_path, borrow_acl(&acl), mode.flag());

@@ -54,6 +54,7 @@ impl ConnectString {
                 (&text[..at], chroot)
             }
         };
+
         let servers = hosts
             .split(',')
             .map(str::trim)
@@ -79,6 +80,7 @@ fn parse_server(text: &str) -> Result<Server, ConnectStringError> {
             port: port.to_owned(),
         })?,
     };
+
     // to Java no name is the name of the loopback address
     let host = if host.is_empty() { "localhost" } else { host };
     Ok(Server { host: host.to_owned(), port })

@@ -103,6 +103,7 @@ impl Exchange for DigestExchange {
         if token.is_empty() {
             return Err(DigestRefusal::NoChallenge.into());
         }
+
         let service = Service::CLIENTS;
         let Login { user, password } = &self.login;
         let answer = DigestClient { service }.answer_challenge(token, user, password, &self.nonce);

@@ -138,6 +138,7 @@ pub(super) fn encode(calls: &Calls, ops: &[Op]) -> Result<(OpCode, Vec<u8>), Err
     if reads != 0 && reads != ops.len() {
         return Err(Error::Argument("a multi either reads or writes, it cannot do both"));
     }
+
     let mut body = Vec::new();
     for op in ops {
         op.validate()?;
@@ -145,6 +146,7 @@ pub(super) fn encode(calls: &Calls, ops: &[Op]) -> Result<(OpCode, Vec<u8>), Err
         header.write(&mut body);
         op.write_body(calls, &mut body);
     }
+
     MultiHeader::END.write(&mut body);
     let op = if reads == 0 { OpCode::Multi } else { OpCode::MultiRead };
     Ok((op, body))

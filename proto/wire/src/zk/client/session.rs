@@ -159,6 +159,7 @@ impl Session {
             self.fail_request(then, code);
             return;
         }
+
         let then = Then::from((id, &mut request));
         if self.phase == Phase::Established {
             self.last_sent = now;
@@ -186,6 +187,7 @@ impl Session {
         if self.closing || self.phase == Phase::Dead {
             return;
         }
+
         self.closing = true;
         match self.phase {
             Phase::Established => {
@@ -231,10 +233,12 @@ impl Session {
         if !matches!(self.phase, Phase::Dialing { .. }) {
             return;
         }
+
         self.exchange = exchange;
         self.phase = Phase::Handshake { since: now };
         self.last_received = now;
         self.last_sent = now;
+
         let session_id = if self.seen_read_write { self.credentials.id } else { 0 };
         let request = ConnectRequest {
             protocol_version: 0,
@@ -264,6 +268,7 @@ impl Session {
             let Some(length) = input.first_chunk::<4>() else {
                 return;
             };
+
             let length = match usize::try_from(i32::from_be_bytes(*length)) {
                 Ok(length) if length <= self.config.max_frame => length,
                 _ => return self.on_connection_lost(now, true),
@@ -271,6 +276,7 @@ impl Session {
             if input.len() < 4 + length {
                 return;
             }
+
             input.advance(4);
             let frame = input.split_to(length).freeze();
             self.last_received = now;
@@ -324,6 +330,7 @@ impl Session {
         if self.phase != Phase::Dead && self.expiry_deadline().is_some_and(|expiry| now >= expiry) {
             return self.finish(States::Closed, SessionState::Expired);
         }
+
         match self.phase {
             Phase::Waiting { until } if now >= until => self.dial(now),
             Phase::Dialing { since: Some(since) } if now >= since + self.dial_timeout() => {
@@ -447,15 +454,18 @@ impl Session {
         if hang_up {
             self.events.push_back(Event::HangUp);
         }
+
         if self.closing {
             return self.finish(States::Closed, SessionState::Closed);
         }
+
         self.states = States::Connecting;
         self.probe = None;
         let was_tried = matches!(
             self.phase,
             Phase::Dialing { .. } | Phase::Handshake { .. } | Phase::LoggingIn { .. }
         );
+
         let is_last = (self.failures + 1) as usize >= self.config.servers.len();
         if was_tried && !is_last {
             // nothing was asked through it, and the next server may answer
@@ -465,6 +475,7 @@ impl Session {
                 self.fail_request(then, ErrorCode::ConnectionLoss);
             }
         }
+
         self.notify_state(SessionState::Disconnected);
         let most = (MIN_BACKOFF_MS << self.failed_rounds().min(8)).min(MAX_BACKOFF_MS);
         let wait = if self.found.is_some() { 0 } else { most / 2 + self.jitter(most / 2) };
@@ -477,6 +488,7 @@ impl Session {
         if !matches!(self.phase, Phase::Waiting { .. }) {
             self.events.push_back(Event::HangUp);
         }
+
         self.states = states;
         self.phase = Phase::Dead;
         let code = match states {
@@ -514,10 +526,12 @@ impl Session {
             self.finish(States::Closed, SessionState::Expired);
             return Ok(());
         }
+
         self.timeout_ms = timeout as u64;
         self.credentials = Credentials { id, password };
         self.seen_read_write |= !read_only;
         self.last_sent = now;
+
         let since = now;
         self.phase = Phase::LoggingIn { since, read_only };
         self.log_in(now, 0, &[]);
@@ -529,6 +543,7 @@ impl Session {
         let Phase::LoggingIn { read_only, .. } = self.phase else {
             return;
         };
+
         let response = match &mut self.exchange {
             None => Ok(None),
             Some(exchange) if err != 0 => Err(exchange.refusal()),
@@ -564,9 +579,11 @@ impl Session {
         for index in 0..self.auth.len() {
             self.send_auth(index);
         }
+
         for (op, body) in self.watches.set_watches_requests(self.last_zxid) {
             self.queue.send_set_watches(op, &body);
         }
+
         self.queue.send_waiting();
         if read_only {
             self.states = States::ConnectedReadOnly;
@@ -596,12 +613,15 @@ impl Session {
             }
             _ => {}
         }
+
         let Ok(then) = self.queue.pop_answered(header.xid) else {
             return Err(crate::buf::ReadError::Invalid("xid of a reply"));
         };
+
         if header.zxid > 0 {
             self.last_zxid = header.zxid;
         }
+
         match then {
             Then::Ignore => {}
             Then::Login => {

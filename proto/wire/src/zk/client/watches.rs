@@ -76,6 +76,7 @@ impl Watches {
     /// Forgets the watches of `path`; the events about that.
     pub fn remove(&mut self, path: &str, kind: WatcherType) -> Vec<EventType> {
         use WatcherType::{Any, Children, Data, Persistent, PersistentRecursive};
+
         let mut removed = Vec::new();
         if matches!(kind, Children | Any) && self.child.remove(path) {
             removed.push(EventType::ChildWatchRemoved);
@@ -83,6 +84,7 @@ impl Watches {
         if matches!(kind, Data | Any) && (self.data.remove(path) | self.exist.remove(path)) {
             removed.push(EventType::DataWatchRemoved);
         }
+
         let persistent = matches!(kind, Persistent | Any) && self.persistent.remove(path);
         let recursive = matches!(kind, PersistentRecursive | Any) && self.recursive.remove(path);
         if persistent | recursive {
@@ -125,6 +127,7 @@ impl Watches {
         if self.recursive.is_empty() {
             return false;
         }
+
         let mut at = path;
         loop {
             if self.recursive.contains(at) {
@@ -154,6 +157,7 @@ impl Watches {
                 }
             }
         }
+
         if page.iter().any(|paths| !paths.is_empty()) {
             requests.push(request(relative_zxid, page));
         }
@@ -172,6 +176,7 @@ fn request(relative_zxid: i64, page: [Vec<&str>; 5]) -> (OpCode, Vec<u8>) {
         };
         return (OpCode::SetWatches, body.to_vec());
     }
+
     let body = SetWatches2 {
         relative_zxid,
         data_watches: data,

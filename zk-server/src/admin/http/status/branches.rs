@@ -38,6 +38,7 @@ fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> 
             first.pop();
         }
     }
+
     let closed = first.into_iter().map(|(_, child)| closed_branch(tree, child));
     let mut branch = closed_branch(tree, id);
     branch.children = closed.chain(way).collect();
@@ -77,15 +78,18 @@ pub(super) fn add_matches(
             let Some(path) = path.filter(|path| path.to_lowercase().contains(&lower)) else {
                 continue;
             };
+
             if found.len() == MAX_MATCHES || bytes > MAX_MATCHED_BYTES {
                 let count = found.len();
                 page.notes.push(format!("The search ends after {count} znodes."));
                 break 'walk;
             }
+
             bytes += path.len();
             found.push((path, id));
         }
     }
+
     found.sort_unstable();
     let row = |at: usize| znode_row(tree, &found[at].0, found[at].1);
     let columns = &["Path", "Access", "Size", "Children", "Changed"];

@@ -57,6 +57,7 @@ pub(super) async fn record(curves: &Curves, net: &Net) {
         };
         let (free, shortage) = net.log.disk_space();
         record(Measure::FreeDisk, (free > 0 || shortage.is_some()).then_some(free as f32));
+
         let counters = counters(net).map(|counters| (Box::from(""), counters));
         for (_, grown) in growth.advance(counters.into_iter().collect()) {
             let [reads, writes, received, sent, read_us, write_us] = grown;

@@ -54,6 +54,7 @@ fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
     if tree.node(ids).is_none() || tree.find_below(top, "migration").is_some() {
         return None;
     }
+
     let children = |path| {
         let parent = tree.find_below(top, path).into_iter();
         parent.flat_map(|parent| tree.children(parent))
@@ -68,6 +69,7 @@ fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
             cluster.brokers.insert(number, read_broker(tree, id));
         }
     }
+
     let deleted: BTreeSet<&str> = children("admin/delete_topics").map(|(name, _)| name).collect();
     let configs: BTreeMap<&str, NodeId> = children("config/topics").collect();
     for (name, id) in children("brokers/topics").filter(|(name, _)| !deleted.contains(name)) {
@@ -78,6 +80,7 @@ fn read_cluster(tree: &PublicTree, top: NodeId) -> Option<Cluster> {
             cluster.topics.insert(name.to_owned(), Topic { min_in_sync, partitions });
         }
     }
+
     cluster.add_missing_brokers();
     Some(cluster)
 }
@@ -89,6 +92,7 @@ fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
         let (_, host, port) = split_listener(value["endpoints"][0].as_str()?)?;
         Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
     };
+
     let of_version_1 = || Some((value["host"].as_str()?.to_owned(), int(&value["port"])?));
     Broker {
         state: BrokerState::Up,
@@ -110,6 +114,7 @@ fn read_partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
             replicas: ints(replicas),
             ..Partition::default()
         };
+
         // A partition has no state until it gets its first leader.
         if let Some(state) =
             folders.get(index.as_str()).and_then(|id| tree.find_below(*id, "state"))
@@ -121,6 +126,7 @@ fn read_partitions(tree: &PublicTree, topic: NodeId) -> Option<Vec<Partition>> {
         }
         Some(partition)
     };
+
     let all = assignment["partitions"].as_object()?.iter();
     let mut partitions: Vec<Partition> = all.filter_map(partition).collect();
     partitions.sort_unstable_by_key(|partition| partition.index);

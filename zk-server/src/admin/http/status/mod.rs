@@ -64,6 +64,7 @@ impl StatusPage {
             is_https,
             client_ports: client_ports.into_iter().flatten().collect(),
         };
+
         Self {
             site: Site::new(Service::ZooKeeper, (address, name), MENU, access),
             servers: Shared::new(CLUSTER_LIFETIME),
@@ -179,15 +180,18 @@ impl StatusPage {
         let mut page = Page::default();
         let mut summary = servers.summary();
         page.findings = servers.findings(self.site.runner(Service::ZooKeeper));
+
         let recent = events::recent();
         for finding in page.findings.iter_mut().filter(|finding| finding.rule == Rule::ServerDown) {
             reasons::explain_server(finding, &recent, &servers.all);
         }
+
         page.add(ensemble::server_table(query, &servers.all));
         add_own_state(net, &mut page);
         if query.shows_curves() {
             charts::add_charts(&self.curves, net, &mut page);
         }
+
         if let Some(kafka) = &*kafka {
             let Kafka { chroot, cluster, .. } = kafka;
             summary = format!("{summary} {}", cluster.summary());
@@ -199,6 +203,7 @@ impl StatusPage {
                 page.facts.push(("Kafka in", znodes::link_cell(chroot, chroot)));
             }
         }
+
         events::add_recent(query, &mut page, &recent);
         page.summary = Some(summary);
         page
@@ -213,23 +218,28 @@ fn add_own_state(net: &Net, page: &mut Page) {
     });
     page.facts
         .extend(["Znodes", "Sessions", "Watches"].into_iter().zip(counts.into_iter().flatten()));
+
     let syncs = net.log.metrics().fsync_ms.clone();
     if syncs.count() > 0 {
         page.facts.push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
     }
+
     let (free, shortage) = net.log.disk_space();
     if free > 0 || shortage.is_some() {
         page.facts.push(("Disk free", Cell::Bytes(free)));
     }
+
     if let Some(shortage) = shortage {
         let free = proto_runtime::process::disk_space::format_megabytes(free);
         let sentence = format!("The disk of this server is full: {free} are free, and {shortage}.");
         page.findings.push(Rule::DiskFull.error(&sentence, shortage.command()));
     }
+
     let scrub = net.scrub.report();
     page.facts.extend(scrub.last_pass_ms.map(|ms| ("Last scrub", Cell::Time(ms))));
     let folders = crate::threads::scrub::describe_folders(&net.config);
     page.findings.extend(scrub.findings(&folders, proto_runtime::process::clock::now_ms()));
+
     let days = net.secure.as_ref().and_then(|secure| secure.days_left());
     let for_servers =
         net.core.ensemble().and_then(|ensemble| ensemble.quorum.certificate_days_left());

@@ -70,6 +70,7 @@ pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], servers: &
         entry.kind == Kind::Ensemble && losses.iter().any(|loss| entry.sentence.contains(loss))
     };
     let mut since_start = recent.iter().rev().take_while(|entry| entry.kind != Kind::Start);
+
     // A server that has voted since the event was back in between.
     let server = servers.iter().find(|server| server.id == id.parse().ok());
     let heard_ms = server.and_then(|server| server.heard_ms);

@@ -31,6 +31,7 @@ impl Servers {
         let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
             return Self { all: vec![own], view: None };
         };
+
         let listed = &view.config().servers;
         let server = |line: &QuorumServer| {
             let id = Some(line.id);
@@ -41,6 +42,7 @@ impl Servers {
                 Server { id, host, client: client_address(net, line, listed), ..Server::default() }
             }
         };
+
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all, None).await;
@@ -68,6 +70,7 @@ impl Servers {
         let Some(view) = &self.view else {
             return Vec::new();
         };
+
         let is_down = |server: &&Server| server.state == State::Down;
         let is_refused = |server: &&Server| server.refusal.is_some();
         let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(ServerId(id)));
@@ -78,6 +81,7 @@ impl Servers {
         let running: Vec<_> = running.filter_map(|server| server.id.map(ServerId)).collect();
         let mut findings = Vec::new();
         let has_leader = self.leader().is_some();
+
         if !has_leader {
             let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
             let refused: Vec<String> =
@@ -95,6 +99,7 @@ impl Servers {
             let sentence = format!("ZooKeeper has no leader and accepts no writes: {cause}.");
             findings.push(Rule::NoQuorum.error(sentence, ""));
         }
+
         let is_needed = |lost: &ServerId| !view.is_quorum(running.iter().filter(|id| *id != lost));
         let is_at_limit = has_leader && running.iter().any(is_needed);
         // Without a leader no server serves.
@@ -117,6 +122,7 @@ fn own_state(net: &Net) -> Server {
     if net.core.with_server(|_| ()).is_none() {
         return Server { host, state: State::NotServing, ..Server::default() };
     }
+
     let stats = ServerStats::collect(net);
     Server {
         host,
@@ -153,6 +159,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
     let (Some((peer, learners)), Some(ensemble)) = (known, net.core.ensemble()) else {
         return;
     };
+
     let contacts = ensemble.election.contacts();
     let connections = Connections {
         peer: &peer,
@@ -165,6 +172,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
             .any(|server| server.client.is_some() && server.state != State::Down),
         has_observer_masters: net.config.ensemble.observer_port.is_some(),
     };
+
     let now = net.core.now();
     let wall_ms = |mono_us: u64| {
         now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
@@ -183,6 +191,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
     let Some(ensemble) = net.core.ensemble() else {
         return;
     };
+
     let contacts = ensemble.election.contacts();
     let has_leader = all.iter().any(|server| server.state == State::Leader);
     let is_led_here =
@@ -198,6 +207,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
         let Some(contact) = contact.filter(is_missing) else {
             continue;
         };
+
         let election = &ensemble.election;
         checks.push(async move {
             server.refusal = match election.check_port(&contact.addresses).await {
@@ -237,6 +247,7 @@ impl Connections<'_> {
     fn state_of(&self, server: &Server, election: Option<&Contact>) -> State {
         let id = server.id.map(ServerId);
         let is_observer = id.is_some_and(|id| self.peer.active.is_observer(id));
+
         // A leader with `leaderServes=no` answers that it does not serve.
         let is_learner = matches!(self.peer.state, PeerState::Following | PeerState::Observing);
         if is_learner && self.is_serving && self.peer.leader == id {
@@ -245,12 +256,15 @@ impl Connections<'_> {
         if !matches!(server.state, State::Down | State::Unknown | State::Running) {
             return server.state;
         }
+
         let mut learners = self.learners.into_iter().flatten();
         let learner = learners.find(|learner| learner.server == id);
+
         // The connections to an unplugged machine stay open for a while.
         if server.is_silent && self.reaches_client_ports {
             return State::Down;
         }
+
         let is_connected = election.is_some_and(|contact| contact.connected);
         let has_failed = election.is_some_and(|contact| contact.failing.is_some());
         let is_led_here = self.learners.is_some() && !(is_observer && self.has_observer_masters);

@@ -69,6 +69,7 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         });
         Some((PublicTree::from_server(net, server)?, found))
     });
+
     let mut page = match found.flatten() {
         None => unavailable_page(net, path),
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
@@ -83,6 +84,7 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
             tokio::task::spawn_blocking(work).await.unwrap_or_default()
         }
     };
+
     let ends = path.match_indices('/').map(|(at, _)| at.max(1));
     for parent in ends.filter(|_| path != "/").filter_map(|end| path.get(..end)) {
         let name = parent.rsplit('/').next().filter(|name| !name.is_empty());
@@ -98,6 +100,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         page.notes.push("The ACL of this znode does not let everyone read it.".to_owned());
         return page;
     };
+
     let stat = &found.stat;
     let kind = match found.kind {
         EphemeralType::Void => "persistent",
@@ -105,6 +108,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         EphemeralType::Container => "container",
         EphemeralType::Ttl => "TTL",
     };
+
     page.facts = vec![
         ("Type", Cell::text(kind)),
         ("Size", Cell::Bytes(node.data_len() as u64)),
@@ -113,11 +117,13 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         ("Created", time_cell(stat.ctime)),
         ("Changed", time_cell(stat.mtime)),
     ];
+
     if found.kind == EphemeralType::Normal {
         let session = format!("0x{:x}", stat.ephemeral_owner);
         let href = Subject::Session(session.clone()).href();
         page.facts.push(("Session", Cell::Link(session, href)));
     }
+
     let history = format!("{}&table=history", Subject::Znode(path.to_owned()).href());
     page.tabs.push(("History", history));
     match node.data().unwrap_or_default() {
@@ -129,16 +135,19 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         }
         data => page.data = Some(preview_data(data)),
     }
+
     if let Some(text) = &query.search {
         branches::add_matches(query, &mut page, tree, (found.id, text));
         return page;
     }
+
     let mut children: Vec<_> = tree.children(found.id).collect();
     children.sort_unstable();
     let row = |at: usize| {
         let (name, id) = children[at];
         znode_row(tree, name, id)
     };
+
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
     page.add(Table::new(query, ("children", "Children"), columns, children.len(), &row));
     let entries: Vec<Acl<'_>> = found.acl.iter().take(MAX_ACL_ENTRIES).collect();
@@ -151,6 +160,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         };
         vec![Cell::text(id.scheme), Cell::text(name), Cell::Code(format_permissions(*perms))]
     };
+
     page.add(Table::new(
         query,
         ("acl", "ACL"),
@@ -220,6 +230,7 @@ impl Largest {
             }
             unvisited.extend(tree.children(id).map(|(_, id)| id));
         }
+
         Self(heaps.map(|heap: BinaryHeap<Reverse<(usize, NodeId)>>| {
             let path = |id| {
                 if id == ROOT { "/".to_owned() } else { tree.path_of(id) }
@@ -235,12 +246,14 @@ pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) 
     let Some(Largest([by_size, by_children])) = largest else {
         return unavailable_page(net, title);
     };
+
     let mut page = Page::titled(title.to_owned());
     let row = |at: usize| {
         let (path, bytes) = &by_size[at];
         vec![link_cell(path, path), Cell::Bytes(*bytes as u64)]
     };
     page.add(Table::new(query, ("by_size", "Most bytes"), &["Path", "Size"], by_size.len(), &row));
+
     let row = |at: usize| {
         let (path, count) = &by_children[at];
         vec![link_cell(path, path), Cell::count(*count)]

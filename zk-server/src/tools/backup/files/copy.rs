@@ -156,11 +156,13 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
     if dir.join(KAFKA_MANIFEST).exists() && !inner.exists() {
         return Err(BackupError::KafkaBackup(dir.to_owned()));
     }
+
     fs::create_dir_all(&inner).map_err(StoreError::io("create", &inner))?;
     sync_dir(dir)?;
     if sources.contains(&real(&inner)?) {
         return Err(BackupError::TargetIsSource(inner));
     }
+
     let lock = FolderLock::acquire_folder(&inner).map_err(|error| match error {
         StoreError::InUse { .. } => BackupError::Locked(inner.clone()),
         other => other.into(),
@@ -169,6 +171,7 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
     let manifest = find_manifest(&backup)?;
     check(&backup, manifest.as_ref(), Depth::Checksums)?;
     remove_staged(&inner)?;
+
     let mut manifest = manifest.unwrap_or_default();
     manifest.list_new_files(&inner)?;
     Ok((backup, manifest, lock))
@@ -205,12 +208,14 @@ fn find_resume_zxid(
     if common == tail {
         return Ok(Some(Zxid(tail.zxid)));
     }
+
     let ours = find_boundary(backup, &|header| header.zxid <= common.zxid)?.last;
     match ours.filter(|ours| ours.zxid == common.zxid) {
         Some(ours) if ours == common => {}
         Some(_) => return Err(other_history_error(source, backup, Zxid(tail.zxid))),
         None => return Ok(None),
     }
+
     // A log that passes the backup's end in a new epoch, without a snapshot between, has dropped proposals.
     let common = Zxid(common.zxid);
     let has_dropped = theirs.next.is_some_and(|next| {
@@ -220,10 +225,12 @@ fn find_resume_zxid(
     if !has_dropped {
         return Ok(None);
     }
+
     // Premise: the end of the backup was never committed.
     if !may_be_uncommitted(backup, common, tail)? {
         return Err(other_history_error(source, backup, Zxid(tail.zxid)));
     }
+
     let dir = &backup.log_dir;
     let logs = backup.logs()?;
     let changed = names::logs_after(&logs, common).iter();
@@ -248,6 +255,7 @@ fn may_be_uncommitted(
     let Some(log) = backup.logs()?.pop().filter(|_| !has_snapshot) else {
         return Ok(false);
     };
+
     let metadata = fs::metadata(&log.path).map_err(StoreError::io("read", &log.path))?;
     // The leader's clock may be ahead of this machine's.
     let copied_ms = metadata.mtime().saturating_mul(1000).max(tail.time);
@@ -309,6 +317,7 @@ fn stage_snapshot(file: &Named, dir: &Path) -> Result<Result<PathBuf, String>, S
         to.set_modified(from.metadata()?.modified()?)?;
         to.sync_all()
     };
+
     copy().map_err(StoreError::io("write", &staged))?;
     let verified = snapshot::verify(&RealDisk, &staged);
     if verified.is_err() {
@@ -362,6 +371,7 @@ impl<'a> LogWriter<'a> {
         if self.file_bytes >= MAX_LOG_BYTES {
             self.close()?;
         }
+
         let file = match &mut self.file {
             Some(file) => file,
             empty => {
@@ -374,6 +384,7 @@ impl<'a> LogWriter<'a> {
                 empty.insert(BufWriter::with_capacity(1 << 18, file))
             }
         };
+
         txnlog::push_record(&mut self.buffer, entry.bytes);
         self.file_bytes += self.buffer.len();
         file.write_all(&self.buffer)

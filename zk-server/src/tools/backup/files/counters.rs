@@ -46,6 +46,7 @@ impl<'a> Counters<'a> {
                 }
             }
         }
+
         // A snapshot to which the log does not lead has the counters of the missing transactions.
         for file in unlogged {
             let loaded = snapshot::load(&RealDisk, &file.path, self);

@@ -55,10 +55,12 @@ impl<'a> DataDirRestore<'a> {
         let copies: HashSet<PathBuf> = missing.drain(..found).collect();
         let mut dirs = vec![&self.target.snapshot_dir, &self.target.log_dir];
         dirs.dedup();
+
         for dir in dirs.into_iter().filter(|dir| dir.exists()) {
             if dir.canonicalize().ok() == self.backup.log_dir.canonicalize().ok() {
                 return Err(BackupError::DataDirIsBackup(dir.clone()));
             }
+
             let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
             for entry in entries.iter().filter(|it| !it.name.starts_with(WRITING)) {
                 let path = dir.join(&entry.name);
@@ -81,16 +83,19 @@ impl<'a> DataDirRestore<'a> {
         for dir in [&self.config.data_dir, &self.config.log_dir] {
             create_folders(dir, owner).map_err(StoreError::io("create", dir))?;
         }
+
         let _lock = FolderLock::acquire(&self.config)?;
         // Premise: the folders have no data but that of an earlier attempt, and no server runs on them.
         let paths = self.plan()?;
         remove_staged(&self.target.snapshot_dir)?;
         remove_staged(&self.target.log_dir)?;
+
         let _step = progress::begin("Copying", Some(self.verified.bytes), Unit::Bytes);
         for path in &paths {
             let copied = copy_file(&self.source_path(path), &staging_path(path), owner);
             copied.map_err(StoreError::io("write", path))?;
         }
+
         for path in &paths {
             fs::rename(staging_path(path), path).map_err(StoreError::io("create", path))?;
             sync_dir(path.parent().unwrap_or(path))?;
@@ -138,11 +143,13 @@ fn copy_file(source: &Path, target: &Path, owner: Option<Owner>) -> io::Result<(
     let mut to = options.write(true).create_new(true).mode(0o600).open(target)?;
     fchown(&to, owner.map(|it| it.0), owner.map(|it| it.1))?;
     copy_content(&mut from, &mut to)?;
+
     if is_log(source) {
         // With the mark, the data folder would count as a backup whose manifest is missing.
         let offset = FILE_HEADER_LEN - LOG_MARK.len();
         to.write_all_at(&[0; LOG_MARK.len()], offset as u64)?;
     }
+
     to.set_modified(from.metadata()?.modified()?)?;
     to.sync_all()
 }

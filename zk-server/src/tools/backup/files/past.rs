@@ -137,6 +137,7 @@ impl Past {
         let Some(oldest) = snapshots.first() else {
             return Err(BackupError::NoSnapshot(folders.snapshot_dir.clone()));
         };
+
         let point = locate_moment(folders, &snapshots, moment)?.filter(|at| at.zxid >= oldest.zxid);
         let Some(point) = point else {
             return Err(BackupError::BeforeFiles {
@@ -144,6 +145,7 @@ impl Past {
                 first: Point::from_snapshot(oldest),
             });
         };
+
         let mut errors = Vec::new();
         for file in snapshots.iter().rev().filter(|f| f.zxid <= point.zxid) {
             match load_snapshot(file, point.zxid, scope) {
@@ -216,6 +218,7 @@ fn locate_moment(
     let found = find_boundary(folders, &|header| moment.includes(header.zxid, header.time))?;
     let mut last = found.last.map(Point::from_header);
     let next = found.next.map(Point::from_header);
+
     // A snapshot between two neighbours of the log replaces transactions that the log does not have.
     let mut skipped = None;
     for snapshot in snapshots.iter().map(Point::from_snapshot) {
@@ -228,12 +231,14 @@ fn locate_moment(
             skipped = skipped.or(Some(snapshot));
         }
     }
+
     let Some(last) = last else {
         return Ok(None);
     };
     if moment == Moment::Zxid(last.zxid) {
         return Ok(Some(last));
     }
+
     let is_adjacent = |next: &Point| {
         let begins_epoch = next.zxid.0 >> 32 > last.zxid.0 >> 32 && next.zxid.0 as u32 <= 1;
         next.zxid.0 == last.zxid.0 + 1 || begins_epoch
@@ -308,10 +313,12 @@ fn replay(
         if zxid > until || later.first().is_some_and(|file| file.zxid < zxid) {
             return Err(missing());
         }
+
         if operations(&entry)?.iter().any(|op| scope.is_changed_by(op)) {
             let applied = database.apply_logged(entry.bytes);
             applied.map_err(|why| unreadable_error(&entry, &why))?;
         }
+
         if !transactions.gaps().is_empty() {
             return Err(missing());
         }

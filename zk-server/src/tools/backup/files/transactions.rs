@@ -61,14 +61,17 @@ pub(super) fn is_unfinished(
         // A header that was being written is whole before the records are.
         return Ok(damage.why != FOREIGN && (is_empty || open()?.is_ok()));
     };
+
     let tail = reader.inspect_tail(damage, last_good)?;
     if tail.records_after == 0 && (tail.hole || !reader.was_record_complete(damage, &tail)?) {
         return Ok(true);
     }
+
     // Its end or later records exist, so a record that was being written is whole by now.
     let Ok(mut reader) = open()? else {
         return Ok(false);
     };
+
     loop {
         match reader.advance()? {
             Step::Entry if reader.entry().offset < damage.offset => {}
@@ -122,6 +125,7 @@ fn first_header(file: &Named) -> Result<Option<TxnHeader>, BackupError> {
         },
         Err(damage) => damage,
     };
+
     let last_good = Zxid(file.zxid.0 - 1);
     if is_unfinished(&file.path, damage, last_good)? {
         Ok(None)

@@ -71,10 +71,12 @@ fn check_finished(backup: &Folders, depth: Depth) -> Result<Verified, BackupErro
     if manifest.as_ref().is_some_and(|it| it.files.is_empty()) {
         return Err(BackupError::Incomplete(dir.clone()));
     }
+
     let mut verified = check(backup, manifest.as_ref(), depth)?;
     if verified.snapshots == 0 {
         return Err(BackupError::NoSnapshot(dir.clone()));
     }
+
     let is_unlisted = |it: &Manifest| verified.names.len() > it.files.len();
     let cause = match &manifest {
         None => format!("{} has no {MANIFEST} that lists its files", dir.display()),
@@ -99,6 +101,7 @@ pub(super) fn find_manifest(backup: &Folders) -> Result<Option<Manifest>, Backup
     let Ok(mut reader) = LogReader::open(&RealDisk, &newest.path)? else {
         return Ok(manifest);
     };
+
     let is_marked = reader.file_header()?.1.to_be_bytes() == LOG_MARK;
     match manifest {
         None if is_marked => {
@@ -121,6 +124,7 @@ fn is_open_in_server(folders: &Folders) -> Result<bool, BackupError> {
     let Ok(mut reader) = LogReader::open(&RealDisk, &newest.path)? else {
         return Ok(false);
     };
+
     loop {
         match reader.advance()? {
             Step::Entry => {}
@@ -200,6 +204,7 @@ pub(super) fn check(
             is_last_known = false;
             continue;
         }
+
         verified.transactions += read_log(file, dir, &mut |entry| {
             let zxid = entry.zxid();
             verified.end_time_ms = Some(entry.header.time);
@@ -213,6 +218,7 @@ pub(super) fn check(
                 );
                 verified.notes.push(note);
             }
+
             last = last.max(zxid);
             Ok(())
         })?;
@@ -229,6 +235,7 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
         if !path.try_exists().map_err(StoreError::io("find", &path))? {
             return Err(damaged_error(dir, BackupDamage::MissingFile(name.clone())));
         }
+
         let found = Checksum::compute(&path, 0)?;
         let is_same = found == *listed;
         let name = name.clone();
@@ -270,6 +277,7 @@ fn read_log(
     let mut reader = LogReader::open(&RealDisk, &file.path)?.map_err(damaged)?;
     let mut count = 0;
     let mut last = Zxid(file.zxid.0 - 1);
+
     loop {
         match reader.advance()? {
             Step::Entry => {

@@ -18,6 +18,7 @@ pub(in crate::monitor::status) fn check(
     if config.access.is_some() {
         return Err(HAS_AUTHORIZER.to_owned());
     }
+
     let mut protocols = config.listeners.iter().map(|listener| listener.protocol);
     let is_open = protocols.any(|protocol| !protocol.has_tls() && !protocol.has_sasl());
     match Audience::parse(&config.metrics_http_records).unwrap_or(Audience::Off) {
@@ -41,6 +42,7 @@ pub(in crate::monitor::status) fn check(
             let mut own: Vec<String> =
                 config.advertised_listeners.iter().map(|listener| listener.host.clone()).collect();
             own.push(proto_runtime::net::names::host_name());
+
             if viewer.host.as_ref().is_some_and(|host| is_own_name(host, &own)) {
                 Ok(())
             } else {

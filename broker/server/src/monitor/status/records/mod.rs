@@ -57,6 +57,7 @@ impl Leaders for OpenLeaders<'_> {
             permission_type: ANY,
             ..DescribeAclsRequest::default()
         };
+
         let ask = async {
             let connection = self.asker.connect(id).await?;
             Some((connection.call(&request).await.ok()?.error_code, connection))

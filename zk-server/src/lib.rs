@@ -1,10 +1,11 @@
-//! A ZooKeeper server: client protocol, files and operations of Apache ZooKeeper 3.4 to 3.9.
+//! A ZooKeeper server: client protocol, files and operations of Apache ZooKeeper 3.4 to 3.10.
 
 pub mod admin;
 pub mod auth;
 pub mod config;
 pub mod core;
 pub mod election;
+mod extensions;
 pub mod ids;
 pub mod image;
 pub mod loggers;

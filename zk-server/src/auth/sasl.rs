@@ -45,10 +45,13 @@ impl KerberosLogins {
         let Ok(mut user) = self.rules.short_name(principal, &client.default_realm) else {
             return Some(client.principal.clone());
         };
-        if let Some(host) = principal.host.filter(|_| !self.removes_host) {
+
+        let host = if self.removes_host { None } else { principal.host };
+        if let Some(host) = host {
             user = format!("{user}/{host}");
         }
-        if let Some(realm) = principal.realm.filter(|_| !self.removes_realm) {
+        let realm = if self.removes_realm { None } else { principal.realm };
+        if let Some(realm) = realm {
             user = format!("{user}@{realm}");
         }
         Some(user)

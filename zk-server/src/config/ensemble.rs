@@ -130,17 +130,17 @@ pub(super) fn read_members(
         ));
     }
 
-    let next = files.next.filter(|_| files.dynamic.is_some());
+    let next = if files.dynamic.is_some() { files.next } else { None };
     let is_reconfig_enabled = set.bool("reconfigEnabled");
-    if let Some(file) = next.filter(|_| !is_reconfig_enabled) {
-        set.warn(ProblemKind::Setting.on_machine(format!(
-            "{}: members that were proposed and never agreed on have no effect without reconfigEnabled=true",
-            file.source()
-        )));
-    }
-
-    let last_seen = match next.filter(|_| is_reconfig_enabled) {
-        Some(file) => Some(QuorumConfig::parse(file, true, multi)?),
+    let last_seen = match next {
+        Some(file) if is_reconfig_enabled => Some(QuorumConfig::parse(file, true, multi)?),
+        Some(file) => {
+            set.warn(ProblemKind::Setting.on_machine(format!(
+                "{}: members that were proposed and never agreed on have no effect without reconfigEnabled=true",
+                file.source()
+            )));
+            None
+        }
         None => None,
     };
     Ok(Members { quorum, in_config: files.dynamic.is_none(), distributed, last_seen })

@@ -128,7 +128,8 @@ pub(super) fn read_sasl_logins(
         Some(account) => Some(read_kerberos_logins(set, account)?),
         None => None,
     };
-    let users = module.filter(|_| kerberos.is_none()).map(|module| {
+    let digest_module = if kerberos.is_none() { module } else { None };
+    let users = digest_module.map(|module| {
         let mut users = module.users;
         let password = set.value("SASLAuthenticationProvider.superPassword");
         if let (Some(known), Some(password)) = (users.get_mut("super"), password) {

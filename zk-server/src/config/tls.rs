@@ -182,8 +182,8 @@ fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revoca
     }
 
     let property = |name: &str| {
-        let (value, variable) = set.flags().get(name).filter(|_| has_tls)?;
-        Some((value.to_owned(), variable))
+        let (value, variable) = set.flags().get(name)?;
+        has_tls.then(|| (value.to_owned(), variable))
     };
     let revocation = revocation.with_java_options(property);
     revocation.map_err(|why| ConfigError::security(format!("{why}.")))

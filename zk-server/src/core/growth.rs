@@ -16,7 +16,7 @@ impl Growth {
         }
     }
 
-    pub(crate) fn is_refused(&self) -> bool {
+    fn is_refused(&self) -> bool {
         self.0.is_some()
     }
 

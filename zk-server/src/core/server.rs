@@ -309,10 +309,6 @@ impl Server {
         self.growth.set_refused(is_refused);
     }
 
-    pub fn refuses_growth(&self) -> bool {
-        self.growth.is_refused()
-    }
-
     /// The state as of the last committed transaction.
     pub fn image(&self) -> Image {
         self.db.image()

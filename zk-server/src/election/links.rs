@@ -283,7 +283,9 @@ impl Links {
             return;
         }
 
-        if let Some((wire, remote)) = peer.offered.filter(|_| server < self.me) {
+        // The dial back has failed, so the connection that the lower id has made is used.
+        let offered = if server < self.me { peer.offered } else { None };
+        if let Some((wire, remote)) = offered {
             if is_due(&mut peer.one_way_warned_at, now) {
                 out.push(Order::Warn(format!(
                     "Cannot open channel to {server} at election address {reason}. The connection that server {server} has made is used. Let the other servers reach its ports: it cannot lead otherwise"
@@ -382,8 +384,7 @@ impl Links {
     /// A connection is gone, for the other machine has acknowledged nothing for a while. The next question needs a new one as
     /// soon as there can be one.
     pub fn on_unanswered(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
-        let mut peers = self.peers.iter();
-        let Some((&server, _)) = peers.find(|(_, peer)| peer.wire == Some(wire)) else {
+        let Some((&server, _)) = self.peers.iter().find(|(_, peer)| peer.wire == Some(wire)) else {
             return;
         };
         out.push(Order::Reach { server, gone: true });
@@ -432,8 +433,8 @@ impl Links {
 
         peer.last_message_at = Some(now.mono_us);
         peer.mark_reached(server, now, out);
-        let offered = peer.offered.filter(|(offered, _)| *offered == wire);
-        if let Some((_, remote)) = offered.filter(|_| server > self.me) {
+        let offered = if server > self.me { peer.offered } else { None };
+        if let Some((_, remote)) = offered.filter(|(offered, _)| *offered == wire) {
             // It can't dial back, and uses this one.
             self.adopt_connection(server, wire, remote, now, out);
         }

@@ -118,7 +118,11 @@ impl Election {
     /// elected repeatedly, and the ensemble has no leader meanwhile).
     pub fn set_can_lead(&mut self, can_lead: bool, now: Now, out: &mut Vec<Effect>) {
         let changed = std::mem::replace(&mut self.can_lead, can_lead) != can_lead;
-        if let Some(looking) = self.looking.as_ref().filter(|_| changed) {
+        if !changed {
+            return;
+        }
+
+        if let Some(looking) = &self.looking {
             let basis = looking.basis;
             self.start_round(basis, now, out);
         }
@@ -277,11 +281,15 @@ impl Election {
         let others = insistent_votes(&looking.received, &self.vote).filter(could_lead);
         let others = others.max_by_key(|vote| vote.leader);
 
-        // It has no weight here, or this server would vote for it.
+        // A server with a later history that others vote for. It has no weight here, or it would have this vote already.
         let is_reached = |vote: &Vote| !self.passed_over.is_unreached(vote.leader);
         let endorsed = endorsed_votes(&looking.received, &self.vote).filter(is_reached);
         let endorsed = endorsed.max_by_key(|vote| (vote.peer_epoch, vote.zxid, vote.leader));
-        if let Some(best) = others.or(endorsed).filter(|_| !self.vote.is_abstention()) {
+
+        if self.vote.is_abstention() {
+            return;
+        }
+        if let Some(best) = others.or(endorsed) {
             if others.is_some() {
                 self.passed_over.mark_refused(self.vote.leader);
             }
@@ -291,7 +299,7 @@ impl Election {
         }
     }
 
-    /// Passes over no server any more in this round.
+    /// Votes for the best candidate of this round, even one that was passed over, because yielding has led to no decision.
     fn vote_for_the_best(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.passed_over.end_for_this_round();
         let Some(looking) = self.looking.as_ref().filter(|l| l.decide_at.is_none()) else {
@@ -371,8 +379,7 @@ impl Election {
             }
         }
 
-        // One that votes for less has not seen this vote, or had a leader when it came (Java leaves
-        // that one to the next interval).
+        // A sender with a worse vote has missed ours, or had a leader when it arrived. Java waits for the next interval.
         let theirs = ballot.vote;
         let behind = theirs.round < self.round
             || (theirs.round == self.round
@@ -382,6 +389,7 @@ impl Election {
         }
     }
 
+    /// Handles the vote of another looking server: joins its round if that is later, and adopts the vote if it is better.
     fn on_looking_vote(&mut self, from: ServerId, ballot: Ballot, now: Now, out: &mut Vec<Effect>) {
         let Some(looking) = &mut self.looking else {
             return;
@@ -505,7 +513,7 @@ impl Election {
         ballots.get(&leader).is_some_and(leading) && self.view.is_quorum(&ids)
     }
 
-    /// Counts the votes for what this server votes for.
+    /// Decides the round if a quorum shares this server's vote: at once if no better vote can arrive, or else after `finalize_ms`.
     fn count_votes(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(looking) = &mut self.looking else {
             return;
@@ -559,7 +567,8 @@ impl Election {
             "a server without a history never leads"
         );
 
-        if let Some(looking) = looking.filter(|_| vote.leader == self.me) {
+        let won_round = if vote.leader == self.me { looking } else { None };
+        if let Some(looking) = won_round {
             let backers =
                 looking.received.iter().filter(|(_, ballot)| ballot.vote.leader == self.me);
             let mut backers: BTreeSet<ServerId> = backers.map(|(&id, _)| id).collect();
@@ -588,10 +597,12 @@ impl Election {
     }
 
     fn role_under(&self, leader: ServerId) -> PeerState {
-        match leader == self.me {
-            true => PeerState::Leading,
-            false if self.view.is_observer(self.me) => PeerState::Observing,
-            false => PeerState::Following,
+        if leader == self.me {
+            PeerState::Leading
+        } else if self.view.is_observer(self.me) {
+            PeerState::Observing
+        } else {
+            PeerState::Following
         }
     }
 

@@ -112,7 +112,7 @@ pub(super) async fn log_in(
             if service.host.as_deref() == Some("_HOST") {
                 let address = stream.socket().peer_addr().ok().map(|at| at.ip());
                 service.host = Some(host.to_owned());
-                service.address = address.filter(|_| auth.canonicalizes_hosts);
+                service.address = if auth.canonicalizes_hosts { address } else { None };
             }
 
             match timeout(limit, ClientExchange::begin(account.clone(), service)).await {

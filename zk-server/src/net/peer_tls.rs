@@ -76,7 +76,7 @@ impl PeerTls {
         let tls = config.quorum_tls.clone();
         let mut lines = tls.settings.own_warnings(tls.settings.usages_among_peers());
         let certificate = tls.settings.own_certificate();
-        let certificate = certificate.filter(|_| tls.settings.checks_names);
+        let certificate = if tls.settings.checks_names { certificate } else { None };
         let own = config.server_id.and_then(|id| config.members.quorum.server(id));
         let own = own.into_iter().flat_map(|server| &server.addresses);
         let hosts: Vec<String> = own.map(|(host, ..)| host.clone()).collect();

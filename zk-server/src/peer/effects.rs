@@ -5,14 +5,15 @@ use bytes::Bytes;
 
 use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
+use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::dropped::Replacement;
 use crate::store::orders::DiskOrder;
+use crate::tree::Database;
 use crate::tree::txn::Record;
 use crate::zab::{self, Effect, Learner};
-use crate::zab::{COVERED, DISK_FULL};
 
 use super::events::PeerEvent;
 use super::io::{PeerOutput, Port};
@@ -26,7 +27,7 @@ pub(super) enum ToZab {
 }
 
 impl Peer {
-    /// Until nothing is left to do.
+    /// Carries out ZAB's effects, and gives it the server's outputs, until both queues are empty.
     pub(super) fn drain_effects(&mut self, out: &mut Vec<PeerOutput>) {
         loop {
             if let Some(effect) = self.effects.pop_front() {
@@ -65,17 +66,7 @@ impl Peer {
                 self.send_disk_order(order, out);
             }
             Effect::Apply { zxid, record } => self.apply(zxid, record, out),
-            Effect::Install(database) => {
-                if !self.has_data() {
-                    let zxid = database.last_zxid();
-                    self.events.push(PeerEvent::Refilled { zxid });
-                }
-                self.note_restore(&database);
-                self.divergence.found_in = None;
-                self.last_appended = database.last_zxid();
-                self.db_owner = DatabaseOwner::Idle(database);
-                self.set_commit_log_limit();
-            }
+            Effect::Install(database) => self.install_database(database),
             Effect::InstallRestored { zxid } => self.install_restored(zxid, out),
             Effect::PersistRestored { epoch } => self.persist_restored(epoch, out),
             Effect::Serve { epoch } => self.serve(epoch, out),
@@ -116,24 +107,39 @@ impl Peer {
                 self.activate_config(view, out);
             }
             Effect::Log(zab::Event::TurnedAway { .. }) if !self.retries.should_log() => {}
-            Effect::Log(event) => {
-                if let zab::Event::Receiving { sync, .. } = event {
-                    self.divergence.on_sync(sync);
-                }
-                let moved = matches!(
-                    event,
-                    zab::Event::LearnerSynced { .. } | zab::Event::LearnerClosed { .. }
-                );
-                self.events.push(PeerEvent::Zab(event));
-                if moved {
-                    self.notify_synced(out);
-                }
-            }
+            Effect::Log(event) => self.on_zab_event(event, out),
             Effect::Abandon { reason } => self.abandon_role(reason, out),
         }
     }
 
-    /// A committed transaction while no server runs.
+    /// Replaces the database after a leader's SNAP or TRUNC.
+    fn install_database(&mut self, database: Box<Database>) {
+        if !self.has_data() {
+            let zxid = database.last_zxid();
+            self.events.push(PeerEvent::Refilled { zxid });
+        }
+        self.note_restore(&database);
+
+        self.divergence.found_in = None;
+        self.last_appended = database.last_zxid();
+        self.db_owner = DatabaseOwner::Idle(database);
+        self.set_commit_log_limit();
+    }
+
+    fn on_zab_event(&mut self, event: zab::Event, out: &mut Vec<PeerOutput>) {
+        if let zab::Event::Receiving { sync, .. } = event {
+            self.divergence.on_sync(sync);
+        }
+
+        let have_learners_changed =
+            matches!(event, zab::Event::LearnerSynced { .. } | zab::Event::LearnerClosed { .. });
+        self.events.push(PeerEvent::Zab(event));
+        if have_learners_changed {
+            self.notify_synced(out);
+        }
+    }
+
+    /// Applies and logs a committed transaction during the synchronisation, while no server runs.
     fn apply(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<PeerOutput>) {
         // With a transaction in its log that can't be applied this server would not start again.
         if let Err(error) = Record::check(&record) {
@@ -178,7 +184,11 @@ impl Peer {
             DiskOrder::Truncate { zxid } => Replacement::Truncation(*zxid),
             _ => return,
         };
-        if let Some(db) = self.database().filter(|_| self.has_data()) {
+        if !self.has_data() {
+            return;
+        }
+
+        if let Some(db) = self.database() {
             let ours = db.image();
             self.send_disk_order(DiskOrder::SetAside { ours, replacement }, out);
         }
@@ -252,8 +262,8 @@ impl Peer {
         };
     }
 
-    /// A configuration is proposed: it comes to its file before its transaction comes to the log. A server
-    /// that starts again with the one and without the other would count the old quorum alone.
+    /// Writes a proposed configuration to its file, before its transaction is logged. A server that restarts with the
+    /// transaction but without the file would count only the old quorum.
     fn on_config_proposed(&mut self, view: View, out: &mut Vec<PeerOutput>) {
         if self.seen.version() == view.version() {
             return;
@@ -366,8 +376,8 @@ impl Peer {
         self.notify_views(out);
         out.push(PeerOutput::Configured { view, active: true });
 
-        // That takes the file of a proposed one away. A newer one, proposed while a learner was brought up to
-        // date, has yet to be logged.
+        // The activation removes the file of the proposed configuration. So a newer one, which was proposed during this
+        // learner's synchronisation, is written again.
         if !mutants::is_active(Mutant::ForgetProposedConfig) {
             out.extend(next.map(|view| PeerOutput::Configured { view, active: false }));
         }

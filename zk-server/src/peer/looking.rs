@@ -46,8 +46,8 @@ impl Peer {
     }
 
     pub(super) fn begin_election(&mut self, out: &mut Vec<PeerOutput>) {
-        // An observer without a log has got a vote: what it would log from now on has a hole before it, which a restart does
-        // not see. So it begins with what is on its disk.
+        // An observer that kept no log has become a voter. Its next records would follow a hole that a restart cannot see, so
+        // it first returns to the state on its disk.
         if self.is_log_missing && self.keeps_log() {
             self.is_log_missing = false;
             self.observed = false;
@@ -104,10 +104,14 @@ impl Peer {
         out.push(PeerOutput::Probe { server, notification });
     }
 
-    /// A leader may have lost those that elected it.
+    /// Notifies the leader if the servers that elected it are no longer a quorum.
     pub(super) fn check_backing(&mut self) {
+        if self.election.is_backed() {
+            return;
+        }
+
         let mut effects = Vec::new();
-        if let (Role::Leading(leader), false) = (&mut self.role, self.election.is_backed()) {
+        if let Role::Leading(leader) = &mut self.role {
             leader.on_support_lost(&mut effects);
         }
         self.effects.extend(effects);
@@ -227,7 +231,7 @@ impl Peer {
     }
 
     fn begin_role(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {
-        // the one that served reads while there was no leader
+        // A read-only server may have run during the election.
         self.stop_server(out);
         if leader != self.settings.id {
             self.end_restore(&format!("server {leader} was elected to lead"));

@@ -70,7 +70,7 @@ pub struct Peer {
     pub(super) next_link: LinkId,
     /// clients that connected while no server ran, and have sent nothing yet
     pub(super) early: BTreeMap<ConnId, SocketAddr>,
-    /// the log has not all that the database in memory has: an observer did without
+    /// the database has transactions that this server has not logged as an observer (`syncEnabled=false`)
     pub(super) is_log_missing: bool,
     pub(super) is_disk_full: bool,
     /// logged by a learner before it serves, and not committed yet

@@ -27,9 +27,9 @@ use super::machine::{DatabaseOwner, Peer, Role};
 #[derive(Debug)]
 pub(super) struct Restoring {
     step: Step,
-    /// when the snapshot was taken
+    /// the snapshot's own last zxid
     taken: Zxid,
-    /// the end of what it takes the place of
+    /// the last zxid of the history that it replaces
     ours: Zxid,
     /// until when this server has to be elected
     until_us: u64,
@@ -79,6 +79,7 @@ impl Peer {
         (next.epoch() == last.epoch() && next.counter() != u32::MAX).then_some(next)
     }
 
+    /// Begins a restore: ends the leader's role, and prepares its election for a new epoch.
     pub(super) fn restore(&mut self, database: Box<Database>, out: &mut Vec<PeerOutput>) {
         if let Some(reason) = self.restore_obstacle() {
             self.events.push(PeerEvent::NotRestored { reason });
@@ -108,9 +109,9 @@ impl Peer {
         });
     }
 
-    /// A quorum has accepted this leader's epoch.
+    /// Replaces the database in memory by the snapshot, once a quorum has accepted this leader's epoch.
     pub(super) fn install_restored(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
-        // A leader that is to bring one has one, and no server runs before it is established.
+        // Both always hold: only a restoring leader asks for this, and it does not serve yet.
         let (Some(restoring), DatabaseOwner::Idle(idle)) =
             (&mut self.restoring, &mut self.db_owner)
         else {
@@ -127,6 +128,7 @@ impl Peer {
         database.committed_mut().set_limit(self.settings.commit_log_count);
         std::mem::swap(idle, database);
 
+        // After the swap the step holds the former database, which returns if the restore fails.
         let step = std::mem::replace(&mut restoring.step, Step::Kept);
         if let Step::Waits(before) = step {
             restoring.step = Step::Offered { before };
@@ -159,7 +161,7 @@ impl Peer {
         }
     }
 
-    /// With this server's files a quorum has it.
+    /// Writes the snapshot and then the epoch to this server's files, which completes the quorum.
     pub(super) fn persist_restored(&mut self, epoch: Epoch, out: &mut Vec<PeerOutput>) {
         let (Some(restoring), DatabaseOwner::Idle(database)) =
             (&mut self.restoring, &self.db_owner)
@@ -227,8 +229,7 @@ impl Peer {
         }
     }
 
-    /// The leader's state takes the place of what is here: an operator's snapshot on either side is
-    /// something that operators must know.
+    /// Reports to the operator if the leader's `database` has a restore that this server missed, or undoes one that it had.
     pub(super) fn note_restore(&mut self, database: &Database) {
         let ours = self.last_appended;
         let here = self.db_owner.database().and_then(Database::last_restore);

@@ -28,8 +28,8 @@ pub(super) struct Retiring {
 }
 
 impl Retiring {
-    /// Something more that is on its way to the log. Learners look for a leader when their connections
-    /// are closed: not before this server does, which they would take for one that leads.
+    /// Adds a transaction that is being logged, and keeps `links` open until it is durable. Learners begin an election when
+    /// their connections close, and that must not happen before this server is looking too.
     pub(super) fn hold_until_logged(&mut self, zxid: Zxid, record: Bytes, links: BTreeSet<LinkId>) {
         self.unapplied.push((zxid, record));
         self.links = links;
@@ -55,6 +55,7 @@ impl Peer {
         }
     }
 
+    /// Closes the role's connections and stops its server. The caller then orders a flush or a reload of the files.
     pub(super) fn retire(&mut self, reason: String, out: &mut Vec<PeerOutput>) {
         self.end_restore(&reason);
         let silent_us = match &self.role {
@@ -63,7 +64,24 @@ impl Peer {
             Role::Looking(_) | Role::Retiring(_) => 0,
         };
         self.events.push(PeerEvent::Abandoned { reason, silent_us });
+        self.record_role_outcome();
 
+        out.push(PeerOutput::Listen(None));
+        for link in std::mem::take(&mut self.links) {
+            out.push(PeerOutput::Close { link });
+        }
+
+        // The role that these were meant for has ended.
+        self.effects.clear();
+        self.to_zab.clear();
+        let pending = std::mem::take(&mut self.pending);
+        let unapplied = self.stop_server(out).unwrap_or(pending);
+        self.reconfig = None;
+        self.role = Role::Retiring(Retiring { unapplied, reload: false, links: BTreeSet::new() });
+    }
+
+    /// Records how far the ending role got, for the votes and delays of the next election.
+    fn record_role_outcome(&mut self) {
         let serves = matches!(self.db_owner, DatabaseOwner::Serving(_));
         if !serves {
             let began_us = self.looking_since_us + self.election_us.unwrap_or(0);
@@ -92,18 +110,6 @@ impl Peer {
             }
             _ => false,
         };
-        out.push(PeerOutput::Listen(None));
-        for link in std::mem::take(&mut self.links) {
-            out.push(PeerOutput::Close { link });
-        }
-
-        // The role that these were meant for has ended.
-        self.effects.clear();
-        self.to_zab.clear();
-        let pending = std::mem::take(&mut self.pending);
-        let unapplied = self.stop_server(out).unwrap_or(pending);
-        self.reconfig = None;
-        self.role = Role::Retiring(Retiring { unapplied, reload: false, links: BTreeSet::new() });
     }
 
     /// Ends the server, if one runs. Returns what it has logged and not applied.
@@ -124,7 +130,7 @@ impl Peer {
         }
     }
 
-    /// Something that was ordered is done, while this server retires.
+    /// Begins the next election when the last flush or reload is done, and the database equals the files.
     pub(super) fn on_disk_done_retiring(&mut self, done: DiskDone, out: &mut Vec<PeerOutput>) {
         let Role::Retiring(retiring) = &mut self.role else {
             return;

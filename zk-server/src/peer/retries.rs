@@ -33,10 +33,10 @@ impl WriteTime {
     }
 }
 
-/// Of a learner's roles since it served last.
+/// The failed roles since this server last served.
 #[derive(Debug, Default)]
 pub(super) struct Retries {
-    /// that ended before it served
+    /// number of learner roles that ended before it served
     ended: u32,
     /// when the last one began to connect, or will
     asked_us: u64,
@@ -51,7 +51,7 @@ pub(super) struct Retries {
 }
 
 impl Retries {
-    /// A learner begins; when it may connect.
+    /// Records the start of a learner role. Returns the time at which it may connect.
     pub(super) fn begin_attempt(&mut self, now: Now) -> u64 {
         self.asked_us = now.mono_us.max(self.from_us);
         self.asked_us

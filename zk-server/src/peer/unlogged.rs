@@ -28,7 +28,7 @@ impl Default for UnloggedBytes {
 }
 
 impl UnloggedBytes {
-    /// Whether it is too much now.
+    /// Counts an appended record. Returns whether the bytes that are not durable exceed the limit.
     pub(super) fn record_append(&mut self, zxid: Zxid, bytes: usize) -> bool {
         self.given += bytes as u64;
         let last = self.marks.back().map_or(self.durable, |(_, given)| *given);
@@ -46,7 +46,7 @@ impl UnloggedBytes {
         }
     }
 
-    /// Everything is: the log was flushed, or read back.
+    /// Marks all bytes as durable, after a flush or a reload.
     pub(super) fn mark_all_durable(&mut self) {
         self.durable = self.given;
         self.marks.clear();

@@ -16,25 +16,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::quorum::{Notification, PeerState};
 
 use crate::core::io::FromQuorum;
+use crate::extensions::report::NON_MEMBER;
+use crate::extensions::vouch::{self, ANSWER, Answer, QUESTION};
 use crate::ids::{Epoch, ServerId};
 use crate::mutants::{self, Mutant};
-use crate::zab::NON_MEMBER;
 
 use super::io::PeerOutput;
 use super::machine::{Peer, Role};
-
-/// The round of a question. Its epoch is the asker's. Its zxid is the time at which it left, counted from `i64::MIN`: Apache's
-/// servers compare the zxids of votes of any round before they decide.
-const QUESTION: i64 = i64::MIN;
-/// The round of an answer. Its zxid is that of the question, and its epoch is the time up to which it covers reports.
-const ANSWER: i64 = i64::MIN + 1;
-
-/// A voter's latest statements. Times are on this server's monotonic clock.
-#[derive(Debug, Clone, Copy, Default)]
-struct Answer {
-    no_later_epoch_us: u64,
-    covers_us: u64,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Vouches {
@@ -54,13 +42,8 @@ impl Peer {
 
         self.report(None, None, false);
         let now_us = self.now.mono_us;
-        let question = Notification {
-            state: PeerState::Looking,
-            round: QUESTION,
-            zxid: i64::MIN.saturating_add_unsigned(now_us),
-            peer_epoch: self.current_epoch.0,
-            ..self.election.own_notification()
-        };
+        let question =
+            vouch::question(self.election.own_notification(), self.current_epoch, now_us);
 
         let voters = self.active.voters().union(self.seen.voters());
         for &to in voters.filter(|&&id| id != self.settings.id) {
@@ -79,10 +62,9 @@ impl Peer {
         match message.round {
             QUESTION => self.answer_question(from, message, out),
             ANSWER => {
-                let no_later_epoch_us = message.zxid.abs_diff(i64::MIN);
-                let covers_us = u64::try_from(message.peer_epoch).unwrap_or(0);
-                if no_later_epoch_us.max(covers_us) <= self.now.mono_us {
-                    self.record_answer(from, Answer { no_later_epoch_us, covers_us }, out);
+                let answer = Answer::read(message);
+                if answer.no_later_epoch_us.max(answer.covers_us) <= self.now.mono_us {
+                    self.record_answer(from, answer, out);
                 }
             }
             _ => {
@@ -104,7 +86,7 @@ impl Peer {
             return;
         }
 
-        let asked_us = question.zxid.abs_diff(i64::MIN);
+        let asked_us = vouch::asked_us(question);
         let covers_us = match &self.role {
             Role::Leading(leader) => leader.reported_us(from).unwrap_or(0).min(asked_us),
             _ if mutants::is_active(Mutant::CoverWhileHearingLeader) => asked_us,
@@ -118,15 +100,11 @@ impl Peer {
             }
         };
 
-        let notification = Notification {
-            round: ANSWER,
-            zxid: question.zxid,
-            peer_epoch: covers_us as i64,
-            ..self.election.own_notification()
-        };
+        let notification = vouch::answer(self.election.own_notification(), question, covers_us);
         out.push(PeerOutput::Notify { to: from, notification });
     }
 
+    /// Counts a vote as the answer to an open question, if its sender may be one of Apache's and knows no later leader.
     fn take_vote_as_answer(
         &mut self,
         from: ServerId,
@@ -152,12 +130,17 @@ impl Peer {
 
     fn record_answer(&mut self, from: ServerId, answer: Answer, out: &mut Vec<PeerOutput>) {
         let is_voter = self.active.is_voter(from) || self.seen.is_voter(from);
-        let Some(leader) = self.leader_id().filter(|_| is_voter) else {
+        if !is_voter {
+            return;
+        }
+        let Some(leader) = self.leader_id() else {
             return;
         };
 
         self.vouches.asked_us.remove(&from);
         self.vouches.answers.insert(from, answer);
+
+        // A learner also needs its reports to be covered, by the leader or by a quorum.
         let mut at_us = self.quorum_time_us(|answer| answer.no_later_epoch_us);
         if leader != self.settings.id {
             let of_leader = self.vouches.answers.get(&leader).map_or(0, |answer| answer.covers_us);

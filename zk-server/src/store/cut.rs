@@ -16,8 +16,8 @@ use crate::ids::Zxid;
 
 const CHUNK: usize = 1 << 20;
 
-/// Cuts the file at `offset`; what stood there up to `used` is kept in the file whose name comes
-/// back. A file without a record left goes away whole.
+/// Truncates the file at `offset`, and returns the path of a copy of the bytes from there to `used`. A file without a
+/// remaining record is removed.
 pub fn cut_damaged_tail(
     disk: &dyn Disk,
     path: &Path,
@@ -27,7 +27,7 @@ pub fn cut_damaged_tail(
     cut_and_save_tail(disk, path, offset, used, DAMAGED)
 }
 
-/// The folder of a file, which may be named from within.
+/// Returns the folder of a file, or `.` for a bare name.
 pub fn folder_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
@@ -165,8 +165,8 @@ pub(super) fn has_newer(
     Ok(newer(list(disk, log_dir, LOG)?) || newer(list(disk, snap_dir, SNAPSHOT)?))
 }
 
-/// Gives an `installing.*` snapshot its place: what is newer than it goes away first. May be done
-/// again from any point.
+/// Sets aside all that is newer than an `installing.*` snapshot, and then gives it its final name. Can be repeated after a
+/// crash at any point.
 pub(super) fn finish_install(
     disk: &dyn Disk,
     log_dir: &Path,
@@ -203,6 +203,7 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
         return Ok(());
     };
 
+    // `cut` is the offset of the first record after `zxid`, and `end` is the end of the bytes to keep a copy of.
     let mut cut = None;
     let mut end = FILE_HEADER_LEN as u64;
     loop {

@@ -57,8 +57,8 @@ fn end_of_full_history(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Zxid>, 
     }
 }
 
-/// A damaged snapshot may have been the only place of what it held (one that a leader sent): then the
-/// logs do not lead from the whole one, `base`, up to it, and an older state would be served.
+/// Fails unless the logs lead from the loaded snapshot `base` to the newest damaged one. A snapshot from a leader may be the
+/// only copy of its transactions, and the server would otherwise serve an older state.
 pub(super) fn check_logs_cover(
     disk: &dyn Disk,
     log_dir: &Path,
@@ -81,7 +81,7 @@ pub(super) fn check_logs_cover(
     }
 
     // A snapshot of a transaction that no log has was a leader's.
-    let is_in_logs = scan.last() == newest.zxid || newest.zxid.0 & 0xffff_ffff == 0;
+    let is_in_logs = scan.last() == newest.zxid || newest.zxid.begins_epoch();
     if is_in_logs && scan.last() >= newest.zxid && scan.gaps().is_empty() {
         return Ok(());
     }

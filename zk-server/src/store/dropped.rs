@@ -58,11 +58,16 @@ pub(super) fn set_aside(
     }
 
     let part = Part { whole: ours, paths: &loss.paths };
-    let (kind, image): (_, &dyn ImageSource) = match loss.missing * 2 >= loss.total {
-        true => (TREE, ours),
-        false if loss.may_be_outdated => (OUTDATED, &part),
-        false => (ZNODES, &part),
+    let is_mostly_missing = loss.missing * 2 >= loss.total;
+    let image: &dyn ImageSource = if is_mostly_missing { ours } else { &part };
+    let kind = if is_mostly_missing {
+        TREE
+    } else if loss.may_be_outdated {
+        OUTDATED
+    } else {
+        ZNODES
     };
+
     let path = cut::free_name(disk, dir, &format!("{DROPPED}{kind}.{:x}", ours.zxid()))?;
     snapshots.write_copy(image, &path)?;
     Ok(Some(Dropped { path, znodes: loss.lost, is_outdated: kind == OUTDATED }))
@@ -106,6 +111,14 @@ impl Loss {
     }
 }
 
+/// A znode of the new state, with hashes in the place of its fields.
+struct NodeSummary {
+    identity: u64,
+    content: u64,
+    aversion: i32,
+}
+
+/// Finds the znodes of `ours` that are missing or different in `theirs`.
 fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
     let identity = |node: &ImageNode<'_>| hash((node.path, node.stat.czxid, node.stat.ctime));
     let content = |node: &ImageNode<'_>| hash((node.stat.mzxid, node.stat.mtime, node.data));
@@ -116,20 +129,27 @@ fn compare(ours: &dyn ImageSource, theirs: &dyn ImageSource) -> Loss {
     let mut shared = 0;
     theirs.nodes(&mut |node| {
         if is_user_data(&node) {
-            known.push((identity(&node), content(&node), node.stat.aversion));
+            known.push(NodeSummary {
+                identity: identity(&node),
+                content: content(&node),
+                aversion: node.stat.aversion,
+            });
             unchanged += usize::from(node.stat.mzxid <= ours.zxid().0);
         }
     });
-    known.sort_unstable();
+    known.sort_unstable_by_key(|node| (node.identity, node.content, node.aversion));
 
     let loss = Loss::count(ours, |node| {
-        let Ok(at) = known.binary_search_by_key(&identity(node), |entry| entry.0) else {
+        let Ok(at) = known.binary_search_by_key(&identity(node), |entry| entry.identity) else {
             return Fate::Missing;
         };
-        let (_, their_content, aversion) = known[at];
-        let is_shared = their_content == content(node);
+        let is_shared = known[at].content == content(node);
         shared += usize::from(is_shared);
-        if is_shared && aversion == node.stat.aversion { Fate::Kept } else { Fate::Changed }
+        if is_shared && known[at].aversion == node.stat.aversion {
+            Fate::Kept
+        } else {
+            Fate::Changed
+        }
     });
     Loss { may_be_outdated: theirs.zxid() > ours.zxid() && shared == unchanged, ..loss }
 }

@@ -78,7 +78,7 @@ pub fn write_unfinished(disk: &dyn Disk, dir: &Path, value: Epoch) -> Result<(),
 
 const UNFINISHED: &str = "currentEpoch.tmp";
 
-/// Until it is written again a start goes by the last transaction's epoch.
+/// Removes `currentEpoch`. Until it is written again, a start uses the epoch of the last transaction.
 pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     remove_durably(disk, dir, EpochFile::Current.file_name())
 }
@@ -116,6 +116,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         }
     };
 
+    // The log is ahead of the epoch. Only an interrupted synchronisation explains that, and it leaves a file behind.
     if of_last > current {
         let unfinished = read_unfinished(disk, dir, EpochFile::Current);
         let value = match unfinished {

@@ -44,12 +44,14 @@ pub(super) fn sweep(
     let text = read_small(disk, &snap_dir.join(LIST), MAX_LIST_BYTES).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let mut files = list_files(disk, log_dir, snap_dir, &parse(&text), hours)?;
+
     // Premise: a file has had its time, or newer files need its room. The newest batch never gives way, and neither does the
     // newest one with a whole tree. A snapshot does not displace a tree: it may only have lacked a digest.
     let newest = files.iter().map(|file| file.batch).max();
     let wholes = files.iter().filter(|file| file.is_tree || file.is_snapshot);
     let newest_whole = wholes.map(|file| file.batch).max();
     let newest_tree = files.iter().filter(|file| file.is_tree).map(|file| file.batch).max();
+
     let is_young = |file: &&File| file.hours < MAX_AGE_HOURS;
     let mut bytes: u64 = files.iter().filter(is_young).map(|file| file.len).sum();
     let mut removed = Vec::new();
@@ -68,7 +70,8 @@ pub(super) fn sweep(
 
         if is_young(&file) {
             bytes -= file.len;
-            evicted = batch.filter(|_| !file.is_outdated);
+            // The rest of its batch goes with it, unless it is only an outdated copy.
+            evicted = if file.is_outdated { None } else { batch };
         }
 
         disk.remove(&file.path).map_err(StoreError::io("remove", &file.path))?;
@@ -100,8 +103,14 @@ pub(super) fn remove_oldest_outdated(
     Ok(Some(oldest.path))
 }
 
-/// Returns batch and age by key.
-fn parse(text: &str) -> BTreeMap<&str, (u64, u64)> {
+/// A file's line in the list.
+struct Listed {
+    batch: u64,
+    hours: u64,
+}
+
+/// Returns the lines of the list by their files' keys.
+fn parse(text: &str) -> BTreeMap<&str, Listed> {
     let mut lines = text.lines();
     if lines.next() != Some(HEADER) {
         return BTreeMap::new();
@@ -109,7 +118,7 @@ fn parse(text: &str) -> BTreeMap<&str, (u64, u64)> {
     let entries = lines.filter_map(|line| {
         let (batch, rest) = line.split_once(' ')?;
         let (hours, key) = rest.split_once(' ')?;
-        Some((key, (batch.parse().ok()?, hours.parse().ok()?)))
+        Some((key, Listed { batch: batch.parse().ok()?, hours: hours.parse().ok()? }))
     });
     entries.collect()
 }
@@ -118,10 +127,10 @@ fn list_files(
     disk: &dyn Disk,
     log_dir: &Path,
     snap_dir: &Path,
-    listed: &BTreeMap<&str, (u64, u64)>,
+    listed: &BTreeMap<&str, Listed>,
     hours: u64,
 ) -> Result<Vec<File>, StoreError> {
-    let next_batch = listed.values().map(|(batch, _)| batch.saturating_add(1)).max().unwrap_or(0);
+    let next_batch = listed.values().map(|line| line.batch.saturating_add(1)).max().unwrap_or(0);
     let mut dirs = vec![log_dir, snap_dir];
     dirs.dedup();
     let mut files = Vec::new();
@@ -133,8 +142,8 @@ fn list_files(
 
             let key = format!("{} {} {}", entry.len, entry.modified_ms, entry.name);
             let known = listed.get(key.as_str());
-            let (batch, hours) =
-                known.map_or((next_batch, 0), |&(batch, age)| (batch, age.saturating_add(hours)));
+            let batch = known.map_or(next_batch, |line| line.batch);
+            let hours = known.map_or(0, |line| line.hours.saturating_add(hours));
             files.push(File {
                 path: dir.join(&entry.name),
                 key,

@@ -312,12 +312,14 @@ impl Store {
             refill::finish(&*self.disk, &self.log_dir, &path)?;
             self.damaged = false;
         } else if self.may_have_other_history(image)? {
+            // All present files are set aside.
             self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, names::REPLACING)?;
             refill::finish(&*self.disk, &self.log_dir, &path)?;
         } else if cut::has_newer(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?
             || self.log.last_zxid().is_some_and(|last| last > zxid)
         {
+            // Only the transactions and snapshots after `zxid` are set aside.
             self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, names::INSTALLING)?;
             cut::finish_install(&*self.disk, &self.log_dir, &path)?;
@@ -340,7 +342,8 @@ impl Store {
         let theirs = image.0.digest().map(|theirs| theirs.digest);
         let mut scan = LogScan::new(&*self.disk, &self.log_dir, Zxid(zxid.0 - 1))?;
         let is_logged = matches!(scan.advance()?, ScanStep::Entry) && scan.last() == zxid;
-        if let Some((_, entry)) = scan.entry().filter(|_| is_logged) {
+        let logged = if is_logged { scan.entry() } else { None };
+        if let Some((_, entry)) = logged {
             // A learner would get this log as the way to the snapshot. A failed write has no digest that could confirm that.
             return Ok(theirs.is_none() || Record::tree_digest(entry.bytes) != theirs);
         }

@@ -98,7 +98,7 @@ pub fn search(
             first_ms.get_or_insert(header.time);
             if let Ok(record) = Record::read(entry.bytes) {
                 let mut add = |effect| push_bounded(&mut matches, Match { header, effect });
-                find_effects(target, &header, (header.op, &record.body), &mut add);
+                find_effects(target, &header, header.op, &record.body, &mut add);
             }
         }
 
@@ -120,7 +120,8 @@ fn push_bounded(matches: &mut VecDeque<Match>, newest: Match) {
 fn find_effects(
     target: Target<'_>,
     header: &TxnHeader,
-    (op, body): (i32, &Body<'_>),
+    op: i32,
+    body: &Body<'_>,
     add: &mut dyn FnMut(Effect),
 ) {
     // The leader ends a session without a request, and so without an xid.
@@ -148,7 +149,7 @@ fn find_effects(
             let parts = parts.iter().filter(|(op, _)| *op != OpCode::Multi.code());
             for &(op, bytes) in parts {
                 if let Ok(body) = Body::read(op, &mut Reader::new(bytes)) {
-                    find_effects(target, header, (op, &body), add);
+                    find_effects(target, header, op, &body, add);
                 }
             }
         }

@@ -235,15 +235,21 @@ fn retry_while_disk_full<T>(
     }
 }
 
-/// The files, and how far they are.
+/// Records that are appended and not synced.
+#[derive(Debug, Clone, Copy)]
+struct Batch {
+    last: Zxid,
+    records: u64,
+}
+
+/// The owner of the files, which carries out the orders.
 #[derive(Debug)]
 pub struct Worker {
     store: Store,
     settings: DatabaseSettings,
     /// the epoch that the files claim for sure; transactions of a later one need a note first
     claimed: Epoch,
-    /// appended and not synced: the last, and how many
-    pending: Option<(Zxid, u64)>,
+    pending: Option<Batch>,
     synced: SyncedLog,
 }
 
@@ -357,7 +363,8 @@ impl Worker {
     ) -> Result<(), StoreError> {
         match order {
             DiskOrder::Append { zxid, record } => {
-                let is_batch_full = self.pending.is_some_and(|(_, n)| n >= MAX_BATCH_RECORDS);
+                let is_batch_full =
+                    self.pending.is_some_and(|batch| batch.records >= MAX_BATCH_RECORDS);
                 if zxid.epoch() > self.claimed || is_batch_full {
                     self.sync(beside, done)?;
                 }
@@ -428,16 +435,16 @@ impl Worker {
 
     fn append(&mut self, zxid: Zxid, record: &Bytes) -> Result<(), StoreError> {
         self.store.append(zxid, record)?;
-        let records = self.pending.map_or(0, |(_, n)| n) + 1;
-        self.pending = Some((zxid, records));
+        let records = self.pending.map_or(0, |batch| batch.records) + 1;
+        self.pending = Some(Batch { last: zxid, records });
         Ok(())
     }
 
-    /// Transactions of an epoch that `currentEpoch` does not know come to the files before the epoch
-    /// does. Should this process die between the two, Java 3.9 starts from the folder only if it finds
-    /// the epoch of its last transaction in `currentEpoch.tmp`. Java 3.6 does not know that file; where
-    /// there is no `currentEpoch` both take the last transaction's, which is right before and after this one.
-    /// All before it is synced.
+    /// Prepares the epoch files for the first transaction of a new epoch. All earlier transactions must be synced.
+    ///
+    /// A learner logs such transactions before it writes `currentEpoch`. After a crash between the two, Java 3.9 starts only if
+    /// `currentEpoch.tmp` has their epoch. Java 3.6 does not know that file, so `currentEpoch` is also removed: both then use
+    /// the epoch of the last transaction.
     fn claim_epoch(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         let epoch = zxid.epoch();
         if epoch <= self.claimed {
@@ -449,7 +456,7 @@ impl Worker {
         let dir = self.store.snap_dir();
         let last = self.store.last_zxid().unwrap_or_default();
 
-        // Of an epoch without transactions only the file knows.
+        // The file stays if its epoch has no transaction, because the log could not restore it.
         if last.epoch() == self.claimed {
             epochs::remove_current(disk, dir)?;
         }
@@ -458,7 +465,7 @@ impl Worker {
         Ok(())
     }
 
-    /// An election must not fail on a full disk for a file of some bytes: the log has a reserve.
+    /// Calls `write`, and frees some of the log's preallocation while the disk is full, so that elections continue.
     fn write_epoch(
         &mut self,
         write: impl Fn(&dyn Disk, &Path) -> Result<(), StoreError>,
@@ -476,7 +483,7 @@ impl Worker {
         beside: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
-        let Some((zxid, records)) = self.pending.take() else {
+        let Some(Batch { last: zxid, records }) = self.pending.take() else {
             return Ok(());
         };
         beside.syncing();

@@ -121,19 +121,22 @@ impl Pairing {
         let disk = &*self.disk;
         let of_data = Mark::read(disk, &self.snap_dir)?;
         let of_logs = Mark::read(disk, &self.log_dir)?;
-        let of_logs = of_logs.filter(|_| self.log_dir != self.snap_dir);
+        let of_logs = if self.log_dir == self.snap_dir { None } else { of_logs };
         self.marks = [of_data, of_logs];
         self.required_end = Zxid::NONE;
         if self.marks == [None; 2] || mutants::is_active(Mutant::StartWithoutLogDisk) {
             return Ok(());
         }
+
         let logs = self.list(&self.log_dir)?;
         let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
         let log = newest(&logs, LOG);
         let Some(mark) = of_data else {
+            // Only the log folder is paired, so the disk of `dataDir` may be missing.
             let has_had_data = of_logs.is_some_and(|mark| mark.snapshot.max(log) > Zxid::ZERO);
             return self.refuse_if(snapshot == Zxid::NONE && has_had_data, Mismatch::NoSnapshots);
         };
+
         self.former_id = mark.former_id;
         let is_former_disk = of_logs.is_some_and(|other| Some(other.id) == mark.former_id);
         let is_foreign = of_logs.is_some_and(|other| other.id != mark.id) && !is_former_disk;
@@ -153,11 +156,13 @@ impl Pairing {
         if snapshot < mark.snapshot {
             return Ok(());
         }
+
         self.id = mark.id;
         self.refuse_if(
             of_logs.is_some_and(|other| other.snapshot > snapshot),
             Mismatch::OlderSnapshots,
         )?;
+
         // A repair has set the end of the log aside, or the log is being cut.
         let is_cut = |entry: &DirEntry| {
             entry.name.strip_prefix(DAMAGED).and_then(|name| names::zxid_of(name, LOG))
@@ -166,6 +171,7 @@ impl Pairing {
         if of_logs.is_some() && (mark.log == Zxid::ZERO || logs.iter().any(is_cut)) {
             return Ok(());
         }
+
         self.required_end = mark.end;
         self.refuse_if(log < mark.log, Mismatch::MissingLogs)
     }
@@ -218,6 +224,7 @@ impl Pairing {
             self.marks[1] = None;
         }
 
+        // The flag stays set if a write fails, so that the next call writes both files.
         let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, true);
         for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.marks) {
             if written.replace(mark) != Some(mark) || was_in_doubt {

@@ -223,26 +223,26 @@ impl LogReader {
         Ok(Ok(Some(len)))
     }
 
-    /// Looks at everything behind a damaged place. `last_good` is the last transaction before it.
+    /// Searches the rest of the file, byte by byte, for whole records after the damage. `last_good` is the last transaction before it.
     pub fn inspect_tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
         let from = damage.offset;
         let used = self.end_of_nonzero(from)?;
         let mut records_after = 0;
         let mut span = 0;
-        let mut end = used;
-        let mut behind = used;
+        let mut damaged_end = used;
+        let mut hole_search_end = used;
         let mut at = from + 1;
 
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
             match self.record_at(at, last_good)? {
                 Some((len, zxid)) => {
-                    if zxid >> 32 == last_good.0 >> 32 {
+                    if Zxid(zxid).epoch() == last_good.epoch() {
                         span = zxid.abs_diff(last_good.0);
                     }
                     if records_after == 0 {
-                        // The zeros that it begins with may be those of a sector before it.
-                        end = at;
-                        behind = at + ZEROS;
+                        damaged_end = at;
+                        // An unwritten sector may end within the zeros with which this record begins.
+                        hole_search_end = at + ZEROS;
                     }
                     records_after += 1;
                     at += (PREFIX_LEN + len + 1) as u64;
@@ -254,14 +254,15 @@ impl LogReader {
         Ok(Tail {
             used,
             records_after,
-            hole: self.has_hole(from, behind)? && !self.has_flipped_bit(from, end)?,
+            hole: self.has_hole(from, hole_search_end)?
+                && !self.has_flipped_bit(from, damaged_end)?,
             transactions: span.max(records_after + 1),
             is_padded: used < self.len,
         })
     }
 
-    /// Whether a whole record stood at the damaged place and has changed since: a power cut leaves sectors
-    /// out, and never changes one. A part of a record is damaged, or its length, or its end mark.
+    /// Whether the damaged record was once written completely, and its body, length or end mark has changed since. A power cut
+    /// does not explain that: it leaves sectors out, but never changes one.
     pub fn was_record_complete(&mut self, damage: Damage, tail: &Tail) -> Result<bool, StoreError> {
         let body = damage.offset + PREFIX_LEN as u64;
         if body >= tail.used {
@@ -283,7 +284,7 @@ impl LogReader {
             }
         }
 
-        // The last one of the file, with another length.
+        // The length itself may be damaged, so the rest of the file is tried as one record.
         let (&last, rest) = bytes.split_last().unwrap_or((&0, bytes));
         Ok(last == END_MARK && sound(rest))
     }
@@ -331,14 +332,20 @@ impl LogReader {
         let (checksum, claimed) = read_prefix(record);
         let body = &record[PREFIX_LEN..len - 1];
         let mark = record[len - 1];
-        let in_frame =
+
+        // The bit may be in the length, the end mark or the checksum.
+        let wrong_frame_bits =
             (claimed as u32 ^ body.len() as u32).count_ones() + (mark ^ END_MARK).count_ones();
         let actual = adler32(&body);
-        if in_frame + (checksum ^ u64::from(actual)).count_ones() == 1 {
+        if wrong_frame_bits + (checksum ^ u64::from(actual)).count_ones() == 1 {
             return Ok(true);
         }
+        if wrong_frame_bits > 0 {
+            return Ok(false);
+        }
 
-        let written = u32::try_from(checksum).ok().filter(|_| in_frame == 0);
+        // Otherwise it is in the body.
+        let written = u32::try_from(checksum).ok();
         let found = written.and_then(|written| find_flipped_bit(body, written, actual));
         // a sector that was never written may have had a single bit set
         Ok(found.is_some_and(|at| {

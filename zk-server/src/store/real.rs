@@ -47,7 +47,10 @@ impl Disk for RealDisk {
                 Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
                 Err(e) => return Err(e),
             };
-            let (true, Ok(name)) = (meta.is_file(), entry.file_name().into_string()) else {
+            if !meta.is_file() {
+                continue;
+            }
+            let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
 
@@ -126,7 +129,7 @@ impl DiskFile for RealFile {
             return Ok(());
         }
 
-        // Of 32 bits on a Raspberry Pi's smaller system, where a log may be larger all the same.
+        // `off_t` has 32 bits on some systems, and a log may be larger than that.
         let (Ok(at), Ok(more)) = (off_t::try_from(now), off_t::try_from(len - now)) else {
             return self.0.set_len(len);
         };
@@ -135,8 +138,8 @@ impl DiskFile for RealFile {
             Ok(()) => Ok(()),
             // a file system without fallocate: a sparse tail, as Java makes it
             Err(Errno::EOPNOTSUPP | Errno::ENOSYS | Errno::EINVAL) => self.0.set_len(len),
-            // A nearly full disk has room for the records, if not for a reserve. What was reserved of
-            // it must not be what others lack.
+            // A nearly full disk may still have space for the records. The partial allocation is freed for other files, and
+            // the tail becomes sparse.
             Err(Errno::ENOSPC | Errno::EDQUOT) => {
                 self.0.set_len(now)?;
                 self.0.set_len(len)

@@ -1,6 +1,6 @@
 //! Content of a log record: header, transaction, digest (Java: `SerializeUtils.deserializeTxn`).
 //!
-//! Reads all that ZooKeeper 3.4 to 3.9 have written: creations without the parent's cversion,
+//! Reads all that ZooKeeper 3.4 to 3.10 have written: creations without the parent's cversion,
 //! closed sessions without the list of paths, records without a digest.
 
 use proto::buf::{ReadError, Reader};

@@ -94,25 +94,7 @@ impl Recovery<'_> {
         }
 
         if !self.list_logs()?.is_empty() {
-            let why = if self.rules.trust_empty_snapshot {
-                "snapshot.trust.empty is set"
-            } else {
-                logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
-                "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
-            };
-
-            let torn = self.replay_log(replay)?;
-            self.add_note(format!(
-                "No snapshot found, but there are log entries. This should only be allowed during \
-                 upgrading ({why}). The last transaction is 0x{:x}: if this server had later ones, stop it \
-                 and restore its files",
-                self.found.zxid.0
-            ));
-            self.make_durable(&torn)?;
-
-            // The next start has to find one.
-            let written = self.snapshots.write(&*replay.image().0)?;
-            self.found.snapshot = Some(written.path);
+            self.recover_from_logs_alone(replay)?;
             return Ok(self.found);
         }
 
@@ -125,6 +107,30 @@ impl Recovery<'_> {
             self.found.zxid = Zxid(-1);
         }
         Ok(self.found)
+    }
+
+    /// Replays logs that have no snapshot, if they are the whole history or the operator trusts them.
+    fn recover_from_logs_alone(&mut self, replay: &mut dyn Replay) -> Result<(), StoreError> {
+        let why = if self.rules.trust_empty_snapshot {
+            "snapshot.trust.empty is set"
+        } else {
+            logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
+            "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
+        };
+
+        let torn = self.replay_log(replay)?;
+        self.add_note(format!(
+            "No snapshot found, but there are log entries. This should only be allowed during \
+             upgrading ({why}). The last transaction is 0x{:x}: if this server had later ones, stop it \
+             and restore its files",
+            self.found.zxid.0
+        ));
+        self.make_durable(&torn)?;
+
+        // The next start has to find one.
+        let written = self.snapshots.write(&*replay.image().0)?;
+        self.found.snapshot = Some(written.path);
+        Ok(())
     }
 
     /// Syncs the files, as a process that ended before its sync may have left data in the system's
@@ -140,8 +146,8 @@ impl Recovery<'_> {
             let open = self.disk.open(path, Access::ReadWrite);
             let mut file = open.map_err(StoreError::io("open", path))?;
             if let Err(error) = file.sync() {
-                // The system may count what the device has refused as written from here on, and show it
-                // to the next start, whose sync would succeed: that one has to write it again.
+                // After a failed sync the kernel may mark the pages as clean, and the next start's sync would succeed
+                // without writing them. Rewriting the file makes them dirty again.
                 let _ = write_again(&mut *file);
                 return Err(StoreError::io("sync", path)(error));
             }
@@ -176,7 +182,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// A leader's state that this server had taken over when it ended: nothing older counts.
+    /// Completes the installation of a leader's snapshot that a crash has interrupted.
     fn finish_install(&mut self) -> Result<(), StoreError> {
         let dir = self.snap_dir;
         for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
@@ -210,6 +216,7 @@ impl Recovery<'_> {
         Ok(found)
     }
 
+    /// Loads the newest snapshot that is whole. Returns `None` if there is none, and fails if a damaged one is needed.
     fn load_snapshot(
         &mut self,
         replay: &mut dyn Replay,
@@ -262,7 +269,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Returns the older logs that have a torn end.
+    /// Applies the transactions after the snapshot, and repairs a torn end. Returns the older logs that have a torn end.
     fn replay_log(&mut self, replay: &mut dyn Replay) -> Result<Vec<PathBuf>, StoreError> {
         let begun = self.disk.clock();
         let mut scan = LogScan::new(self.disk, self.log_dir, self.found.zxid)?;
@@ -305,7 +312,7 @@ impl Recovery<'_> {
         Ok(scan.into_torn_files())
     }
 
-    /// A log that was begun and never written to stands where the next one will be made.
+    /// Removes logs without a record, because the next log may need the same name.
     fn remove_empty_logs(&self) -> Result<(), StoreError> {
         for file in self.list_logs()?.iter().filter(|f| f.zxid > self.found.zxid) {
             let Ok(mut reader) = LogReader::open(self.disk, &file.path)? else {
@@ -319,6 +326,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
+    /// Cuts off the end of the newest log if a power cut explains its damage, and fails otherwise.
     fn repair(&mut self, damaged: DamagedFile) -> Result<(), StoreError> {
         let path = &damaged.file.path;
         let offset = damaged.damage.offset;

@@ -61,8 +61,8 @@ pub(super) fn read_epochs(disk: &dyn Disk, snap_dir: &Path) -> Result<Epochs, St
     Ok(Epochs { current: current.unwrap_or(accepted), accepted, notes: Vec::new() })
 }
 
-/// Gives a `refilling.*` or `replacing.*` snapshot its place: every log and every other snapshot is set aside first. May be
-/// done again from any point.
+/// Sets aside every log and snapshot, and then gives a `refilling.*` or `replacing.*` snapshot its final name. Can be repeated
+/// after a crash at any point.
 pub(super) fn finish(disk: &dyn Disk, log_dir: &Path, unfinished: &Path) -> Result<(), StoreError> {
     let snap_dir = unfinished.parent().unwrap_or(Path::new("."));
     let name = unfinished.file_name().and_then(|name| name.to_str()).unwrap_or_default();

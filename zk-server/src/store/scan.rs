@@ -158,9 +158,10 @@ impl<'d> LogScan<'d> {
         true
     }
 
-    /// A server that crashed leaves a torn end and continues in a new file. If that file follows without a gap, nothing is
-    /// missing. Where it begins a new epoch, whole records behind the damage are the ones that would be missing, and so is
-    /// one that was whole before it was damaged.
+    /// Returns the damage if it may have cost transactions, or `None` for a harmless torn end.
+    ///
+    /// A server that has crashed leaves a torn end, and continues in a new file. Nothing is missing if that file follows without
+    /// a gap. If it begins a new epoch, the zxids prove nothing, and the damaged bytes decide.
     fn classify_damage(
         &self,
         damage: Damage,
@@ -170,20 +171,9 @@ impl<'d> LogScan<'d> {
         let following = self.files.get(self.next).map(|f| f.zxid);
         let missing = match following {
             Some(next) if next <= self.last || next.0 == self.last.0 + 1 => false,
-            Some(next) if is_successor(self.last, next) => match reader {
-                Some(mut reader) => {
-                    let tail = reader.inspect_tail(damage, self.last)?;
-                    let whole =
-                        tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
-                    whole && !(tail.hole && is_left_by_java(damage, &tail))
-                }
-                None if damage.why == FOREIGN => true,
-                None => {
-                    let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
-                    // No server continues behind such a file: Java's refuses it, and ours removes it.
-                    reader.inspect_tail(damage, self.last)?.records_after > 0
-                }
-            },
+            Some(next) if is_successor(self.last, next) => {
+                self.hides_records(&file, damage, reader)?
+            }
             _ => true,
         };
 
@@ -193,6 +183,29 @@ impl<'d> LogScan<'d> {
             last_good: self.last,
             newest: following.is_none(),
         }))
+    }
+
+    /// Whether whole records follow the damage, or the damaged record was once whole. `reader` is `None` for a damaged file header.
+    fn hides_records(
+        &self,
+        file: &Named,
+        damage: Damage,
+        reader: Option<LogReader>,
+    ) -> Result<bool, StoreError> {
+        let Some(mut reader) = reader else {
+            if damage.why == FOREIGN {
+                return Ok(true);
+            }
+            let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
+            // No server continues behind such a file: Java's refuses it, and ours removes it.
+            return Ok(reader.inspect_tail(damage, self.last)?.records_after > 0);
+        };
+
+        let tail = reader.inspect_tail(damage, self.last)?;
+        let had_whole_record =
+            tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
+        let is_from_power_cut = tail.hole && is_left_by_java(damage, &tail);
+        Ok(had_whole_record && !is_from_power_cut)
     }
 }
 
@@ -204,7 +217,7 @@ fn is_left_by_java(damage: Damage, tail: &Tail) -> bool {
 
 /// Whether nothing can be missing between the two: the next of the epoch, or a newer epoch.
 fn is_successor(last: Zxid, next: Zxid) -> bool {
-    next.0 == last.0 + 1 || next.0 >> 32 > last.0 >> 32
+    next.0 == last.0 + 1 || next.epoch() > last.epoch()
 }
 
 /// The transactions after `after` up to `last`, beginning with the last one at or before `after`. Nothing
@@ -241,6 +254,7 @@ pub fn records_from(
             break;
         };
 
+        // Of the records up to `after`, only the last one is kept.
         if entry.zxid() <= after {
             records.clear();
             bytes = 0;

@@ -20,7 +20,7 @@ const RESERVE: u64 = 128 << 20;
 /// Number of bytes after which the free space is checked again.
 const LOOK_EVERY: u64 = 16 << 20;
 
-/// Epochs that leave later ones.
+/// Epochs that a snapshot may have: enough later ones must remain for elections.
 const POSSIBLE: std::ops::Range<i64> = 0..(1 << 31) - 1000;
 
 /// Where such snapshots are kept meanwhile.
@@ -32,7 +32,7 @@ pub struct SnapshotUpload {
     names: Arc<AtomicU64>,
 }
 
-/// One that has begun to come.
+/// An upload in progress.
 #[derive(Debug)]
 pub struct Incoming {
     intake: SnapshotUpload,
@@ -42,7 +42,7 @@ pub struct Incoming {
     looked_at: u64,
 }
 
-/// One that is whole.
+/// A complete upload that has been checked.
 #[derive(Debug)]
 pub struct Received {
     pub database: Box<Database>,
@@ -147,7 +147,7 @@ impl Incoming {
             .map_err(SnapshotUploadError::NoSnapshot)?;
         let trailer = loaded.trailer;
 
-        // 3.8 and older hold no other one than the digest's.
+        // Snapshots of 3.8 and older have a zxid only in their digest.
         let digest = trailer.digest.map(|digest| Zxid(digest.zxid));
         let zxid = trailer.last_processed.or(digest).unwrap_or_default();
         if !POSSIBLE.contains(&(zxid.0 >> 32)) {

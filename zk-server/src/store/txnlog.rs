@@ -75,8 +75,7 @@ struct OpenLog {
 }
 
 impl OpenLog {
-    /// Takes away what was not acknowledged, and the room that was reserved. What has failed already is the
-    /// error that matters.
+    /// Truncates the file to its synced part. An error is ignored, because the caller reports the earlier one.
     fn drop_unsynced(&mut self) {
         // Premise: no client was answered for the bytes behind the last sync.
         let _ = self.file.set_len(self.position - self.unsynced);
@@ -89,8 +88,9 @@ pub struct TxnLog {
     dir: PathBuf,
     options: LogOptions,
     current: Option<OpenLog>,
-    /// of syncs that are not reported to the caller yet
-    carried: (Duration, u64),
+    /// time and bytes of the syncs that [`Self::sync`] has not reported yet
+    unreported_time: Duration,
+    unreported_bytes: u64,
     /// records not handed to the file yet
     batch: Vec<u8>,
     batch_first: Option<Zxid>,
@@ -110,7 +110,8 @@ impl TxnLog {
             dir,
             options,
             current: None,
-            carried: (Duration::ZERO, 0),
+            unreported_time: Duration::ZERO,
+            unreported_bytes: 0,
             batch: Vec::new(),
             batch_first: None,
             is_out_of_space: false,
@@ -182,7 +183,8 @@ impl TxnLog {
             }
         }
 
-        let (elapsed, bytes) = std::mem::take(&mut self.carried);
+        let elapsed = std::mem::take(&mut self.unreported_time);
+        let bytes = std::mem::take(&mut self.unreported_bytes);
         Ok(Synced { zxid: self.last, elapsed, bytes })
     }
 
@@ -266,8 +268,8 @@ impl TxnLog {
         Ok(())
     }
 
-    /// Takes away what is there of the batch: half of a record would have to be kept for an operator, on a disk
-    /// that may be full.
+    /// Truncates a partly written batch, which the next start would otherwise have to copy on a disk that may be full. On a full
+    /// disk the batch stays in memory for a retry. Any other error poisons the log.
     fn undo_failed_write(
         &mut self,
         mut log: OpenLog,
@@ -277,6 +279,7 @@ impl TxnLog {
         if is_disk_full(&source) && log.file.set_len(log.position).is_ok() {
             let error = StoreError::io(op, &log.path)(source);
             if log.position == 0 {
+                // The retry adds the file header again.
                 self.batch.drain(..FILE_HEADER_LEN);
             }
             log.size = log.position;
@@ -322,7 +325,7 @@ impl TxnLog {
         }
 
         match log.file.sync() {
-            Ok(elapsed) => self.carried.0 += elapsed,
+            Ok(elapsed) => self.unreported_time += elapsed,
             Err(e) => {
                 // What the device has refused may stay in memory as if it were written, and the next start
                 // would read it, sync with success, and count on it. It was never acknowledged.
@@ -333,7 +336,7 @@ impl TxnLog {
             }
         }
 
-        // A file whose name is lost is lost: its first sync covers the folder.
+        // A power cut can lose a new file's directory entry, so its first sync also covers the folder.
         if !log.name_synced {
             if let Err(e) = self.disk.sync_dir(&self.dir) {
                 let dir = self.dir.clone();
@@ -342,7 +345,7 @@ impl TxnLog {
             log.name_synced = true;
         }
 
-        self.carried.1 += log.unsynced;
+        self.unreported_bytes += log.unsynced;
         log.unsynced = 0;
         Ok(())
     }

@@ -284,7 +284,7 @@ impl Core {
         receiver
     }
 
-    /// The zxids go on behind those that were given, as in Java: none of them gets a second meaning.
+    /// Restores a standalone server. New zxids continue after the last assigned one, as in Java, so none is used twice.
     fn restore_standalone(
         &self,
         state: &mut State,

@@ -88,7 +88,9 @@ impl State {
         min_free: Option<u64>,
         now: Instant,
     ) -> Option<Change> {
-        let shortage = |volume: &Volume| volume.shortage(min_free).filter(|_| min_free != Some(0));
+        let is_check_off = min_free == Some(0);
+        let shortage =
+            |volume: &Volume| if is_check_off { None } else { volume.shortage(min_free) };
         // A full one, or else the one with the least part of what it should have.
         let (folder, volume) = spaces.iter().min_by_key(|(_, volume)| {
             let needed = u128::from(volume.min_free_bytes(min_free).max(1));

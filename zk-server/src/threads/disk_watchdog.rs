@@ -61,8 +61,10 @@ pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let hangs = queue.waiting.since().is_some_and(|since| since.elapsed() >= WARN_AFTER);
-        if let Some(jobs) = queue.jobs().filter(|_| hangs) {
-            jobs.cancel_log_reads();
+        if hangs {
+            if let Some(jobs) = queue.jobs() {
+                jobs.cancel_log_reads();
+            }
         }
         if let Some(jobs) = queue.jobs() {
             // A disk on a network may keep it waiting. A panic there is logged by the runtime.

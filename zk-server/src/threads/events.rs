@@ -56,7 +56,7 @@ fn record_role(event: &PeerEvent, ensemble: &Ensemble, now: Now) {
     let report = ensemble.leader_report.lock();
     let mut report = report.unwrap_or_else(PoisonError::into_inner);
     let name = |id| ensemble.describe_server(id);
-    if let Some(sentence) = report.on_event(event, (ensemble.me(), now.mono_us), &name) {
+    if let Some(sentence) = report.on_event(event, ensemble.me(), now.mono_us, &name) {
         history::record(history::Event::new(Kind::Ensemble, &sentence));
     }
 }

@@ -26,7 +26,8 @@ impl LeaderReport {
     pub(super) fn on_event(
         &mut self,
         event: &PeerEvent,
-        (me, now_us): (ServerId, u64),
+        me: ServerId,
+        now_us: u64,
         name: &dyn Fn(ServerId) -> String,
     ) -> Option<String> {
         match event {
@@ -94,7 +95,7 @@ mod tests {
     fn silence_before_a_failover_counts_into_the_wait() {
         let mut report = LeaderReport::default();
         let mut on = |event, seconds: u64| {
-            report.on_event(&event, (ServerId(1), seconds * 1_000_000), &|id| id.to_string())
+            report.on_event(&event, ServerId(1), seconds * 1_000_000, &|id| id.to_string())
         };
         let following = |id| PeerEvent::Following { leader: ServerId(id), took_us: 0 };
         on(following(3), 0);

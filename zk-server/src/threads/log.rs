@@ -146,9 +146,10 @@ impl LogQueue {
     pub fn push_disk_order(&self, order: DiskOrder) {
         if let DiskOrder::ReadLog { link, after, bytes } = order {
             let orders = self.lock();
-            let jobs = self.jobs().filter(|_| orders.is_log_settled());
             // An order that cuts the log comes after this, and waits for the reader.
-            if jobs.is_some_and(|jobs| jobs.read_log(link, after, bytes).is_ok()) {
+            if self.jobs().is_some_and(|jobs| {
+                orders.is_log_settled() && jobs.read_log(link, after, bytes).is_ok()
+            }) {
                 return;
             }
         }

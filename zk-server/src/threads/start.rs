@@ -143,7 +143,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         config,
         initial_config: origin.text,
     });
-    run(&net, clock, (client, secure_client), admin).await;
+    run(&net, clock, client, secure_client, admin).await;
     Ok(RunningServer { net, log, _folders: folders })
 }
 
@@ -178,7 +178,8 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 async fn run(
     net: &Arc<Net>,
     clock: Clock,
-    (client, secure_client): (Option<TcpListener>, Option<TcpListener>),
+    client: Option<TcpListener>,
+    secure_client: Option<TcpListener>,
     admin: Option<http::Port>,
 ) {
     let timer = net.core.clone();

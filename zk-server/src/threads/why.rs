@@ -20,9 +20,9 @@ const TRANSACTION_LOG: &str = "transaction log";
 
 /// Begins the history of this server.
 pub(super) fn open_history(config: &Config) {
-    let name = match config.server_id.filter(|_| config.members.distributed) {
-        Some(id) => format!("server {id}"),
-        None => "zk-server".to_owned(),
+    let name = match config.server_id {
+        Some(id) if config.members.distributed => format!("server {id}"),
+        _ => "zk-server".to_owned(),
     };
     history::open(&config.data_dir, &name);
 }

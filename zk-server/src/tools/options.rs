@@ -111,10 +111,8 @@ fn respell(command: &Command, word: &str) -> Result<String, OptionError> {
 pub(super) fn format_help(usage: &str, command: &Command) -> String {
     let row = |arg: &Arg| {
         let short = arg.get_short().map_or("   ".to_owned(), |it| format!("-{it},"));
-        let value = arg
-            .get_value_names()
-            .and_then(<[_]>::first)
-            .filter(|_| arg.get_action().takes_values());
+        let names = if arg.get_action().takes_values() { arg.get_value_names() } else { None };
+        let value = names.and_then(<[_]>::first);
         let value = value.map_or_else(String::new, |name| format!(" <{name}>"));
         Some((format!("{short}--{}{value}", arg.get_long()?), arg.get_help()?.to_string()))
     };

@@ -82,12 +82,17 @@ impl Fingerprint {
         let last = last.map(|(zxid, record)| (zxid, checksum(record)));
         let has_same_digest = digest.zip(self.digest).map(|(ours, theirs)| ours == theirs);
         let has_same_end = last.zip(self.transactions.last()).map(|(ours, theirs)| ours == *theirs);
-        match (has_same_digest, has_same_end) {
+        let has_evidence = has_same_digest.is_some() || has_same_end.is_some();
+        if !has_evidence {
             // A learner that has started from a snapshot knows no transaction, and a transaction may have no digest.
-            (None, None) => end <= Zxid::ZERO,
-            (Some(true), None) => self.sessions == sum_sessions(db, missing),
-            (digest, last) => digest != Some(false) && last != Some(false),
+            return end <= Zxid::ZERO;
         }
+        if has_same_digest == Some(false) {
+            return false;
+        }
+
+        // The digest does not cover the sessions, so it is not enough by itself.
+        has_same_end.unwrap_or_else(|| self.sessions == sum_sessions(db, missing))
     }
 
     /// Whether the learner is known to have the last transaction of `db`.

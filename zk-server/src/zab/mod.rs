@@ -58,7 +58,6 @@ pub(crate) mod testing;
 mod tests;
 
 pub use event::Event;
-pub(crate) use handler::{COVERED, DISK_FULL, NON_MEMBER};
 pub use io::{Effect, Port};
 pub use leader::Leader;
 pub use learner::Learner;

@@ -144,8 +144,8 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// For those that wait for their history, where all that they have is committed here. An observer has only what its
-    /// leader has committed, so any of it that this server is missing in the same epoch will arrive.
+    /// Synchronises the waiting observers that are not ahead of this server. An observer has only committed transactions, so
+    /// those of this epoch will arrive here too. [`Self::on_caught_up`] ends the wait for any that do not.
     pub(super) fn begin_syncs(
         &mut self,
         start: &Start,
@@ -300,8 +300,7 @@ impl ObserverMaster {
     ) {
         let session = SessionId(answer.session);
         let valid = answer.valid;
-        let mut asked = self.revalidations.iter();
-        let at = asked.position(|asked| asked.session == session);
+        let at = self.revalidations.iter().position(|asked| asked.session == session);
         let by = at.and_then(|at| self.revalidations.remove(at)?.by);
         let Some((link, timeout_ms)) = by else {
             return out.push(Effect::Revalidated { session, valid });

@@ -64,8 +64,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// A part of a longest delay, another one for each server and moment, so that many servers don't
-    /// come at once.
+    /// Returns a pseudo-random delay below `longest_ms`, from the server's id and the time, so that servers do not act at once.
     pub fn jitter_us(longest_ms: u64, me: ServerId, now: Now) -> u64 {
         let mut x = now.mono_us ^ (me.0 as u64).rotate_left(32);
         x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

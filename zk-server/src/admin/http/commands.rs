@@ -30,7 +30,7 @@ pub(super) enum Run {
     Snapshot,
     /// POST, for administrators of the root
     Restore,
-    /// the same
+    /// POST, for administrators of the root
     ShedConnections,
 }
 

@@ -85,8 +85,9 @@ pub(super) fn voting_view(net: &Net) -> Body {
 pub(super) fn zab_state(net: &Net) -> Body {
     // While no server runs Java knows nothing of the member either.
     let serving = net.core.with_server(|_| ()).is_some();
-    let Some(member) = Member::collect(net).filter(|_| serving) else {
-        return to_body(json!({ "voting": false, "zabstate": "" }));
+    let member = match Member::collect(net) {
+        Some(member) if serving => member,
+        _ => return to_body(json!({ "voting": false, "zabstate": "" })),
     };
 
     let status = &member.status;
@@ -111,10 +112,10 @@ pub(super) fn zab_state(net: &Net) -> Body {
 
 /// Fields of Java's `MultipleAddresses` that hold a server's addresses.
 fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -> Value {
-    let all = server.addresses.iter();
-    let shown: Vec<String> = all.clone().map(|a| format_host_port(&a.0, port(a))).collect();
-    let ports: Vec<u16> = all.clone().map(port).collect();
-    let hosts: Vec<&str> = all.map(|a| a.0.as_str()).collect();
+    let all = &server.addresses;
+    let shown: Vec<String> = all.iter().map(|a| format_host_port(&a.0, port(a))).collect();
+    let ports: Vec<u16> = all.iter().map(port).collect();
+    let hosts: Vec<&str> = all.iter().map(|a| a.0.as_str()).collect();
 
     // They are this server's own: a packet to them always arrives.
     let first = shown.first();
@@ -137,8 +138,11 @@ fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
         return format_host_port(host, *port);
     }
-    let own = net.config.client.as_ref().filter(|_| ServerId(server.id) == me);
-    own.map_or(String::new(), |client| {
+    if ServerId(server.id) != me {
+        return String::new();
+    }
+
+    net.config.client.as_ref().map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
         format_host_port(host, net.bound.get().unwrap_or(client.port))
     })

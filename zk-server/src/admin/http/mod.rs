@@ -85,9 +85,9 @@ pub async fn serve(port: Port, net: Arc<Net>) {
                 // The list of commands keeps its path, also where `admin.commandURL` is `/`.
                 let base = net.config.admin.command_url.trim_end_matches('/');
                 let is_list = request.path.trim_end_matches('/') == base;
-                match page.route(&request).filter(|_| !is_list) {
-                    Some(route) => page.answer(route, &net).await,
-                    None => answer(request, &net, &Endpoint { address, certificates }).await,
+                match page.route(&request) {
+                    Some(route) if !is_list => page.answer(route, &net).await,
+                    _ => answer(request, &net, &Endpoint { address, certificates }).await,
                 }
             }
         });

@@ -68,7 +68,7 @@ fn ack_latencies(peer: &Peer) -> Vec<(String, Sum)> {
 }
 
 #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
-fn keyed_summary((server, sum): &(String, Sum), ranks: &[(usize, f64)]) -> Metric {
+fn keyed_summary(server: &str, sum: &Sum, ranks: &[(usize, f64)]) -> Metric {
     let ranks = sum.quantiles(ranks);
     Metric::summary(sum.count, sum.sum as f64, &ranks).with_label("key", server)
 }
@@ -240,7 +240,7 @@ impl Metrics {
                 _ => ADVANCED_RANKS,
             };
             let all = self.by_server(name).iter();
-            let all = all.map(|of| keyed_summary(of, ranks)).collect();
+            let all = all.map(|(server, sum)| keyed_summary(server, sum, ranks)).collect();
             MetricFamily::with_metrics(name, name, MetricType::Summary, all)
         });
 

@@ -17,8 +17,9 @@ const MAX_CONNECTIONS: usize = 32;
 pub async fn serve(net: &Arc<Net>) {
     let ports = &net.config.metrics.ports;
     let is_unified = ports.plain == ports.secure;
-    if let Some(port) = ports.plain.filter(|_| !is_unified) {
-        serve_port(net, ("metricsProvider.httpPort", port), None).await;
+    let plain_only = if is_unified { None } else { ports.plain };
+    if let Some(port) = plain_only {
+        serve_port(net, "metricsProvider.httpPort", port, None).await;
     }
 
     let Some(port) = ports.secure else {
@@ -31,7 +32,7 @@ pub async fn serve(net: &Arc<Net>) {
                 acceptor,
                 plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
             };
-            serve_port(net, ("metricsProvider.httpsPort", port), Some(https)).await;
+            serve_port(net, "metricsProvider.httpsPort", port, Some(https)).await;
         }
         Err(why) => {
             tracing::warn!(target: STARTUP, "The server runs without metrics over HTTPS: {why}")
@@ -51,7 +52,7 @@ fn http_limits(net: &Net) -> Limits {
     Limits { idle: IDLE_TIMEOUT, connections: MAX_CONNECTIONS, crowded_from }
 }
 
-async fn serve_port(net: &Arc<Net>, (key, port): (&str, u16), https: Option<Https>) {
+async fn serve_port(net: &Arc<Net>, key: &str, port: u16, https: Option<Https>) {
     let metrics = &net.config.metrics;
     let host = &metrics.host;
     let listener = match proto_runtime::net::listen::bind_host(host, port).await {

@@ -74,9 +74,11 @@ impl Check {
 
         let refusal =
             logs_alone::predict_refusal(&RealDisk, &config.data_log_dir, &config.data_dir);
-        if let Some(error) = refusal.filter(|_| !config.files.trust_empty_snapshot) {
-            self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
-            return Err(UNEXPECTED);
+        if let Some(error) = refusal {
+            if !config.files.trust_empty_snapshot {
+                self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
+                return Err(UNEXPECTED);
+            }
         }
 
         self.lines.extend(open_ports::describe(&config));
@@ -86,9 +88,11 @@ impl Check {
         }
 
         self.lines.extend(config.in_force.iter().map(ToString::to_string));
-        self.lines.push(match config.server_id.filter(|_| config.members.distributed) {
-            Some(id) => format!("{}: right, for server {id} of the ensemble.", file.display()),
-            None => format!("{}: right, for a server that is alone.", file.display()),
+        self.lines.push(match config.server_id {
+            Some(id) if config.members.distributed => {
+                format!("{}: right, for server {id} of the ensemble.", file.display())
+            }
+            _ => format!("{}: right, for a server that is alone.", file.display()),
         });
         Ok(())
     }
@@ -105,9 +109,9 @@ impl Check {
 
         let admin = &config.admin;
         let metrics = &config.metrics;
-        let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
-        let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
-        let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());
+        let of_admin = if admin.enabled { admin.tls.as_ref() } else { None };
+        let has_secure_metrics = metrics.prometheus && metrics.ports.secure.is_some();
+        let of_metrics = has_secure_metrics.then(|| metrics.ports.acceptor());
         for acceptor in of_admin.map(|tls| tls.acceptor()).into_iter().chain(of_metrics) {
             match acceptor {
                 Ok(acceptor) => {

@@ -148,7 +148,7 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
         }
     };
 
-    let file = arguments.first().filter(|_| arguments.len() == 1);
+    let file = if arguments.len() == 1 { arguments.first() } else { None };
     let logging = log_config(file.map(Path::new));
     let myid = loaded.as_ref().ok().and_then(|(config, _)| config.server_id);
     let pattern = Pattern::ZooKeeper {

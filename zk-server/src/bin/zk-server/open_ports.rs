@@ -11,7 +11,7 @@ pub(crate) fn describe(config: &Config) -> Vec<String> {
     }
 
     let needs_certificate = config.tls.settings.client_auth == ClientAuth::Need;
-    let secure = config.tls.port.as_ref().filter(|_| !needs_certificate);
+    let secure = if needs_certificate { None } else { config.tls.port.as_ref() };
     for port in config.client.iter().chain(secure) {
         if !config.access.enforced {
             lines.push(format!(

@@ -53,6 +53,7 @@ impl Server {
             self.stats.committed += 1;
         }
 
+        // A leader's proposal does not name the client's connection, so a learner looks up the request that it forwarded.
         if self.is_learner() {
             if let Some(forwarded) = self.forwards.pop_answered(&header) {
                 op = forwarded.op;
@@ -145,6 +146,7 @@ impl Server {
         }
     }
 
+    /// Replies to the client of a committed write, and continues with the requests that have waited behind it.
     fn answer_write(
         &mut self,
         op: OpCode,

@@ -130,8 +130,8 @@ impl Server {
                 // A read-only server can neither close this session nor keep it alive.
                 return self.close(slot, out);
             }
-            // It may be one of the ensemble that has not come here: it can't be taken for over. Java too lets
-            // it read.
+            // The ensemble may have a session that has not reached this server, so it is not reported as expired. Java also
+            // lets it read.
             if knows {
                 self.tracker.track_local(session, timeout);
             }

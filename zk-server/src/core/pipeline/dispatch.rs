@@ -104,7 +104,7 @@ impl Server {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
 
-        // It asks for no right: servers alone delete so.
+        // This operation has no ACL check, so only servers may use it.
         if header.op == OpCode::DeleteContainer.code() {
             let op = header.op;
             self.push_event(Event::UnknownRequest { client, op });
@@ -131,11 +131,12 @@ impl Server {
             self.apply_throttle(slot);
         }
 
-        let hold = self
+        // A write may start at once, but a read must wait for all earlier requests of its connection.
+        let must_wait = self
             .conns
             .get(slot)
             .is_some_and(|c| c.throttled || c.choked || write.is_none() && !c.queue.is_empty());
-        if hold {
+        if must_wait {
             // A session of the ensemble closes in its place among the writes; a local one must not become
             // one of the ensemble while its end waits.
             if header.op == OpCode::CloseSession.code() && self.tracker.is_local(session) {
@@ -155,22 +156,30 @@ impl Server {
             }
             Some(op) => {
                 let xid = header.xid;
-                let ordered = OrderedRequest { slot, xid, op, frames, frame: range.clone(), at_us };
-                match self.submit(&ordered, out) {
-                    Ok(token) => {
-                        if let Some(conn) = self.conns.get_mut(slot) {
-                            conn.queue.push_write(token);
-                        }
-                        self.note_queued(slot);
-                    }
-                    Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
-                        self.reply_error(slot, xid, err);
-                    }
-                    Err(_) => {
-                        self.throttle_connection(slot);
-                        self.enqueue(slot, frames.slice(range), at_us);
-                    }
+                self.submit_or_enqueue(
+                    OrderedRequest { slot, xid, op, frames, frame: range, at_us },
+                    out,
+                );
+            }
+        }
+    }
+
+    /// Submits a write that has just arrived. A refused write is queued if its error would overtake earlier replies.
+    fn submit_or_enqueue(&mut self, ordered: OrderedRequest<'_>, out: &mut Vec<Output>) {
+        let slot = ordered.slot;
+        match self.submit(&ordered, out) {
+            Ok(token) => {
+                if let Some(conn) = self.conns.get_mut(slot) {
+                    conn.queue.push_write(token);
                 }
+                self.note_queued(slot);
+            }
+            Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
+                self.reply_error(slot, ordered.xid, err);
+            }
+            Err(_) => {
+                self.throttle_connection(slot);
+                self.enqueue(slot, ordered.frames.slice(ordered.frame), ordered.at_us);
             }
         }
     }
@@ -271,7 +280,7 @@ impl Server {
         self.throttle_connection(slot);
     }
 
-    /// The reads before a write that is on its way are all answered at once.
+    /// Whether too many reads are queued for a write to start. All reads before a submitted write are answered at once.
     fn has_many_queued_reads(&self, slot: u32) -> bool {
         self.conns.get(slot).is_some_and(|conn| !conn.queue.is_sorted())
     }
@@ -279,7 +288,7 @@ impl Server {
     /// Delays a connection's further requests until its replies are written, if these are many.
     fn choke_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
         if let Some(conn) = self.conns.get_mut(slot) {
-            // A write that is on its way finds its place at the head of the queue.
+            // A submitted write must be at the head of the queue when it commits, so the reads before it cannot wait.
             let full = conn.out.len() + conn.looked_at as usize >= MAX_REPLIES
                 || self.read_bytes >= MAX_REPLIES_OF_ALL;
             if full && !conn.choked && !conn.queue.has_writes() {
@@ -353,15 +362,20 @@ impl Server {
                 return;
             };
 
-            match conn.queue.front() {
-                _ if conn.choked || conn.phase != Phase::Open => break,
-                // What stands before a write that is on its way is answered before it. Those behind a write of their own have
-                // passed the throttle.
-                Some(Waiting::Request { frame, .. })
-                    if !full
-                        || conn.queue.has_writes()
-                        || !conn.throttled && !self.is_ordered_frame(frame, conn.session) => {}
-                _ => break,
+            if conn.choked || conn.phase != Phase::Open {
+                break;
+            }
+            let Some(Waiting::Request { frame, .. }) = conn.queue.front() else {
+                break;
+            };
+
+            // A full throttle lets two kinds pass: requests that must be answered before a submitted write, and reads that
+            // have only waited for their own connection's write.
+            let may_pass = !full
+                || conn.queue.has_writes()
+                || !conn.throttled && !self.is_ordered_frame(frame, conn.session);
+            if !may_pass {
+                break;
             }
 
             let Some(conn) = self.conns.get_mut(slot) else {
@@ -381,12 +395,12 @@ impl Server {
         let full = self.is_throttle_full();
         if let Some(conn) = self.conns.get_mut(slot) {
             let held_back = full && matches!(conn.queue.front(), Some(Waiting::Request { .. }));
-            // One that is choked is woken when its client has read.
+            // A connection under backpressure resumes when its client has read, not when the throttle opens.
             conn.throttled &= !conn.choked && (held_back || !conn.queue.is_sorted());
         }
     }
 
-    /// Sends writes on their way that wait behind few reads.
+    /// Submits queued writes ahead of their turn, if only a few reads are before them. Their replies keep their order.
     fn submit_queued_writes(&mut self, slot: u32, out: &mut Vec<Output>) {
         while let Some(conn) = self.conns.get(slot) {
             if conn.choked || conn.phase != Phase::Open {
@@ -401,7 +415,7 @@ impl Server {
 
             let op = match client_op(header.op) {
                 Some(op) if self.is_ordered(op, conn.session) => op,
-                // Sent before the session was there; what comes behind counts on it.
+                // Later requests depend on this authentication, so they must not overtake it.
                 None if is_proof(header.op) => return,
                 _ => {
                     if let Some(conn) = self.conns.get_mut(slot) {
@@ -449,8 +463,8 @@ impl Server {
             && self.is_authenticated(slot)
     }
 
-    /// The end of this session has its place in the log: an ephemeral that comes behind it would stay for
-    /// ever. For a learner's clients the leader checks that.
+    /// Whether the session's CloseSession is already proposed. An ephemeral that is created after it would never be deleted.
+    /// The leader checks that for a learner's clients.
     fn is_session_closing(&self, session: SessionId) -> bool {
         !self.is_learner() && !self.tracker.is_alive(session)
     }

@@ -87,7 +87,7 @@ impl Server {
         }
     }
 
-    /// A learner's client wants something: a transaction answers in every case.
+    /// Proposes a write that a learner has forwarded. A refused write gets an error transaction, which is its answer.
     fn handle_forwarded(&mut self, request: &RemoteRequest, out: &mut Vec<Output>) {
         let Some(op) = OpCode::from_code(request.op) else {
             return;
@@ -113,7 +113,7 @@ impl Server {
                 Err(_) => Write::Refused { op, err: ErrorCode::MarshallingError },
             },
         };
-        self.propose_remote((session, xid), &write, &request.ids, allowed, out);
+        self.propose_remote(session, xid, &write, &request.ids, allowed, out);
     }
 
     fn prepare_remote_session(
@@ -208,9 +208,8 @@ impl Server {
         self.begin_requests(slot, out);
     }
 
-    /// An observer gets a write when it is committed: one that came through the session's last server may
-    /// still be on its way, and be taken for the answer to the client's next one. A `sync` comes back behind
-    /// it.
+    /// Delays a session that has moved to this observer until a `sync` returns. An observer sees no proposals, so it could
+    /// mistake a late write through the previous server for the answer to the client's next one.
     fn wait_for_writes_of(&mut self, slot: u32, session: SessionId, out: &mut Vec<Output>) {
         let Some(conn) = self.conns.get(slot) else {
             return;

@@ -35,7 +35,7 @@ impl Server {
         }
     }
 
-    /// Asks the leader to make a session of the ensemble of one that it does not know.
+    /// Asks the leader to upgrade a local session to a global one.
     pub(crate) fn forward_session(
         &mut self,
         session: SessionId,

@@ -173,7 +173,7 @@ impl Prep<'_> {
         }
     }
 
-    /// Whether what an operation has written can be read again. Asked before its changes are noted.
+    /// Refuses a record that is too long for Java's server to read. Must be called before the overlay is changed.
     pub(super) fn check_record_size(&self, out: &[u8]) -> Checked {
         if out.len() + self.reserved > self.settings.max_record_body() {
             return Err(ErrorCode::BadArguments);
@@ -193,7 +193,7 @@ impl Prep<'_> {
         acl::check(&self.settings.providers, &record.acl, perm, self.ids)
     }
 
-    /// The list that `asked` becomes, shared with znodes that have the same. It goes behind `out`.
+    /// Validates and expands a requested ACL, which must fit into the record after `out`. Equal lists share their memory.
     fn fixup_acl(&self, asked: &[Acl<'_>], out: &[u8]) -> Checked<Arc<AclList>> {
         if asked == [Acl::OPEN] {
             return Ok(AclList::open());
@@ -243,6 +243,7 @@ impl Prep<'_> {
 
         quota_text(path, op.data)?;
         self.check_quota(path, op.data.map_or(0, <[u8]>::len) as i64, 1)?;
+
         let cversion = parent.stat.cversion.wrapping_add(1);
         path.write(out);
         op.data.write(out);
@@ -476,8 +477,7 @@ fn next_version(current: i32, expected: i32) -> Checked<i32> {
     })
 }
 
-/// A quota has its form, and the root has none: a Java server before 3.10 that finds something else fails, live and
-/// when it reads the log.
+/// Refuses a malformed quota, and a quota for the root. A Java server before 3.10 fails on those, also when it replays its log.
 fn quota_text(path: &str, data: Option<&[u8]>) -> Checked {
     match quota::subtree_of(path) {
         Some(subtree) if subtree.is_empty() || !data.is_some_and(StatsTrack::is_valid) => {

@@ -48,7 +48,8 @@ impl Server {
     /// A write of a learner's client: the answer is its transaction.
     pub(crate) fn propose_remote(
         &mut self,
-        (session, xid): (SessionId, i32),
+        session: SessionId,
+        xid: i32,
         write: &Write<'_>,
         ids: &[Identity],
         allowed: Allowed,

@@ -136,11 +136,11 @@ impl Server {
         let events = read.events;
         let looked_at = read.looked_at.get();
         let failed = done.is_err();
-        let mut full = false;
+        let mut is_watch_limit_reached = false;
         if let Err(Failed(code)) = done {
             conn.out.truncate(start);
             reply::write_error(&mut conn.out, xid, zxid, code);
-            full = code == ErrorCode::SystemError;
+            is_watch_limit_reached = code == ErrorCode::SystemError;
         }
 
         self.read_bytes += conn.out.len() - start + looked_at;
@@ -164,13 +164,17 @@ impl Server {
             self.count_path(op, || Jute::from_bytes(body).ok());
         }
 
-        if full {
-            let what = "watches";
-            self.push_event(Event::LimitReached { client, what });
-            // Clients ignore this request's error, and would wait for events that never arrive.
-            if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
-                self.close(slot, out);
-            }
+        if is_watch_limit_reached {
+            self.on_watch_limit(slot, client, op, out);
+        }
+    }
+
+    fn on_watch_limit(&mut self, slot: u32, client: SocketAddr, op: OpCode, out: &mut Vec<Output>) {
+        let what = "watches";
+        self.push_event(Event::LimitReached { client, what });
+        // Clients ignore this request's error, and would wait for events that never arrive.
+        if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
+            self.close(slot, out);
         }
     }
 

@@ -146,9 +146,8 @@ fn list(text: Option<&str>) -> impl Iterator<Item = &str> {
     entries.filter(|entry| !entry.is_empty())
 }
 
-/// Beyond what Java checks: loopback addresses, and lists of all members. Both of such servers are on one
-/// machine, and one of the two would never get its port. What the last configuration has so already may
-/// stay: servers are taken out one after the other.
+/// Describes two servers of `next` that would listen at one address. Unlike Java's check, this covers loopback addresses and
+/// complete lists of members. A pair that `last` already has is allowed, so that servers can be removed one by one.
 fn find_shared_address(next: &QuorumConfig, last: &QuorumConfig) -> Option<String> {
     let known = |server: &QuorumServer| last.server(server.id).is_some_and(|old| old == server);
     let mut all = find_shared_addresses(next).into_iter();

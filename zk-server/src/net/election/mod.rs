@@ -341,7 +341,7 @@ impl ElectionNet {
             let several = |view: &View| view.server(server).is_some_and(|s| s.addresses.len() > 1);
             let several = several(&self.lock().active);
             dial::set_user_timeout(stream.socket(), self.settings.tcp_user_timeout(several));
-            let end = wire::run(self, (server, wire), slot, stream, read).await;
+            let end = wire::run(self, server, wire, slot, stream, read).await;
             tracing::debug!(
                 "Connection broken for id {server}, my id = {}: {}",
                 self.settings.me,

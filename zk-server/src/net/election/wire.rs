@@ -89,7 +89,8 @@ impl Slot {
 /// Returns why it ended.
 pub(super) async fn run(
     net: &Arc<ElectionNet>,
-    (server, wire): (ServerId, Wire),
+    server: ServerId,
+    wire: Wire,
     slot: &Slot,
     stream: Duplex,
     mut read: BytesMut,
@@ -98,7 +99,7 @@ pub(super) async fn run(
     let remote = remote.map_or(IpAddr::from([0; 4]), |at| at.ip().to_canonical());
     let (mut reader, writer) = stream.into_halves(&mut read);
     tokio::select! {
-        end = receive(net, (server, wire), remote, (&mut reader, &writer), read) => end,
+        end = receive(net, server, wire, remote, &mut reader, &writer, read) => end,
         end = send(slot, &writer) => match end {
             Ok(()) => "closed by this server".to_owned().into(),
             Err(error) => error.into(),
@@ -123,15 +124,17 @@ async fn send(slot: &Slot, writer: &tls::Wire) -> io::Result<()> {
 
 async fn receive(
     net: &Arc<ElectionNet>,
-    (server, wire): (ServerId, Wire),
+    server: ServerId,
+    wire: Wire,
     remote: IpAddr,
-    (reader, writer): (&mut OwnedReadHalf, &tls::Wire),
+    reader: &mut OwnedReadHalf,
+    writer: &tls::Wire,
     mut read: BytesMut,
 ) -> End {
     loop {
         loop {
             match next_message(&mut read) {
-                Ok(Some(message)) => on_message(net, (server, wire), remote, &message),
+                Ok(Some(message)) => on_message(net, server, wire, remote, &message),
                 Ok(None) => break,
                 Err(length) => {
                     let why = if is_sasl(&read) {
@@ -157,12 +160,7 @@ async fn receive(
     }
 }
 
-fn on_message(
-    net: &Arc<ElectionNet>,
-    (from, wire): (ServerId, Wire),
-    remote: IpAddr,
-    message: &Bytes,
-) {
+fn on_message(net: &Arc<ElectionNet>, from: ServerId, wire: Wire, remote: IpAddr, message: &Bytes) {
     match Notification::decode(message) {
         Ok(notification) => {
             net.update_and_forward(|links, now, out| links.on_received(from, wire, now, out));

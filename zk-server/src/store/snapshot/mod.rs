@@ -123,7 +123,7 @@ impl Snapshots {
         file.map_err(StoreError::io("open", &written.path))
     }
 
-    /// Writes the same under a name that no loader takes for a snapshot.
+    /// Writes a snapshot with the prefix `before` in its name, so that no start loads it yet.
     pub fn write_named(
         &self,
         image: &dyn ImageSource,

@@ -21,15 +21,32 @@ const MAX_MULTI_BYTES: usize = 128 << 10;
 /// Bytes of an operation in a multi apart from its path, data and ACL.
 const OP_OVERHEAD_BYTES: usize = 64;
 
+/// Znodes that still need their final ACL, with the present version of their ACL.
+type PendingAcls<'a> = BTreeMap<&'a str, i32>;
+
 pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(), Error> {
-    // Znodes that still need their ACL, with its present version.
-    let mut pending: BTreeMap<&str, i32> =
+    let mut pending: PendingAcls<'_> =
         plan.set_acl.iter().map(|(path, version)| (&**path, *version)).collect();
+    create_znodes(zk, past, plan, &mut pending).await?;
+    raise_counters(zk, plan).await?;
+    overwrite_data(zk, past, plan, &mut pending).await?;
+
+    // The final ACLs are last, because they may forbid this client the other steps.
+    set_acls(zk, past, pending).await
+}
+
+async fn create_znodes<'a>(
+    zk: &ZkClient,
+    past: &Past,
+    plan: &'a Plan,
+    pending: &mut PendingAcls<'a>,
+) -> Result<(), Error> {
     let created = plan.create.len() as u64;
-    let step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
+    let _step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
     let counted = plan.raise_counter.iter().map(|raise| &*raise.path);
     let parents = plan.create.iter().map(|path| parent(path));
     let parents: HashSet<&str> = parents.chain(counted).collect();
+
     let mut batch = Batch::new(zk);
     for path in &plan.create {
         let Some(node) = past.get(path) else { continue };
@@ -41,6 +58,7 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
                 .collect::<Vec<Op>>()
         };
 
+        // This client needs a temporary ACL entry in a parent whose children it will create or delete.
         if parents.contains(path.as_str())
             && !is_allowed_to_world(&node.acl, perms::CREATE | perms::DELETE)
         {
@@ -54,19 +72,27 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
         }
         progress::advance(1);
     }
-    batch.flush().await?;
-    drop(step);
+    batch.flush().await
+}
 
+async fn raise_counters(zk: &ZkClient, plan: &Plan) -> Result<(), Error> {
     let total = plan.raise_counter.iter().map(|raise| 2 * raise.count).sum();
-    let step = progress::begin("Raising counters", Some(total), Unit::Items("writes"));
+    let _step = progress::begin("Raising counters", Some(total), Unit::Items("writes"));
     for Raise { path, next, .. } in &plan.raise_counter {
         let live = zk.exists(path, false).await?;
         raise_counter(zk, path, next - live.as_ref().map_or(0, sequence_counter)).await?;
     }
-    drop(step);
+    Ok(())
+}
 
+async fn overwrite_data<'a>(
+    zk: &ZkClient,
+    past: &Past,
+    plan: &'a Plan,
+    pending: &mut PendingAcls<'a>,
+) -> Result<(), Error> {
     let total = plan.set_data.len() as u64;
-    let step = progress::begin("Overwriting", Some(total), Unit::Items("znodes"));
+    let _step = progress::begin("Overwriting", Some(total), Unit::Items("znodes"));
     for (path, version) in &plan.set_data {
         let Some(node) = past.get(path) else { continue };
         pending.remove(path.as_str());
@@ -83,8 +109,10 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
         send(zk, &Vec::from_iter([set_data].into_iter().chain(notification))).await?;
         progress::advance(1);
     }
-    drop(step);
+    Ok(())
+}
 
+async fn set_acls(zk: &ZkClient, past: &Past, pending: PendingAcls<'_>) -> Result<(), Error> {
     let _step = progress::begin("Setting ACLs", Some(pending.len() as u64), Unit::Items("znodes"));
     for (path, version) in pending {
         let acl = past.get(path).map(|node| node.acl).unwrap_or_default();
@@ -95,8 +123,7 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
 }
 
 fn is_allowed_to_world(acl: &[OwnedAcl], rights: i32) -> bool {
-    let mut entries = acl.iter();
-    entries.any(|entry| entry.scheme == "world" && entry.perms & rights == rights)
+    acl.iter().any(|entry| entry.scheme == "world" && entry.perms & rights == rights)
 }
 
 fn create(path: &str, node: &Znode<'_>, further_acl: Option<OwnedAcl>) -> Op {

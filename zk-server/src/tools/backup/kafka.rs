@@ -202,10 +202,12 @@ impl<'a> Clusters<'a> {
         if is_present || marks.iter().any(|path| self.past.get(path).is_some()) {
             let controller = self.zk.exists(&format!("{chroot}/controller"), false).await?;
             let is_running = controller.is_some() || ids.is_some_and(|ids| ids.num_children > 0);
-            presence = Some(match (is_running, is_present) {
-                (true, _) => Presence::Running,
-                (false, true) => Presence::Stopped,
-                (false, false) => Presence::Lost,
+            presence = Some(if is_running {
+                Presence::Running
+            } else if is_present {
+                Presence::Stopped
+            } else {
+                Presence::Lost
             });
         }
 
@@ -272,15 +274,19 @@ impl<'a> Clusters<'a> {
                 let former = node.data.unwrap_or_default();
                 let generation = state.generation(&live);
                 let is_ahead = generation.is_some() && generation >= state.generation(former);
-                match (live == former, is_running) {
-                    (true, true) => Verdict::LeaveOut(None),
-                    (false, true) => Verdict::LeaveOut(Some(Reason::Running)),
-                    (false, false) if is_ahead => Verdict::LeaveOut(Some(Reason::Ahead)),
-                    (_, false) => Verdict::Restore,
+                let differs = live != former;
+                if is_running {
+                    Verdict::LeaveOut(differs.then_some(Reason::Running))
+                } else if differs && is_ahead {
+                    Verdict::LeaveOut(Some(Reason::Ahead))
+                } else {
+                    Verdict::Restore
                 }
             }
             Role::Setting { notification, topic } => {
-                if let Some(topic) = topic.filter(|_| is_running && !exists) {
+                // A deleted topic does not get its configuration back while the brokers run.
+                let topic_to_check = if is_running && !exists { topic } else { None };
+                if let Some(topic) = topic_to_check {
                     let assignment = format!("{chroot}/brokers/topics/{topic}");
                     if self.zk.exists(&assignment, false).await?.is_none() {
                         return Ok(Verdict::LeaveOut(Some(Reason::UnknownTopic)));

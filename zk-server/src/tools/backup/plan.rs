@@ -71,11 +71,36 @@ pub(super) fn has_former_acl(acl: &[OwnedAcl], stat: &Stat, node: &Znode<'_>) ->
 /// Compares ACLs. A client without the right `a` gets `x` in the place of a password's hash.
 fn is_same_acl(live: &[OwnedAcl], past: &[OwnedAcl]) -> bool {
     let is_same = |(live, past): (&OwnedAcl, &OwnedAcl)| {
-        let user = live.id.strip_suffix(":x").filter(|_| live.scheme == "digest");
+        let user = if live.scheme == "digest" { live.id.strip_suffix(":x") } else { None };
         let is_same_id = live.id == past.id || user == past.id.split(':').next();
         live.perms == past.perms && live.scheme == past.scheme && is_same_id
     };
     live.len() == past.len() && live.iter().zip(past).all(is_same)
+}
+
+/// A znode whose sequence counter in the ensemble is below that of the files.
+struct LowCounter {
+    path: String,
+    /// the counter in the files
+    next: i64,
+    /// the counter in the ensemble
+    reached: i64,
+}
+
+/// Collects the znodes whose counters may have to be raised.
+struct CounterCheck<'a> {
+    counters: Option<&'a Counters<'a>>,
+    behind: Vec<LowCounter>,
+}
+
+impl CounterCheck<'_> {
+    fn compare(&mut self, path: &str, live: Option<&Stat>) {
+        let next = self.counters.map_or(0, |counters| i64::from(counters.get(path)));
+        let reached = live.map_or(0, sequence_counter);
+        if next > reached {
+            self.behind.push(LowCounter { path: path.to_owned(), next, reached });
+        }
+    }
 }
 
 impl Plan {
@@ -91,23 +116,38 @@ impl Plan {
         let _step = progress::begin("Comparing", Some(total), Unit::Items("znodes"));
         let mut plan = Self::default();
         let mut clusters = Clusters::new(zk, past);
+        let mut counters = CounterCheck { counters, behind: Vec::new() };
 
-        // Paths whose counter is below that of the files, with both counters.
-        let mut behind = Vec::new();
-        let mut compare_counter = |path: &str, live: Option<&Stat>| {
-            let next = counters.map_or(0, |counters| i64::from(counters.get(path)));
-            let reached = live.map_or(0, sequence_counter);
-            if next > reached {
-                behind.push((path.to_owned(), next, reached));
-            }
-        };
+        plan.compare_ancestors(zk, past, root, &mut clusters, &mut counters).await?;
+        if plan.is_root_refused {
+            return Ok(plan);
+        }
+        plan.compare_subtree(zk, past, root, &mut clusters, &mut counters).await?;
 
+        // A subtree of which only the brokers' znodes differ is not restored at all.
+        plan.is_root_refused |= clusters.is_owned_subtree(root).await?
+            && !plan.left_out.is_empty()
+            && plan.create.is_empty()
+            && plan.set_data.is_empty();
+        plan.add_counters(counters.behind);
+        Ok(plan)
+    }
+
+    /// Plans the creation of the missing ancestors of `root`. If one must be left out, the plan has only that refusal.
+    async fn compare_ancestors(
+        &mut self,
+        zk: &ZkClient,
+        past: &Past,
+        root: &str,
+        clusters: &mut Clusters<'_>,
+        counters: &mut CounterCheck<'_>,
+    ) -> Result<(), Error> {
         let ancestors = root.match_indices('/').map(|(end, _)| &root[..end.max(1)]);
         for path in ancestors.filter(|path| *path != root) {
             let live = zk.exists(path, false).await?;
             if live.is_some() {
                 if path == parent(root) && is_sequential_name(root) {
-                    compare_counter(path, live.as_ref());
+                    counters.compare(path, live.as_ref());
                 }
                 continue;
             }
@@ -117,33 +157,48 @@ impl Plan {
                 None => Verdict::Restore,
             };
             if let Verdict::LeaveOut(reason) = verdict {
-                return Ok(Self {
+                *self = Self {
                     is_root_refused: true,
                     left_out: Vec::from_iter(reason.map(|reason| (path.to_owned(), reason))),
                     ..Self::default()
-                });
+                };
+                return Ok(());
             }
 
             if !matches!(verdict, Verdict::RestoreWithoutCounter) {
-                compare_counter(path, None);
+                counters.compare(path, None);
             }
 
-            plan.create.push(path.to_owned());
-            plan.add_notification(&mut clusters, path.to_owned(), verdict).await?;
+            self.create.push(path.to_owned());
+            self.add_notification(clusters, path.to_owned(), verdict).await?;
         }
+        Ok(())
+    }
 
+    /// Plans the writes for `root` and the znodes below it, parents first.
+    async fn compare_subtree(
+        &mut self,
+        zk: &ZkClient,
+        past: &Past,
+        root: &str,
+        clusters: &mut Clusters<'_>,
+        counters: &mut CounterCheck<'_>,
+    ) -> Result<(), Error> {
+        // Parents that the ensemble does not have. Their children need no lookup.
         let mut missing = HashSet::new();
         // A missing znode that is left out takes its children with it.
         let mut skipped: Option<String> = None;
         for path in past.paths(root) {
             progress::advance(1);
             let is_skipped = skipped.as_ref().is_some_and(|top| is_within(&path, top));
-            let is_wanted = !is_skipped && !is_within(&path, "/zookeeper");
-            let Some(node) = past.get(&path).filter(|_| is_wanted) else {
+            if is_skipped || is_within(&path, "/zookeeper") {
+                continue;
+            }
+            let Some(node) = past.get(&path) else {
                 continue;
             };
             if node.kind == EphemeralType::Normal {
-                plan.ephemerals += 1;
+                self.ephemerals += 1;
                 continue;
             }
 
@@ -153,7 +208,7 @@ impl Plan {
                 zk.exists(&path, false).await?
             };
             if live.as_ref().is_some_and(|stat| stat.ephemeral_owner != 0) {
-                plan.newer.push(path);
+                self.newer.push(path);
                 continue;
             }
 
@@ -162,38 +217,31 @@ impl Plan {
                 if live.is_none() {
                     skipped = Some(path.clone());
                 }
-                plan.is_root_refused |= path == root && reason.is_some();
-                plan.left_out.extend(reason.map(|reason| (path, reason)));
+                self.is_root_refused |= path == root && reason.is_some();
+                self.left_out.extend(reason.map(|reason| (path, reason)));
                 continue;
             }
 
             if !matches!(verdict, Verdict::RestoreWithoutCounter) {
-                compare_counter(&path, live.as_ref());
+                counters.compare(&path, live.as_ref());
             }
 
             let children = past.children(&path);
             let is_written = match live {
-                Some(_) => plan.compare_znode(zk, &path, &node, &children).await?,
+                Some(_) => self.compare_znode(zk, &path, &node, &children).await?,
                 None => {
                     if !children.is_empty() {
                         missing.insert(path.clone());
                     }
-                    plan.create.push(path.clone());
+                    self.create.push(path.clone());
                     true
                 }
             };
             if is_written {
-                plan.add_notification(&mut clusters, path, verdict).await?;
+                self.add_notification(clusters, path, verdict).await?;
             }
         }
-
-        // A subtree of which only the brokers' znodes differ is not restored at all.
-        plan.is_root_refused |= clusters.is_owned_subtree(root).await?
-            && !plan.left_out.is_empty()
-            && plan.create.is_empty()
-            && plan.set_data.is_empty();
-        plan.add_counters(behind);
-        Ok(plan)
+        Ok(())
     }
 
     /// Plans the notification of a znode that is written, if it needs one.
@@ -213,12 +261,12 @@ impl Plan {
     }
 
     /// Plans the counters that the creation of the children does not raise far enough.
-    fn add_counters(&mut self, behind: Vec<(String, i64, i64)>) {
+    fn add_counters(&mut self, behind: Vec<LowCounter>) {
         let mut created: HashMap<&str, i64> = HashMap::new();
         for path in &self.create {
             *created.entry(parent(path)).or_default() += 1;
         }
-        for (path, next, reached) in behind {
+        for LowCounter { path, next, reached } in behind {
             let created = created.get(path.as_str()).copied().unwrap_or(0);
             if let Ok(count @ 1..) = u64::try_from(next - reached - created) {
                 self.raise_counter.push(Raise { path, next, count });

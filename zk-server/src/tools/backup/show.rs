@@ -86,9 +86,11 @@ fn to_json(path: &str, node: &Znode<'_>) -> Value {
         Err(_) => json["dataBase64"] = json!(STANDARD.encode(node.data.unwrap_or_default())),
     }
 
-    let acl = node.acl.iter();
-    let acl = acl.map(|acl| format!("{}:{}:{}", acl.scheme, acl.id, format_permissions(acl.perms)));
-    json["acl"] = acl.collect();
+    json["acl"] = node
+        .acl
+        .iter()
+        .map(|acl| format!("{}:{}:{}", acl.scheme, acl.id, format_permissions(acl.perms)))
+        .collect();
     let stat = &node.stat;
     match node.kind {
         EphemeralType::Void => {}

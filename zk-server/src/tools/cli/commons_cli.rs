@@ -135,7 +135,7 @@ impl<'a> Parser<'a> {
             None => (word, None),
         };
         let name = name.trim_start_matches('-');
-        let whole = self.find(name).filter(|_| !word.starts_with("--"));
+        let whole = if word.starts_with("--") { None } else { self.find(name) };
 
         // Only a letter that takes a value may have `=`.
         let allows_equals = whole.is_some_and(|o| o.takes_value && o.name.len() == 1);
@@ -175,7 +175,7 @@ impl<'a> Parser<'a> {
             }
         }
 
-        let value = value.filter(|_| option.takes_value);
+        let value = if option.takes_value { value } else { None };
         self.parsed.options.push((name, value.map(str::to_owned)));
         self.open = (option.takes_value && value.is_none()).then_some(option);
         Ok(())

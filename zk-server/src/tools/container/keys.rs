@@ -149,7 +149,9 @@ fn read_members(variables: &Variables, settings: &mut Settings) -> Result<()> {
         return refuse("SERVER_COUNT must be the number of servers.");
     };
 
-    for id in (1..=count).filter(|_| count > 1) {
+    // A single server runs standalone, without a list of members.
+    let members = if count > 1 { count } else { 0 };
+    for id in 1..=members {
         let host = if variables.get("SERVER_ID").unwrap_or("1") == id.to_string() {
             "0.0.0.0".to_owned()
         } else {

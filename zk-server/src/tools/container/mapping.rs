@@ -247,7 +247,7 @@ fn set_defaults(variables: &Variables, family: Family, id: u64, settings: &mut S
     // A server with a port for TLS gets no port without TLS that was not asked for.
     if !has_port && settings.get("secureClientPort").is_none() {
         // Only the official image of 3.4 reads ZOO_PORT, and only its members have no port for clients.
-        let port = variables.get("ZOO_PORT").filter(|_| has_members);
+        let port = if has_members { variables.get("ZOO_PORT") } else { None };
         settings.set_default("clientPort", port.unwrap_or("2181"));
     }
 }

@@ -135,7 +135,9 @@ pub(super) fn refuse_dropped_switches(variables: &Variables, file: &Properties) 
         let key = super::keys::key_of_variable(name);
         let key = PROTECTING_KEYS.into_iter().find(|known| key.as_deref() == Some(known));
         let is_off = value.is_empty() || variables.is_on(name) == Ok(false);
-        needed.extend(key.filter(|_| !is_off).map(|key| (name, key)));
+        if !is_off {
+            needed.extend(key.map(|key| (name, key)));
+        }
     }
 
     let is_enforced = file.value("enforce.auth.enabled").is_some_and(is_yes);

@@ -66,10 +66,10 @@ pub fn main() -> ExitCode {
         return ExitCode::from(1);
     };
 
-    let result = match first_value(&parsed, "zxid").filter(|_| parsed.get_flag("chop")) {
-        Some(zxid) => run_chop(file, zxid),
-        None if parsed.get_flag("cut") => run_cut(file),
-        None => run_dump(file, &parsed),
+    let result = match first_value(&parsed, "zxid") {
+        Some(zxid) if parsed.get_flag("chop") => run_chop(file, zxid),
+        _ if parsed.get_flag("cut") => run_cut(file),
+        _ => run_dump(file, &parsed),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

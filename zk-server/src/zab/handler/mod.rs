@@ -13,6 +13,7 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION, Touch};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::store::epochs::MAX_EPOCH;
 
@@ -89,8 +90,7 @@ impl Handlers {
 
     /// An older connection of that server: one that has not been seen to break.
     pub(super) fn older_link(&self, server: ServerId) -> Option<LinkId> {
-        let mut all = self.all.iter();
-        let older = all.find(|(_, learner)| learner.server == Some(server));
+        let older = self.all.iter().find(|(_, learner)| learner.server == Some(server));
         older.map(|(&link, _)| link)
     }
 
@@ -102,8 +102,7 @@ impl Handlers {
 
     /// Whether all learners that serve clients keep leases.
     pub(super) fn all_keep_leases(&self) -> bool {
-        let mut all = self.all.values();
-        all.all(|l| l.keeps_lease || l.stage != Stage::Active)
+        self.all.values().all(|learner| learner.keeps_lease || learner.stage != Stage::Active)
     }
 
     /// Records which server is at the other end of the link.
@@ -145,8 +144,8 @@ impl Handlers {
         }
     }
 
-    /// ACKEPOCH: the epoch that the learner's history is of, unless it had accepted the new one
-    /// before. Its history ends with the packet's zxid; -1: it has none.
+    /// Handles ACKEPOCH, whose zxid is the end of the learner's history, or -1 if it has none. Returns the learner's current
+    /// epoch, or `None` if it had already accepted the new one.
     pub(super) fn on_ack_epoch(
         &mut self,
         link: LinkId,
@@ -341,16 +340,7 @@ pub(super) fn parse_learner_info(
     Ok(LearnerIdentity { server, role, accepted_epoch })
 }
 
-/// Stands among the sessions of an answer to PING when the disk of a voter is nearly full. No session has this id, so Java's
-/// leaders pass over it.
-pub(crate) const DISK_FULL: (SessionId, i32) = (SessionId::NONE, 0);
-
-/// Stands in the place of a timeout, behind the id of a server whose reports the voter has covered. Java's leaders find no such session.
-pub(crate) const COVERED: i32 = i32::MIN;
-/// Stands for all covered servers that no configuration lists.
-pub(crate) const NON_MEMBER: ServerId = ServerId(i64::MIN);
-
-/// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
+/// Touches the sessions that an answer to PING lists. Returns whether the learner's disk is nearly full.
 pub(super) fn read_ping_reply(
     packet: &QuorumPacket,
     out: &mut Vec<Effect>,

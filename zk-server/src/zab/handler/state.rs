@@ -69,8 +69,10 @@ pub(in crate::zab) struct Handler {
     pub requests: u64,
     /// the last zxid that was sent to it
     pub last_zxid: Zxid,
-    /// what the last request's client had proved, as it came and as it is used
-    proved: (Identities, Arc<[Identity]>),
+    /// the identities of the last request's client, as they were on the wire
+    last_auth: Identities,
+    /// `last_auth`, decoded
+    last_identities: Arc<[Identity]>,
 }
 
 impl Handler {
@@ -102,17 +104,19 @@ impl Handler {
             sent: 0,
             requests: 0,
             last_zxid: Zxid::NONE,
-            proved: (Identities::default(), Arc::default()),
+            last_auth: Identities::default(),
+            last_identities: Arc::default(),
         }
     }
 
     /// Proven identities of a request's client.
     pub(in crate::zab) fn identities(&mut self, auth: &Identities) -> Arc<[Identity]> {
-        if self.proved.0 != *auth {
+        if self.last_auth != *auth {
             let ids = auth.iter().map(|(scheme, id)| Identity::new(scheme, id));
-            self.proved = (auth.detached(), ids.collect());
+            self.last_auth = auth.detached();
+            self.last_identities = ids.collect();
         }
-        self.proved.1.clone()
+        self.last_identities.clone()
     }
 
     /// Whether a snapshot is on its way to it.

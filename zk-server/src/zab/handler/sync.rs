@@ -28,7 +28,7 @@ pub(in crate::zab) enum Begun {
 }
 
 impl Handlers {
-    /// `zxid`: the end of the learner's history.
+    /// Sends a learner the committed transactions after `zxid`, the end of its history, or first orders them from the log.
     pub(in crate::zab) fn begin_sync(
         &mut self,
         link: LinkId,
@@ -79,7 +79,10 @@ impl Handlers {
         log: &[(Zxid, Bytes)],
     ) -> Plan {
         let fingerprint = self.all.get_mut(&link).and_then(|learner| learner.fingerprint.take());
-        let fingerprint = fingerprint.filter(|_| !mutants::is_active(Mutant::TrustZxid));
+        if mutants::is_active(Mutant::TrustZxid) {
+            return plan;
+        }
+
         match (&plan, fingerprint) {
             (Plan::Diff { then, .. }, Some(theirs)) if !theirs.agrees_at(zxid, db, log, then) => {
                 Plan::Snap

@@ -32,6 +32,7 @@ pub(super) enum Plan {
     },
 }
 
+/// Chooses DIFF, TRUNC or SNAP for a learner whose history ends at the zxid `learner`, from the transactions in memory.
 pub(super) fn plan_sync(learner: Zxid, db: &Database, settings: &Settings) -> Plan {
     let last = db.last_zxid();
     let committed = db.committed();
@@ -90,17 +91,18 @@ pub(super) fn plan_with_log(
     plan_from_history(learner, end, read.into_iter().chain(rest), settings)
 }
 
-/// Finds the learner's place in a part of the history, and what comes after it. Java cuts the log of
-/// a learner that ends between two transactions of one epoch; as there are no holes, none does.
-/// One that is too long for any learner (Java writes such, by `auth` entries that stand for long identities) fits into
-/// a snapshot: there each of its parts is read alone.
+/// Plans a DIFF with the transactions of `history` after the zxid `learner`. Plans a snapshot if `history` does not contain
+/// that zxid, has a hole after it, or has a record that is too long for a learner.
+///
+/// Java writes such records when `auth` entries expand to long identities. They fit into a snapshot, whose fields are read one
+/// by one. Java also truncates a learner that ends between two transactions of one epoch, which cannot happen without holes.
 fn plan_from_history(
     learner: Zxid,
     announce: Zxid,
     history: impl Iterator<Item = (Zxid, Bytes)>,
     settings: &Settings,
 ) -> Plan {
-    // That one has all that came before the epoch (Java: `isPeerNewEpochZxid`).
+    // A learner at the start of an epoch has all earlier transactions (Java: `isPeerNewEpochZxid`).
     let mut found = learner.begins_epoch();
     let mut last = learner;
     let mut then = Vec::new();

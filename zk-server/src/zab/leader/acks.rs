@@ -1,9 +1,8 @@
-//! Servers that have logged a proposal. A leader has one such set for each write, with a few servers in
-//! it: those take no memory of their own.
+//! Servers that have logged a proposal. A leader has one such set for each write, so small sets need no allocation.
 
 use crate::ids::ServerId;
 
-/// Servers that are kept without memory of their own.
+/// Number of servers that are stored without an allocation.
 const INLINE_SERVERS: usize = 5;
 
 #[derive(Debug, Default)]

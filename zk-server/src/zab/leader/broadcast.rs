@@ -88,8 +88,7 @@ impl Leader {
             PacketType::Ack => {
                 let zxid = Zxid(packet.zxid);
                 learner.acks.on_ack(zxid);
-                let server = learner.server.filter(|_| learner.role == Role::Participant);
-                if let Some(server) = server {
+                if let (Some(server), Role::Participant) = (learner.server, learner.role) {
                     self.on_ack(server, zxid, now, out);
                 }
             }
@@ -150,7 +149,7 @@ impl Leader {
                 note_ack(&mut self.ack_ms, server, made_ms, now);
             }
         }
-        // The one after UPTODATE, and those of what is committed already, do not count.
+        // The ACK of UPTODATE and the ACKs of committed proposals do not count.
         if !zxid.begins_epoch() && self.outstanding.acknowledge(server, zxid) {
             self.commit(out);
         }
@@ -158,6 +157,7 @@ impl Leader {
 
     /// Commits what a quorum has logged, in order.
     fn commit(&mut self, out: &mut Vec<Effect>) {
+        // One `Effect::Commit` covers a run of proposals, so it is delayed until something must follow it.
         let mut done = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
@@ -261,8 +261,8 @@ impl Leader {
         }
     }
 
-    /// Java: `processReconfig`. A leader that is not to lead stays until its followers have left,
-    /// but commits nothing any more.
+    /// Activates a committed configuration (Java: `processReconfig`). If it names another leader, this one commits nothing
+    /// further, and stays until its followers have left.
     fn activate_config(&mut self, view: View, leader: ServerId, out: &mut Vec<Effect>) {
         self.resigned = leader != self.start.me;
         if view.version() > self.views.active.version() {

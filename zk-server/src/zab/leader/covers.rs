@@ -9,8 +9,8 @@ use proto::quorum::QuorumPacket;
 use proto::quorum::payload::Touch;
 
 use crate::config::Role;
+use crate::extensions::report::{COVERED, NON_MEMBER};
 use crate::ids::{LinkId, Now, ServerId};
-use crate::zab::handler::{COVERED, NON_MEMBER};
 use crate::zab::io::Effect;
 
 use super::Leader;

@@ -65,7 +65,7 @@ impl Leader {
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let epoch = self.epoch;
-        // Two can't be right; the one that is gone is silent soon.
+        // Two connections claim this id. If the active one is dead, it times out soon.
         if self.learners.is_followed_by(server) {
             return Err(format!(
                 "it says that it is server {server} and has accepted epoch {accepted}, but that server follows in epoch {epoch}"
@@ -162,6 +162,7 @@ impl Leader {
         let zxid = Zxid(packet.zxid);
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
+        // Only our servers send a fingerprint. The others cannot answer a question for a vouch.
         let is_foreign = self.learners.get(&link).is_some_and(|l| l.fingerprint.is_none());
         if is_foreign && self.views.has_member(server) && !self.views.active.is_observer(server) {
             self.foreign_voters.insert(server);
@@ -174,32 +175,36 @@ impl Leader {
             return Ok(());
         }
 
-        if let Some(epoch) = epoch {
-            let ours = self.start.current_epoch;
-            let last = self.start.last_zxid;
-            if (epoch, zxid) > (ours, last) {
-                // It has accepted the epoch, which counts once. If the others are not enough, it has to lead.
-                if self.views.active.is_voter(server) {
-                    let soon = now.mono_us + self.takeover_timeout_us();
-                    self.deadline_us = Some(self.deadline_us.map_or(soon, |at| at.min(soon)));
-                }
-                return Err(format!(
-                    "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
-                    last.0
-                ));
-            }
+        // A learner that had already accepted this epoch may have done so for another leader, so it does not count.
+        let Some(epoch) = epoch else {
+            return Ok(());
+        };
 
-            // -1: it has no data, and proves nothing about what was committed (as in Java)
-            if zxid != Zxid::NONE && self.views.active.is_voter(server) {
-                self.electing.insert(server);
-                self.check_elected(db, now, out);
+        let ours = self.start.current_epoch;
+        let last = self.start.last_zxid;
+        let is_learner_ahead = (epoch, zxid) > (ours, last);
+        if is_learner_ahead {
+            // It cannot count for this epoch again. If the others are no quorum, it has to lead, so this leader gives up early.
+            if self.views.active.is_voter(server) {
+                let soon = now.mono_us + self.takeover_timeout_us();
+                self.deadline_us = Some(self.deadline_us.map_or(soon, |at| at.min(soon)));
             }
+            return Err(format!(
+                "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
+                last.0
+            ));
+        }
+
+        // A learner without data proves nothing about what was committed (as in Java).
+        if zxid != Zxid::NONE && self.views.active.is_voter(server) {
+            self.electing.insert(server);
+            self.check_elected(db, now, out);
         }
         Ok(())
     }
 
-    /// From here on no leader of an older epoch can have a quorum, and this server's history holds
-    /// all that any quorum has committed.
+    /// Begins the synchronisation once a quorum has accepted the epoch. No leader of an older epoch can have a quorum then,
+    /// and this server's history has all that any quorum has committed.
     pub(super) fn check_elected(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         let with_me = self.electing.contains(&self.start.me);
         let enough = self.views.active.is_quorum(&self.electing) || self.is_backed_by_oracle();

@@ -191,7 +191,7 @@ impl Leader {
         limit.min(self.start.takeover_timeout_us)
     }
 
-    /// Asks this server's disk for an epoch. While a disk hangs, another server can lead.
+    /// Orders the write of an epoch file, with a deadline: another server should lead if this disk hangs.
     fn write_epoch(&mut self, which: EpochFile, now: Now, out: &mut Vec<Effect>) {
         if !mutants::is_active(Mutant::WaitForDisk) {
             self.disk_deadline_us = Some(now.mono_us + self.takeover_timeout_us());
@@ -360,12 +360,20 @@ impl Leader {
         self.has_lost_learner = true;
         self.rounds.remove_link(link);
 
-        // One that has gone may follow a later leader by the time that this one's own disk is ready.
-        if let Some(server) = learner.server.filter(|_| self.phase == Phase::Establishing) {
-            let mut others = self.learners.values();
-            if !others.any(|other| other.server == Some(server) && other.stage == Stage::Synced) {
-                self.established.remove(&server);
-            }
+        if self.phase != Phase::Establishing {
+            return;
+        }
+        let Some(server) = learner.server else {
+            return;
+        };
+
+        // Its ACK of NEWLEADER no longer counts: it may follow a later leader by the time that this server's disk is ready.
+        let has_other_link = self
+            .learners
+            .values()
+            .any(|other| other.server == Some(server) && other.stage == Stage::Synced);
+        if !has_other_link {
+            self.established.remove(&server);
         }
     }
 

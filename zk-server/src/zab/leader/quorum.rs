@@ -59,7 +59,7 @@ impl Views {
 }
 
 impl Leader {
-    /// Whether these servers are enough, of which this one is.
+    /// Whether `ids` contains this server, and is a quorum or has the oracle's permission.
     pub(super) fn is_quorum_with_self(&self, ids: &BTreeSet<ServerId>) -> bool {
         ids.contains(&self.start.me) && (self.views.have_quorum(ids) || self.is_backed_by_oracle())
     }

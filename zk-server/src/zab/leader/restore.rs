@@ -28,7 +28,7 @@ pub(super) enum RestoreStep {
 }
 
 impl Leader {
-    /// One whose history is to be what `Effect::InstallRestored` asks for.
+    /// Creates a leader whose history will be an operator's snapshot (`Effect::InstallRestored`).
     pub fn for_restore(settings: Settings, start: Start, now: Now) -> Self {
         let mut leader = Self::new(settings, start, now);
         leader.restore = Some(RestoreStep::Waits);
@@ -55,7 +55,7 @@ impl Leader {
             .then_some("no quorum of the servers is in step: start the others first")
     }
 
-    /// A quorum has accepted the epoch.
+    /// Orders that the snapshot replaces the database in memory, once a quorum has accepted the epoch.
     pub(super) fn request_install(&mut self, out: &mut Vec<Effect>) {
         // Not an epoch's first zxid: a learner that ends there counts as having all before it.
         let zxid = self.epoch.offset(-1).zxid(1);
@@ -71,6 +71,7 @@ impl Leader {
         self.check_established(now, out);
     }
 
+    /// Writes the snapshot to this server's files once they complete a quorum that has it.
     pub(super) fn persist_when_replicated(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.restore != Some(RestoreStep::Offered) {
             return;
@@ -80,7 +81,7 @@ impl Leader {
         with_me.insert(self.start.me);
         if self.views.have_quorum(&with_me) {
             self.restore = Some(RestoreStep::Kept);
-            // A large one takes its time on a small disk.
+            // No deadline applies, because a large snapshot takes long on a slow disk.
             self.deadline_us = None;
             self.learners.suspend_deadlines();
             self.next_half_us = now.mono_us;
@@ -100,7 +101,7 @@ impl Leader {
         self.ping(None, now, out);
     }
 
-    /// From here on it is this leader's history as any other.
+    /// Ends the restore, so that learners can get a DIFF again.
     pub(super) fn end_restore(&mut self) {
         if self.restore.take().is_some() {
             self.learners.set_force_snap_sync(self.settings.force_snap_sync);

@@ -250,13 +250,7 @@ impl Leader {
 
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
-            let packet = match has_age {
-                true if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() => {
-                    renewal::with_all_vouching(renewal::answer(age_us, false))
-                }
-                true => renewal::answer(age_us, self.rounds.all_keep_leases),
-                false => answer.packet(),
-            };
+            let packet = if has_age { self.renewal_answer(age_us) } else { answer.packet() };
             self.send_to(link, packet, out);
         }
 
@@ -271,6 +265,15 @@ impl Leader {
                 None => out.push(Effect::Synced),
             }
         }
+    }
+
+    fn renewal_answer(&self, age_us: u64) -> QuorumPacket {
+        let answer = renewal::answer(age_us, self.rounds.all_keep_leases);
+        // Without the further byte, a learner concludes from a missing lease that some voter is one of Apache's.
+        if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() {
+            return renewal::with_all_vouching(answer);
+        }
+        answer
     }
 
     fn send_to(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {

@@ -46,13 +46,13 @@ impl Leader {
         self.finish_sync(link, begun, out);
     }
 
-    /// A learner that comes now would hold up a leader for ever that commits nothing any more (as in Java).
+    /// Refuses a learner after a resignation. It would keep a leader alive that no longer commits (as in Java).
     fn refuse_learner(&mut self, link: LinkId, out: &mut Vec<Effect>) {
         let reason = "a reconfiguration has made another server the leader";
         self.close(link, reason.to_owned(), out);
     }
 
-    /// Behind what is committed comes what is proposed, for those that acknowledge it.
+    /// Sends a follower the outstanding proposals after the committed history, and then sends any learner NEWLEADER.
     fn finish_sync(&mut self, link: LinkId, begun: Result<Begun, String>, out: &mut Vec<Effect>) {
         let (server, role) = match begun {
             Ok(Begun::Sent { server, role }) => (server, role),
@@ -60,6 +60,7 @@ impl Leader {
             Err(reason) => return self.close(link, reason, out),
         };
         if role == Role::Participant && !mutants::is_active(Mutant::MissProposalsInSync) {
+            // Its log may have been truncated, so it has to acknowledge these proposals again.
             self.outstanding.remove_acks_of(server);
             for proposal in self.outstanding.iter() {
                 send(link, proposal.to_packet(), out);
@@ -98,16 +99,16 @@ impl Leader {
         Ok(())
     }
 
-    /// Whether a voter is being sent all that there is, which takes as long as it takes: the connection ends when
-    /// nothing more gets through.
+    /// Whether a snapshot is being sent to a voter. That has no deadline: the connection ends if the transfer stalls.
     pub(super) fn gives_a_voter_its_snapshot(&self) -> bool {
         let votes =
             |learner: &Handler| learner.server.is_some_and(|id| self.views.is_voter_in_all(id));
-        let mut learners = self.learners.values();
-        learners.any(|l| l.stage == Stage::Syncing && l.deadline_us.is_none() && votes(l))
+        self.learners
+            .values()
+            .any(|l| l.stage == Stage::Syncing && l.deadline_us.is_none() && votes(l))
     }
 
-    /// A quorum has this server's history and the epoch on disk: it is the leader of the epoch.
+    /// Begins to serve if a quorum has this server's history and the epoch on disk.
     pub(super) fn check_established(&mut self, now: Now, out: &mut Vec<Effect>) {
         self.persist_when_replicated(now, out);
         if !self.is_quorum_with_self(&self.established) {

@@ -64,7 +64,7 @@ impl Learner {
     }
 
     fn on_proposal(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
-        if let Some(config) = self.check(zxid, &record, out) {
+        if let Some(config) = self.check_proposal(zxid, &record, out) {
             self.log_proposal(zxid, record, config, out);
         }
     }
@@ -157,8 +157,10 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
-            if let (Some(observers), true) = (&mut self.observers, op == OpCode::Sync.code()) {
-                observers.record_own_sync();
+            if op == OpCode::Sync.code() {
+                if let Some(observers) = &mut self.observers {
+                    observers.record_own_sync();
+                }
             }
             let request = Request { session: session.0, cxid: xid, op, body };
             let data = self.requests.build_record(|out| request.write(out));
@@ -167,14 +169,13 @@ impl Learner {
         }
     }
 
-    /// As they are on the wire; mostly those of the last request.
+    /// Encodes a client's identities. The result is cached, because most requests have those of the previous one.
     fn wire_identities(&mut self, ids: &[Identity]) -> Identities {
-        let (last, same) = &mut self.proved;
-        if **last != *ids {
-            *same = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
-            *last = ids.into();
+        if *self.last_identities != *ids {
+            self.last_auth = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
+            self.last_identities = ids.into();
         }
-        same.clone()
+        self.last_auth.clone()
     }
 
     /// `ToQuorum::Revalidate`

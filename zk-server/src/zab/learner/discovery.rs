@@ -42,9 +42,8 @@ impl Learner {
         self.send(info.packet(kind, self.start.accepted_epoch.0), out);
     }
 
-    /// Reports that a server looks for a leader; `later`: in a later election than the one that made this one follow. If it was to
-    /// lead, another program may have its port and send nothing, or its machine has started again (Java waits for `initLimit`
-    /// and `syncLimit`). Another follower that looks again has found that the leader is gone, if this one has not heard it either.
+    /// Ends this role if a looking server shows that the leader is gone. `later`: that server is in a later election round than
+    /// the one that chose this leader. Java's learner waits for `initLimit` or `syncLimit` instead.
     pub fn on_server_looking(
         &mut self,
         server: ServerId,
@@ -52,12 +51,14 @@ impl Learner {
         now: Now,
         out: &mut Vec<Effect>,
     ) {
+        // The leader itself is looking. Its machine has restarted, or another program has its port and sends nothing.
         let no_packet_yet = matches!(self.phase, Phase::Connecting { .. } | Phase::Registering);
         let no_longer_leads = no_packet_yet && later || self.is_silent(now);
         if no_longer_leads && server == self.leader && self.masters.is_empty() {
             return self.abandon(format!("leader {server} looks for a leader itself"), out);
         }
 
+        // Another follower has given up a leader that this server does not hear either.
         let may_leave = self.is_silent(now) && self.may_leave_early();
         if later && server != self.leader && may_leave && self.masters.is_empty() {
             let leader = self.leader;
@@ -67,7 +68,7 @@ impl Learner {
         }
     }
 
-    /// Connects, an observer after a while: many of them would be too much for a leader at once.
+    /// Dials the leader, or schedules that. An observer waits for a random time, so that many do not connect at once.
     pub(super) fn begin_connecting(&mut self, now: Now, out: &mut Vec<Effect>) {
         let waits = self.role == Role::Observer && self.masters.is_empty();
         let longest = if waits { self.settings.reconnect_delay_ms } else { 0 };
@@ -111,9 +112,10 @@ impl Learner {
         out.push(Effect::Dial { link: self.link, server, port });
     }
 
-    /// The leader may not listen yet: it learns of its election when this server does. Where something between the two accepts
-    /// first and dials then (docker-proxy, stunnel), the connection ends before a packet comes. A leader that has accepted one
-    /// and refuses the next is gone.
+    /// Schedules another dial, or ends the role.
+    ///
+    /// The leader may not listen yet, because it learns of its election when this server does. Behind a proxy (docker-proxy,
+    /// stunnel) that shows as a connection that ends before a packet. A leader that accepts one and refuses the next is gone.
     pub(super) fn on_dial_failed(&mut self, reason: &str, now: Now, out: &mut Vec<Effect>) {
         let leader = self.source();
         let Phase::Connecting { dials, give_up_us, retry_us, was_accepted } = &mut self.phase
@@ -213,9 +215,11 @@ impl Learner {
     ) {
         self.silence.reset(now);
         self.phase = Phase::Registered;
-        // Nor does it count that of a server without data, which does not know what was committed.
-        let current_epoch = current_epoch.filter(|_| self.start.last_zxid >= Zxid::ZERO);
-        let current_epoch = current_epoch.map(|epoch| epoch.0);
+
+        // A server without data does not know what was committed, so it must not count for the leader either.
+        let has_data = self.start.last_zxid >= Zxid::ZERO;
+        let current_epoch = if has_data { current_epoch.map(|epoch| epoch.0) } else { None };
+
         // Every leader sends a snapshot to a server that reports no history. The epoch was acknowledged before.
         let needs_snapshot = self.diverged_in == Some(self.epoch);
         let last = if needs_snapshot { Zxid::NONE } else { self.start.last_zxid };

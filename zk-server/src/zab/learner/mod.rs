@@ -98,7 +98,7 @@ pub struct Learner {
     epoch: Epoch,
     /// the epoch whose leader has another history than this server
     diverged_in: Option<Epoch>,
-    /// of the leader; what takes its time here does not count
+    /// the leader's silence, without the time that this server's disk takes
     silence: Silence,
     /// renewals that the leader has not answered, each with the observer that has asked for it
     renewals: VecDeque<Option<LinkId>>,
@@ -130,10 +130,12 @@ pub struct Learner {
     truncating: bool,
     /// while serving, when this follower is to serve observers
     observers: Option<Box<ObserverMaster>>,
-    /// of the requests for the leader
+    /// buffer for the requests that are forwarded to the leader
     requests: RecordBuffer,
-    /// what the client of the last one has proved
-    proved: (Box<[Identity]>, Identities),
+    /// the identities of the last forwarded request's client
+    last_identities: Box<[Identity]>,
+    /// `last_identities`, encoded
+    last_auth: Identities,
 }
 
 impl Learner {
@@ -187,7 +189,8 @@ impl Learner {
             truncating: false,
             observers: None,
             requests: RecordBuffer::default(),
-            proved: Default::default(),
+            last_identities: Box::default(),
+            last_auth: Identities::default(),
             settings,
             start,
         };
@@ -357,8 +360,7 @@ impl Learner {
     }
 
     fn early_deadline_us(&self) -> Option<u64> {
-        let at = self.silence.next_deadline(&self.settings);
-        at.filter(|_| self.may_leave_early())
+        if self.may_leave_early() { self.silence.next_deadline(&self.settings) } else { None }
     }
 
     fn detect_failed_master(&mut self, now: Now, out: &mut Vec<Effect>) {

@@ -81,7 +81,7 @@ impl Learner {
         out.push(Effect::Disk(DiskOrder::Truncate { zxid }));
     }
 
-    /// The files are cut, and read back.
+    /// Installs the database that is left after TRUNC, and handles the packets that have arrived meanwhile.
     pub(super) fn on_truncated(
         &mut self,
         database: Box<Database>,
@@ -96,12 +96,13 @@ impl Learner {
         let end = database.last_zxid();
         out.push(Effect::Install(database));
 
-        // No transaction has an epoch's first zxid; what comes before it is here, as the log had
-        // transactions of that epoch.
-        let same = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
-        let unseen = mutants::is_active(Mutant::CutOneMoreUnseen);
-        if end != zxid && !(same && end < zxid) && !unseen {
-            // What is left is sound: the leader fills it up when this server comes again.
+        // No transaction has the zxid at which an epoch begins, so the log ends before it. Nothing is missing then, because the
+        // log had transactions of that epoch.
+        let is_epoch_start = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
+        let ends_as_requested = end == zxid || (is_epoch_start && end < zxid);
+        let is_unchecked = mutants::is_active(Mutant::CutOneMoreUnseen);
+        if !ends_as_requested && !is_unchecked {
+            // The remaining log is valid, and the leader sends the rest at the next connection.
             let reason =
                 format!("the leader wants the log to end at 0x{zxid:x}; cut, it ends at 0x{end:x}");
             return self.abandon(reason, out);
@@ -157,14 +158,15 @@ impl Learner {
         if zxid <= self.last {
             return;
         }
-        if let Some(config) = self.check(zxid, &record, out) {
+        if let Some(config) = self.check_proposal(zxid, &record, out) {
             self.last = zxid;
             self.waiting.push_back(Waiting { zxid, record, config });
         }
     }
 
-    /// Whether a transaction may be next; its configuration when it is a reconfiguration.
-    pub(super) fn check(
+    /// Checks that a proposal leaves no hole and can be parsed. Otherwise ends the role and returns `None`. The inner value is
+    /// the new configuration of a reconfiguration.
+    pub(super) fn check_proposal(
         &mut self,
         zxid: Zxid,
         record: &[u8],
@@ -263,8 +265,8 @@ impl Learner {
             match config::parse_view("the leader's NEWLEADER", text) {
                 Ok(view) => {
                     self.record_proposed_config(&view, out);
-                    // A leader that serves sends the last one that it has proposed (as Java does): that
-                    // one is in force when it is committed, and a quorum of it alone decides nothing yet.
+                    // A serving leader sends its last proposed configuration (as Java does). If that proposal is still
+                    // uncommitted, its commit activates it, and UPTODATE must not.
                     let is_same = |config: &View| config.version() == view.version();
                     let mut proposed = self.waiting.iter().filter_map(|w| w.config.as_ref());
                     if !proposed.any(is_same) {
@@ -347,11 +349,12 @@ impl Learner {
         let leader_changes = match leader {
             Some(leader) => leader != self.leader,
             None => {
-                let data = |view: &View| {
+                let voter_addresses = |view: &View| {
                     let server = view.server(self.leader)?;
                     (server.role == Role::Participant).then(|| server.addresses.clone())
                 };
-                data(before).is_none() || data(before) != data(&view)
+                voter_addresses(before).is_none()
+                    || voter_addresses(before) != voter_addresses(&view)
             }
         };
 

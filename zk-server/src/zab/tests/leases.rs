@@ -81,7 +81,8 @@ fn cover_lasts_until_its_learner_answers_a_later_ping() {
     };
     let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
     alone.leader.tick(at(1001), &mut alone.out);
-    let notice = [&3i64.to_be_bytes()[..], &crate::zab::COVERED.to_be_bytes()].concat();
+    let notice =
+        [&3i64.to_be_bytes()[..], &crate::extensions::report::COVERED.to_be_bytes()].concat();
     alone.gets_at(1100, 2, QuorumPacket::with_data(Ping, 0, notice));
     alone.answers_ping(1200, 3);
     alone.leader.tick(at(2002), &mut alone.out);

@@ -207,11 +207,12 @@ fn no_crate_holds_another() {
 }
 
 /// The modules of zk-server, lowest first: each uses those before it only. The drivers use each other.
-const ZK_SERVER_LAYERS: [&[&str]; 16] = [
+const ZK_SERVER_LAYERS: [&[&str]; 17] = [
     &["ids", "loggers"],
     &["mutants"],
     &["image"],
     &["tree"],
+    &["extensions"],
     &["auth"],
     &["config"],
     &["quorum"],

@@ -53,7 +53,8 @@ pub(super) fn tree_around(tree: &PublicTree, subject: NodeId) -> Branch {
     branch.is_current = true;
     for _ in 0..MAX_LEVELS {
         let Some(parent) = tree.parent(id) else { break };
-        (id, branch) = (parent, open_branch(tree, parent, Some((id, branch))));
+        branch = open_branch(tree, parent, Some((id, branch)));
+        id = parent;
     }
     branch
 }
@@ -63,7 +64,8 @@ pub(super) fn add_matches(
     query: &Query,
     page: &mut Page,
     tree: &PublicTree,
-    (top, text): (NodeId, &str),
+    top: NodeId,
+    text: &str,
 ) {
     let lower = text.to_lowercase();
     // Of a path the last name is looked for.

@@ -52,9 +52,9 @@ pub(super) struct StatusPage {
 impl StatusPage {
     pub(super) fn new(net: &Net, is_https: bool) -> Self {
         let config = &net.config;
-        let name = match config.server_id.filter(|_| config.members.distributed) {
-            Some(id) => format!("server {id}"),
-            None => "server".to_owned(),
+        let name = match config.server_id {
+            Some(id) if config.members.distributed => format!("server {id}"),
+            _ => "server".to_owned(),
         };
         let access = ("admin.status", config.admin.status);
         let client_ports = [net.bound.get(), net.secure_bound.get()];
@@ -132,9 +132,11 @@ impl StatusPage {
                         ("Records", Subject::Records(name.clone())),
                         ("Settings", Subject::Settings(name.clone())),
                     ];
-                    for (text, subject) in tabs.into_iter().filter(|_| !page.is_missing) {
-                        let link = self.site.neighbour_link(query, &subject);
-                        page.tabs.extend(link.map(|(_, href)| (text, href)));
+                    if !page.is_missing {
+                        for (text, subject) in tabs {
+                            let link = self.site.neighbour_link(query, &subject);
+                            page.tabs.extend(link.map(|(_, href)| (text, href)));
+                        }
                     }
                     page
                 }

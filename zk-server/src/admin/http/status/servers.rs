@@ -146,7 +146,10 @@ fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Opt
         Some(client) => Some(client.clone()),
         None => {
             let is_alone = all.iter().filter(|other| host_of(other) == host).count() == 1;
-            Some((host.to_owned(), net.bound.get().filter(|_| is_alone)?))
+            if !is_alone {
+                return None;
+            }
+            Some((host.to_owned(), net.bound.get()?))
         }
     }
 }
@@ -216,11 +219,10 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
                 PortState::Listening if server.is_silent => return,
                 PortState::Refused(reason) => Some(format!("{reason}.")),
                 // A server without a leader dials the others all the time, with its login.
-                PortState::Listening => {
-                    let failing = contact.failing.as_ref().filter(|_| !has_leader);
-                    let login = failing.filter(|_| contact.has_login_failed);
-                    login.map(|(_, why)| format!("{why}."))
+                PortState::Listening if !has_leader && contact.has_login_failed => {
+                    contact.failing.as_ref().map(|(_, why)| format!("{why}."))
                 }
+                PortState::Listening => None,
             };
             server.is_silent = false;
             if server.state == State::Down {

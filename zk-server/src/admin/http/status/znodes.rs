@@ -85,8 +85,12 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         }
     };
 
+    if path == "/" {
+        return page;
+    }
+
     let ends = path.match_indices('/').map(|(at, _)| at.max(1));
-    for parent in ends.filter(|_| path != "/").filter_map(|end| path.get(..end)) {
+    for parent in ends.filter_map(|end| path.get(..end)) {
         let name = parent.rsplit('/').next().filter(|name| !name.is_empty());
         let href = Subject::Znode(parent.to_owned()).href();
         page.parents.push((name.unwrap_or("root").to_owned(), href));
@@ -137,7 +141,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
     }
 
     if let Some(text) = &query.search {
-        branches::add_matches(query, &mut page, tree, (found.id, text));
+        branches::add_matches(query, &mut page, tree, found.id, text);
         return page;
     }
 
@@ -220,7 +224,7 @@ impl Largest {
         while let Some(id) = unvisited.pop() {
             let Some(node) = tree.node(id) else { continue };
             for (heap, value) in heaps.iter_mut().zip([node.data_len(), node.children() as usize]) {
-                let least = heap.peek().filter(|_| heap.len() == LISTED_ZNODES);
+                let least = if heap.len() == LISTED_ZNODES { heap.peek() } else { None };
                 if value > least.map_or(0, |Reverse((least, _))| *least) {
                     heap.push(Reverse((value, id)));
                 }

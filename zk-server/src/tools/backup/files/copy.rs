@@ -47,105 +47,148 @@ pub struct Copied {
     pub removed: Vec<PathBuf>,
 }
 
+/// A snapshot that is copied, and still has its staging name.
+struct StagedSnapshot {
+    zxid: Zxid,
+    /// the final path
+    path: PathBuf,
+    /// whether the logs of this run have its transaction
+    is_logged: bool,
+}
+
 /// Brings the backup in `dir` up to date with `source`. With `keep`, only that number of snapshots remains.
 pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copied, BackupError> {
     let (backup, mut manifest, _lock) = open(source, dir)?;
     // Listed before the logs are read: a fuzzy snapshot needs the transactions that were applied while it was written.
     let mut snapshots = source.snapshots()?;
     let mut copied = Copied::default();
-    let had = backup.snapshots()?;
-    let had_newest = had.last().map(|file| file.zxid);
-    let tail = find_boundary(&backup, &|_| true)?.last;
-
-    let resumed = match tail {
-        Some(tail) => {
-            let notes = &mut copied.notes;
-            find_resume_zxid(source, &snapshots, &backup, &mut manifest, tail, notes)?
-        }
-        None => None,
-    };
-    let after = match resumed {
-        Some(after) => after,
-        None => {
-            let end = had_newest.max(tail.map(|tail| Zxid(tail.zxid)));
-            let base = base_snapshot(source, &snapshots, &backup, end)?;
-            snapshots.retain(|file| file.zxid >= base);
-            if let Some(end) = end.filter(|end| *end < base) {
-                copied.notes.push(format!(
-                    "The server no longer has the transactions between {:#x} and {:#x}. The backup continues after them",
-                    end.0, base.0
-                ));
-            }
-            // The snapshot's own transaction lets the next run recognise the history.
-            Zxid(base.0 - i64::from(tail.is_none()))
-        }
-    };
+    let after = find_start(source, &mut snapshots, &backup, &mut manifest, &mut copied.notes)?;
 
     let kept = backup.snapshots()?;
-    let mut newest = kept.last().map(|file| file.zxid);
+    let newest_kept = kept.last().map(|file| file.zxid);
     snapshots.retain(|file| {
-        (file.zxid > after || Some(file.zxid) > newest)
-            && !kept.iter().any(|other| other.zxid == file.zxid)
+        let is_new = file.zxid > after || Some(file.zxid) > newest_kept;
+        is_new && !kept.iter().any(|other| other.zxid == file.zxid)
     });
+    let mut staged = stage_snapshots(&snapshots, &backup, &mut copied.notes)?;
+    let newest = staged.iter().map(|snapshot| snapshot.zxid).chain(newest_kept).max();
+    let newest = newest.ok_or_else(|| no_snapshot_error(source))?;
+    copied.snapshots = staged.len();
+    copied.end = newest.max(after);
+
+    let logs = stage_logs(source, &backup, after, newest, &mut staged, &mut copied)?;
+    copy_epoch(source, &backup, &mut manifest, copied.end)?;
+    rename_staged(&backup, staged, logs)?;
+    manifest.list_new_files(&backup.log_dir)?;
+
+    if let Some(count) = keep {
+        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
+    }
+    Ok(copied)
+}
+
+/// Returns the zxid after which this run copies transactions. If the logs of `source` do not continue the backup, the run
+/// begins with a snapshot, and the older ones are removed from `snapshots`.
+fn find_start(
+    source: &Folders,
+    snapshots: &mut Vec<Named>,
+    backup: &Folders,
+    manifest: &mut Manifest,
+    notes: &mut Vec<String>,
+) -> Result<Zxid, BackupError> {
+    let had_newest = backup.snapshots()?.last().map(|file| file.zxid);
+    let tail = find_boundary(backup, &|_| true)?.last;
+    if let Some(tail) = tail {
+        if let Some(after) = find_resume_zxid(source, snapshots, backup, manifest, tail, notes)? {
+            return Ok(after);
+        }
+    }
+
+    let end = had_newest.max(tail.map(|tail| Zxid(tail.zxid)));
+    let base = base_snapshot(source, snapshots, backup, end)?;
+    snapshots.retain(|file| file.zxid >= base);
+    if let Some(end) = end.filter(|end| *end < base) {
+        notes.push(format!(
+            "The server no longer has the transactions between {:#x} and {:#x}. The backup continues after them",
+            end.0, base.0
+        ));
+    }
+
+    // The snapshot's own transaction lets the next run recognise the history.
+    Ok(Zxid(base.0 - i64::from(tail.is_none())))
+}
+
+/// Copies the snapshots that are whole, and adds a note for each other one.
+fn stage_snapshots(
+    snapshots: &[Named],
+    backup: &Folders,
+    notes: &mut Vec<String>,
+) -> Result<Vec<StagedSnapshot>, StoreError> {
     let mut staged = Vec::new();
     let total = snapshots.iter().map(|file| file.len).sum();
-    let step = progress::begin("Copying snapshots", Some(total), Unit::Bytes);
-    for file in &snapshots {
+    let _step = progress::begin("Copying snapshots", Some(total), Unit::Bytes);
+    for file in snapshots {
         match stage_snapshot(file, &backup.snapshot_dir)? {
-            Ok(path) => {
-                newest = newest.max(Some(file.zxid));
-                staged.push((file.zxid, path));
-            }
-            Err(why) => copied.notes.push(format!(
+            Ok(path) => staged.push(StagedSnapshot { zxid: file.zxid, path, is_logged: false }),
+            Err(why) => notes.push(format!(
                 "{} is left out, as it is unfinished or damaged: {why}",
                 file.path.display()
             )),
         }
     }
-    drop(step);
-    let newest = newest.ok_or_else(|| no_snapshot_error(source))?;
-    copied.snapshots = staged.len();
-    copied.end = newest.max(after);
+    Ok(staged)
+}
 
+/// Copies the transactions after `after`, and marks the snapshots that they lead to. Returns the final paths of the logs.
+fn stage_logs(
+    source: &Folders,
+    backup: &Folders,
+    after: Zxid,
+    newest_snapshot: Zxid,
+    staged: &mut [StagedSnapshot],
+    copied: &mut Copied,
+) -> Result<Vec<PathBuf>, BackupError> {
     let mut logs = LogWriter::new(&backup.log_dir);
-    let mut logged = Vec::new();
     let mut transactions = Transactions::open_after(source, after)?;
-    let step = progress::begin("Copying logs", None, Unit::Items("transactions"));
+    let _step = progress::begin("Copying logs", None, Unit::Items("transactions"));
     while let Some(entry) = transactions.next_record()? {
         progress::advance(1);
         logs.append(&entry)?;
         copied.transactions += 1;
         copied.end = copied.end.max(entry.zxid());
-        if staged.iter().any(|(zxid, _)| *zxid == entry.zxid()) {
-            logged.push(entry.zxid());
+        for snapshot in staged.iter_mut() {
+            snapshot.is_logged |= snapshot.zxid == entry.zxid();
         }
     }
-    let mut gaps = transactions.gaps().iter();
-    if let Some((last, next)) = gaps.find(|(_, next)| next.0 - 1 > newest.0) {
+
+    // A gap is harmless only if a snapshot has the missing transactions.
+    let uncovered = transactions.gaps().iter().find(|(_, next)| next.0 - 1 > newest_snapshot.0);
+    if let Some((last, next)) = uncovered {
         return Err(BackupError::GapInSource {
             dir: source.log_dir.clone(),
             last: *last,
             next: *next,
         });
     }
-    let logs = logs.finish()?;
-    drop(step);
+    Ok(logs.finish()?)
+}
 
-    copy_epoch(source, &backup, &mut manifest, copied.end)?;
+/// Gives the staged files their final names, in an order in which a server can start after each rename.
+fn rename_staged(
+    backup: &Folders,
+    snapshots: Vec<StagedSnapshot>,
+    logs: Vec<PathBuf>,
+) -> Result<(), StoreError> {
     // A snapshot that the log does not lead to is the base of the transactions after it. The others need their log.
     let (later, bases): (Vec<_>, Vec<_>) =
-        staged.into_iter().partition(|(zxid, _)| logged.contains(zxid));
-    let bases = bases.into_iter().rev().map(|(_, path)| path);
-    let later = later.into_iter().map(|(_, path)| path);
+        snapshots.into_iter().partition(|snapshot| snapshot.is_logged);
+    let bases = bases.into_iter().rev().map(|snapshot| snapshot.path);
+    let later = later.into_iter().map(|snapshot| snapshot.path);
     for path in bases.chain(logs).chain(later) {
         fs::rename(staging_path(&path), &path).map_err(StoreError::io("create", &path))?;
         sync_dir(&backup.log_dir)?;
     }
-    manifest.list_new_files(&backup.log_dir)?;
-    if let Some(count) = keep {
-        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
-    }
-    Ok(copied)
+    Ok(())
 }
 
 /// Creates, locks and verifies the folder, and removes the remains of an interrupted run.
@@ -192,7 +235,8 @@ fn purge(dir: &Path, manifest: &mut Manifest, count: usize) -> Result<Vec<PathBu
     Ok(paths)
 }
 
-/// Returns the zxid after which the logs of `source` continue those of the backup, if they do.
+/// Returns the zxid after which the logs of `source` continue those of the backup, if they do. `tail` is the backup's last
+/// transaction. Proposals at the backup's end that the server has dropped are set aside.
 fn find_resume_zxid(
     source: &Folders,
     snapshots: &[Named],
@@ -209,6 +253,7 @@ fn find_resume_zxid(
         return Ok(Some(Zxid(tail.zxid)));
     }
 
+    // The server does not have `tail`. Its last transaction up to that zxid must be in the backup too.
     let ours = find_boundary(backup, &|header| header.zxid <= common.zxid)?.last;
     match ours.filter(|ours| ours.zxid == common.zxid) {
         Some(ours) if ours == common => {}
@@ -220,7 +265,7 @@ fn find_resume_zxid(
     let common = Zxid(common.zxid);
     let has_dropped = theirs.next.is_some_and(|next| {
         let is_between = |file: &Named| file.zxid > common && file.zxid.0 < next.zxid;
-        next.zxid >> 32 > tail.zxid >> 32 && !snapshots.iter().any(is_between)
+        Zxid(next.zxid).epoch() > Zxid(tail.zxid).epoch() && !snapshots.iter().any(is_between)
     });
     if !has_dropped {
         return Ok(None);
@@ -252,9 +297,13 @@ fn may_be_uncommitted(
     tail: TxnHeader,
 ) -> Result<bool, BackupError> {
     let has_snapshot = backup.snapshots()?.iter().any(|file| file.zxid > common);
-    let Some(log) = backup.logs()?.pop().filter(|_| !has_snapshot) else {
+    let Some(log) = backup.logs()?.pop() else {
         return Ok(false);
     };
+    // A snapshot counts as committed.
+    if has_snapshot {
+        return Ok(false);
+    }
 
     let metadata = fs::metadata(&log.path).map_err(StoreError::io("read", &log.path))?;
     // The leader's clock may be ahead of this machine's.
@@ -337,7 +386,11 @@ fn copy_epoch(
     let had = epochs::read(&RealDisk, dir, EpochFile::Current)?;
     let current = epochs::read(&RealDisk, &source.snapshot_dir, EpochFile::Current)?;
     let wanted = current.max(had).map(|epoch| epoch.max(end.epoch()));
-    if let Some(epoch) = wanted.filter(|_| wanted != had) {
+    if wanted == had {
+        return Ok(());
+    }
+
+    if let Some(epoch) = wanted {
         let changed = [EpochFile::Accepted, EpochFile::Current];
         manifest.unlist(dir, changed.map(|file| file.file_name().to_owned()))?;
         epochs::write(&RealDisk, dir, EpochFile::Accepted, epoch)?;

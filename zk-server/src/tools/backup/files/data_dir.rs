@@ -23,8 +23,11 @@ use crate::store::names::{LOG, SNAPSHOT, WRITING, zxid_of};
 use crate::store::real::RealDisk;
 use crate::store::txnlog::FILE_HEADER_LEN;
 
-/// User and group.
-type Owner = (u32, u32);
+#[derive(Clone, Copy)]
+struct Owner {
+    uid: u32,
+    gid: u32,
+}
 
 #[derive(Debug)]
 pub struct DataDirRestore<'a> {
@@ -78,8 +81,10 @@ impl<'a> DataDirRestore<'a> {
     pub fn execute(&self) -> Result<(), BackupError> {
         // The server's user must be able to use what root restores.
         let data_dir = fs::metadata(&self.config.data_dir).ok();
-        let owner = data_dir.filter(|_| geteuid().is_root());
-        let owner = owner.map(|dir| (dir.uid(), dir.gid()));
+        let owner = match data_dir {
+            Some(dir) if geteuid().is_root() => Some(Owner { uid: dir.uid(), gid: dir.gid() }),
+            _ => None,
+        };
         for dir in [&self.config.data_dir, &self.config.log_dir] {
             create_folders(dir, owner).map_err(StoreError::io("create", dir))?;
         }
@@ -131,7 +136,7 @@ fn create_folders(dir: &Path, owner: Option<Owner>) -> io::Result<()> {
     for (folder, mode) in [(dir, 0o755), (&inner, 0o700)] {
         if !folder.exists() {
             DirBuilder::new().recursive(true).mode(mode).create(folder)?;
-            chown(folder, owner.map(|it| it.0), owner.map(|it| it.1))?;
+            chown(folder, owner.map(|it| it.uid), owner.map(|it| it.gid))?;
         }
     }
     RealDisk.sync_dir(dir)
@@ -141,7 +146,7 @@ fn copy_file(source: &Path, target: &Path, owner: Option<Owner>) -> io::Result<(
     let mut from = File::open(source)?;
     let mut options = OpenOptions::new();
     let mut to = options.write(true).create_new(true).mode(0o600).open(target)?;
-    fchown(&to, owner.map(|it| it.0), owner.map(|it| it.1))?;
+    fchown(&to, owner.map(|it| it.uid), owner.map(|it| it.gid))?;
     copy_content(&mut from, &mut to)?;
 
     if is_log(source) {

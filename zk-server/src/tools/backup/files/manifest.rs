@@ -121,7 +121,9 @@ impl Manifest {
     }
 
     fn write(&mut self, dir: &Path) -> Result<(), StoreError> {
-        (self.version, self.crc32) = (VERSION, self.compute_crc32());
+        self.version = VERSION;
+        self.crc32 = self.compute_crc32();
+
         let path = dir.join(MANIFEST);
         let staged = staging_path(&path);
         let write = || -> io::Result<()> {

@@ -240,7 +240,7 @@ fn locate_moment(
     }
 
     let is_adjacent = |next: &Point| {
-        let begins_epoch = next.zxid.0 >> 32 > last.zxid.0 >> 32 && next.zxid.0 as u32 <= 1;
+        let begins_epoch = next.zxid.epoch() > last.zxid.epoch() && next.zxid.counter() <= 1;
         next.zxid.0 == last.zxid.0 + 1 || begins_epoch
     };
     match (skipped.or(next.filter(|next| !is_adjacent(next))), moment) {
@@ -294,6 +294,7 @@ fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database
     Ok(sink.database)
 }
 
+/// Applies the transactions up to `until` that change the scope. Fails if any transaction is missing.
 fn replay(
     folders: &Folders,
     snapshots: &[Named],
@@ -309,6 +310,7 @@ fn replay(
         let missing = || BackupError::MissingTransactions { dir: folders.log_dir.clone(), last };
         let entry = transactions.next_record()?.ok_or_else(missing)?;
         let zxid = entry.zxid();
+        // A snapshot between two neighbours of the log reveals a gap that a new epoch would hide.
         let later = &snapshots[snapshots.partition_point(|file| file.zxid <= last)..];
         if zxid > until || later.first().is_some_and(|file| file.zxid < zxid) {
             return Err(missing());

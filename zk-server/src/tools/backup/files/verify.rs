@@ -157,6 +157,7 @@ pub(super) fn check(
     if let Some(manifest) = manifest {
         compare_checksums(dir, manifest)?;
     }
+
     let is_listed = |file: &Named| manifest.is_some_and(|it| it.is_listed(&file.path));
     let is_parsed = |file: &&Named| depth == Depth::Content || !is_listed(file);
     let files = data_files(dir)?;
@@ -165,6 +166,7 @@ pub(super) fn check(
     if snapshots.is_empty() && !logs.is_empty() {
         return Err(damaged_error(dir, BackupDamage::NoSnapshot));
     }
+
     let mut verified = Verified {
         snapshots: snapshots.len(),
         bytes: files.iter().map(|file| file.len).sum(),
@@ -172,15 +174,7 @@ pub(super) fn check(
         names: files.into_iter().map(|file| file.name).collect(),
         ..Verified::default()
     };
-    for epoch in [EpochFile::Current, EpochFile::Accepted] {
-        if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
-            let why = BackupDamage::BadEpoch(epoch.file_name());
-            return Err(match error {
-                StoreError::BadEpoch { .. } => damaged_error(dir, why),
-                other => other.into(),
-            });
-        }
-    }
+    check_epochs(dir)?;
 
     let parsed = snapshots.iter().chain(&logs).filter(is_parsed);
     let total = parsed.map(|file| file.len).sum();
@@ -191,12 +185,15 @@ pub(super) fn check(
         })?;
         progress::advance(file.len);
     }
+
     let mut last = snapshots.first().map_or(Zxid(0), |file| file.zxid);
     // The first log may begin with the transaction of a later snapshot.
     let first = logs.first().map(|file| file.zxid);
     if let Some(base) = snapshots.iter().find(|file| Some(file.zxid) == first) {
         last = base.zxid;
     }
+
+    // The log before a parsed one is read too, because its end shows whether there is a gap between them.
     let mut is_last_known = true;
     for (index, file) in logs.iter().enumerate() {
         let is_next_parsed = logs.get(index + 1).is_some_and(|next| is_parsed(&next));
@@ -227,6 +224,19 @@ pub(super) fn check(
     Ok(verified)
 }
 
+fn check_epochs(dir: &Path) -> Result<(), BackupError> {
+    for epoch in [EpochFile::Current, EpochFile::Accepted] {
+        if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
+            let why = BackupDamage::BadEpoch(epoch.file_name());
+            return Err(match error {
+                StoreError::BadEpoch { .. } => damaged_error(dir, why),
+                other => other.into(),
+            });
+        }
+    }
+    Ok(())
+}
+
 fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError> {
     let total = manifest.files.values().map(|listed| listed.bytes).sum();
     let _step = progress::begin("Verifying checksums", Some(total), Unit::Bytes);
@@ -254,7 +264,7 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
 
 /// Whether transactions are missing between the two. The first transaction of an epoch has the counter 1.
 fn is_gap(last: Zxid, next: Zxid) -> bool {
-    let begins_epoch = next.0 >> 32 > last.0 >> 32 && next.0 as u32 <= 1;
+    let begins_epoch = next.epoch() > last.epoch() && next.counter() <= 1;
     next.0 - 1 > last.0 && !begins_epoch
 }
 

@@ -11,5 +11,7 @@
 //! One mark is part of the tree, and so of each snapshot: [`crate::tree::Database::restore_at`] records a restore in the stat of
 //! `/zookeeper`.
 
+pub(crate) mod fingerprint;
+pub(crate) mod renewal;
 pub(crate) mod report;
 pub(crate) mod vouch;

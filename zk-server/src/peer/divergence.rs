@@ -1,4 +1,4 @@
-//! Notices that a leader which reads no fingerprint (`zab/fingerprint.rs`) has another history with the same zxids.
+//! Notices that a leader which reads no fingerprint (`extensions/fingerprint.rs`) has another history with the same zxids.
 //!
 //! After DIFF or TRUNC, the digests in the leader's transactions must be those of this server's tree: in the synchronization
 //! and at the first commit. Otherwise the server ends its role, and asks that leader for a snapshot. After a snapshot nothing

@@ -5,13 +5,13 @@ mod clients;
 mod divergence;
 mod effects;
 pub mod events;
+mod free_space;
 pub mod io;
 mod looking;
 mod machine;
 mod restore;
 mod retire;
 mod retries;
-mod room;
 mod settings;
 mod status;
 #[cfg(test)]

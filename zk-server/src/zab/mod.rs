@@ -43,13 +43,11 @@
 
 mod config;
 pub mod event;
-mod fingerprint;
 mod handler;
 pub mod io;
 pub mod leader;
 pub mod learner;
 mod observer_master;
-mod renewal;
 pub mod settings;
 mod silence;
 #[cfg(test)]

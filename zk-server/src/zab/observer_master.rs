@@ -17,13 +17,13 @@ use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
 
 use crate::config::Role;
+use crate::extensions::renewal::{self, RENEWAL_SESSION};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::tree::Database;
 
 use super::handler::{self, Begun, Handlers, Stage, send};
 use super::io::Effect;
 use super::leader::LearnerStatus;
-use super::renewal::{self, RENEWAL_SESSION};
 use super::settings::{Settings, Start};
 
 /// A question to the leader, whose answer is for that session.

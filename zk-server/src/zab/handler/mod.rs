@@ -13,12 +13,12 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION, Touch};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::fingerprint::Fingerprint;
 use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::store::epochs::MAX_EPOCH;
 
 use super::event::Event;
-use super::fingerprint::Fingerprint;
 use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::settings::Settings;

@@ -7,9 +7,9 @@ use proto::quorum::Identities;
 
 use crate::auth::Identity;
 use crate::config::Role;
+use crate::extensions::fingerprint::Fingerprint;
 use crate::ids::{ServerId, Zxid};
 use crate::zab::event::Sync;
-use crate::zab::fingerprint::Fingerprint;
 use crate::zab::silence::Silence;
 
 /// Stage of the packet exchange with a learner.

@@ -16,11 +16,11 @@ use super::{Leader, Phase};
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::io::RemoteRequest;
+use crate::extensions::renewal::{RENEWAL_SESSION, ping_sent_us};
 use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
-use crate::zab::renewal::{RENEWAL_SESSION, ping_sent_us};
 use crate::zab::silence::Due;
 
 impl Leader {

@@ -7,11 +7,11 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::renewal::{self, RENEWAL_SESSION};
 use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::zab::handler::send;
 use crate::zab::io::Effect;
-use crate::zab::renewal::{self, RENEWAL_SESSION};
 
 use super::{Leader, Phase};
 

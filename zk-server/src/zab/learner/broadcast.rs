@@ -8,11 +8,11 @@ use proto::zk::OpCode;
 
 use crate::auth::Identity;
 use crate::config::Role;
+use crate::extensions::renewal::RENEWAL_SESSION;
 use crate::ids::{ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::zab::io::Effect;
-use crate::zab::renewal::RENEWAL_SESSION;
 
 use super::sync::commit_mismatch_message;
 use super::{Learner, Phase, Waiting};

@@ -4,12 +4,12 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::fingerprint::Fingerprint;
 use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
 use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 use crate::zab::event::Event;
-use crate::zab::fingerprint::Fingerprint;
 use crate::zab::io::{Effect, Port};
 
 use crate::zab::settings::Settings;

@@ -3,11 +3,11 @@
 use proto::quorum::QuorumPacket;
 
 use crate::config::Role;
+use crate::extensions::renewal;
 use crate::ids::{LinkId, Now};
 use crate::mutants::{self, Mutant};
 use crate::zab::event::Source;
 use crate::zab::io::Effect;
-use crate::zab::renewal;
 
 use super::{Learner, Phase};
 

@@ -5,10 +5,11 @@ use proto::quorum::QuorumPacket;
 use proto::zk::OpCode;
 
 use super::broadcast::{Alone, request};
+use crate::extensions::renewal;
 use crate::ids::{LinkId, ServerId, SessionId};
+use crate::zab::Effect;
 use crate::zab::leader::Phase;
 use crate::zab::testing::{at, view, zxid as z};
-use crate::zab::{Effect, renewal};
 
 impl Alone {
     fn gets_at(&mut self, ms: u64, from: i64, packet: QuorumPacket) {

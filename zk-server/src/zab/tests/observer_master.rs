@@ -7,12 +7,12 @@ use proto::quorum::{Identities, LearnerInfo, PROTOCOL_VERSION, PacketType, Quoru
 use proto::zk::OpCode;
 
 use super::pump::{History, World};
+use crate::extensions::renewal;
 use crate::ids::{Epoch, LinkId, ServerId, SessionId, Zxid};
 use crate::store::epochs::EpochFile;
 use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::learner::Phase;
-use crate::zab::renewal;
 use crate::zab::testing::{at, database, record, view, zxid as z};
 use crate::zab::{Effect, Learner, Port, Settings, Start};
 

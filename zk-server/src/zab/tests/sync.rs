@@ -6,11 +6,11 @@ use proto::quorum::PacketType::*;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use super::pump::{History, Wire, World};
+use crate::extensions::renewal;
 use crate::ids::{Epoch, LinkId, ServerId, Zxid};
 use crate::store::epochs::EpochFile;
 use crate::store::orders::{DiskDone, DiskOrder};
 use crate::zab::learner::Phase;
-use crate::zab::renewal;
 use crate::zab::testing::{at, database, reconfig, record, record_by, view, zxid as z};
 use crate::zab::{Effect, Learner, Settings, Start};
 

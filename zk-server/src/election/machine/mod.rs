@@ -1,6 +1,8 @@
 //! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and `WorkerReceiver`). The parent module
 //! explains the rules.
 
+mod views;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quorum::{Notification, PeerState};
@@ -615,58 +617,6 @@ impl Election {
             Some(&other) if !self.is_candidate() => Vote::abstention(other, round),
             _ => Vote { leader: self.me, zxid: basis.zxid, round, peer_epoch: basis.epoch },
         }
-    }
-
-    fn is_candidate(&self) -> bool {
-        self.can_lead && self.view.is_voter(self.me)
-    }
-
-    fn voters(&self) -> BTreeSet<ServerId> {
-        let mut voters = self.view.voters().clone();
-        voters.extend(self.next.iter().flat_map(View::voters));
-        voters
-    }
-
-    fn is_voter(&self, id: ServerId) -> bool {
-        self.view.is_voter(id) || self.next.as_ref().is_some_and(|next| next.is_voter(id))
-    }
-
-    /// Whether an oracle decides which of the two servers continues when they are separated.
-    fn has_oracle(&self) -> bool {
-        self.oracle.is_some() && self.next.is_none() && self.view.voters().len() == 2
-    }
-
-    /// A newer configuration that is proposed.
-    fn proposed_view(&self) -> Option<&View> {
-        let next = self.next.as_ref();
-        next.filter(|next| next.version() > self.view.version())
-    }
-
-    /// A quorum of the active configuration, and of a newer one that is proposed.
-    fn is_quorum(&self, ids: &BTreeSet<ServerId>) -> bool {
-        let next = self.proposed_view();
-        self.view.is_quorum(ids) && next.is_none_or(|next| next.is_quorum(ids))
-    }
-
-    /// Weight of a server, which lets it lead if one of the configurations gives it any: both need a quorum, and its
-    /// history may be the longest. (In Java a server that is to get its first weight waits for others to vote for it,
-    /// and they for it, for ever.)
-    fn weight(&self, id: ServerId) -> i64 {
-        let proposed = self.proposed_view().map_or(0, |next| next.weight(id));
-        self.view.weight(id).max(proposed)
-    }
-
-    fn newer_view(&self, from: ServerId, notification: &Notification) -> Option<View> {
-        let text = &notification.config;
-        if !self.settings.reconfig || self.looking.is_none() || text.is_empty() {
-            return None;
-        }
-        if text == self.view.text() {
-            return None;
-        }
-        let source = format!("notification of server {from}");
-        let view = View::parse(&source, text, self.settings.multi_address).ok()?;
-        (view.version() > self.view.version()).then(|| view.with_hosts_of(&self.view))
     }
 
     fn reply_to_non_voter(&mut self, from: ServerId, now: Now, out: &mut Vec<Effect>) {

@@ -19,7 +19,7 @@ const EPOCH_BYTES: usize = 4;
 const MAX_TRANSACTIONS: usize = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Fingerprint {
+pub(crate) struct Fingerprint {
     digest: Option<i64>,
     /// checksum of the open sessions, which the digest does not cover
     sessions: i32,
@@ -28,7 +28,7 @@ pub(super) struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub(super) fn new(db: &Database) -> Self {
+    pub(crate) fn new(db: &Database) -> Self {
         let skipped = db.committed().iter().count().saturating_sub(MAX_TRANSACTIONS);
         let last = db.committed().iter().skip(skipped);
         let transactions = last.map(|(zxid, record)| (zxid, checksum(record))).collect();
@@ -36,7 +36,7 @@ impl Fingerprint {
     }
 
     /// Appends the fingerprint to an ACKEPOCH.
-    pub(super) fn append_to(&self, packet: &mut QuorumPacket) {
+    pub(crate) fn append_to(&self, packet: &mut QuorumPacket) {
         let mut data = packet.bytes().to_vec();
         VERSION.write(&mut data);
         i32::from(self.digest.is_some()).write(&mut data);
@@ -50,7 +50,7 @@ impl Fingerprint {
     }
 
     /// Reads the fingerprint of an ACKEPOCH, if it has one of this version.
-    pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
+    pub(crate) fn read(packet: &QuorumPacket) -> Option<Self> {
         let mut reader = Reader::new(packet.bytes().get(EPOCH_BYTES..)?);
         reader.i32().ok().filter(|version| *version == VERSION)?;
         let has_digest = reader.i32().ok()? != 0;
@@ -63,7 +63,7 @@ impl Fingerprint {
 
     /// Whether the learner, whose history ends at `end`, is known to have the master's history up to that point. `log` has
     /// transactions that are older than those in the memory of `db`, and `missing` has all after `end`.
-    pub(super) fn agrees_at(
+    pub(crate) fn agrees_at(
         &self,
         end: Zxid,
         db: &Database,
@@ -96,7 +96,7 @@ impl Fingerprint {
     }
 
     /// Whether the learner is known to have the last transaction of `db`.
-    pub(super) fn contains_end_of(&self, db: &Database) -> bool {
+    pub(crate) fn contains_end_of(&self, db: &Database) -> bool {
         let last = db.committed().iter().last();
         last.is_some_and(|(zxid, record)| self.transactions.contains(&(zxid, checksum(record))))
     }

@@ -108,7 +108,7 @@ pub struct Conn {
     /// requests from here on wait for the throttle
     pub throttled: bool,
     /// it has as many replies as it can take now; `Input::Drained` ends that
-    pub choked: bool,
+    pub has_backpressure: bool,
     pub paused: bool,
     /// counts as one on which requests wait
     pub waits: bool,
@@ -144,7 +144,7 @@ impl Conn {
             looked_at: 0,
             queue: Queue::default(),
             throttled: false,
-            choked: false,
+            has_backpressure: false,
             paused: false,
             waits: false,
             ending: false,

@@ -137,7 +137,7 @@ pub enum Input {
     Frames { conn: ConnId, frames: Bytes },
     /// The client has sent requests that wait for their turn. Its session lives meanwhile.
     Waiting { conn: ConnId },
-    /// The bytes that the connection was choked for have left.
+    /// The replies that caused the connection's backpressure have been written.
     Drained { conn: ConnId },
     /// The socket is gone. The session lives on until it expires.
     Disconnected { conn: ConnId },

@@ -465,7 +465,7 @@ impl Server {
         self.by_id.remove(&conn.id);
         self.exchanges.remove(&conn.id);
         self.waiting -= usize::from(conn.waits);
-        if conn.choked {
+        if conn.has_backpressure {
             self.stuck -= conn.queue.len();
         }
         if self.by_session.get(&conn.session) == Some(&slot) {

@@ -38,7 +38,7 @@ pub struct Conn {
     /// the core asked not to read
     paused: AtomicBool,
     /// the core waits until few bytes are left to write
-    choked: AtomicBool,
+    has_backpressure: AtomicBool,
     /// something changed that the connection's task must look at
     pub wake: Notify,
 }
@@ -82,7 +82,7 @@ impl Conn {
             write,
             out: Mutex::new(out),
             paused: AtomicBool::new(false),
-            choked: AtomicBool::new(false),
+            has_backpressure: AtomicBool::new(false),
             wake: Notify::new(),
         }
     }
@@ -169,15 +169,15 @@ impl Conn {
         self.wake.notify_one();
     }
 
-    pub fn choke(&self) {
-        self.choked.store(true, Ordering::Relaxed);
+    pub fn apply_backpressure(&self) {
+        self.has_backpressure.store(true, Ordering::Relaxed);
         self.wake.notify_one();
     }
 
     /// Whether the core must be notified that the bytes it waited for have left.
     pub fn take_drained(&self) -> bool {
         let few = self.out().bytes < HIGH_WATER;
-        few && self.choked.swap(false, Ordering::Relaxed)
+        few && self.has_backpressure.swap(false, Ordering::Relaxed)
     }
 
     pub fn is_paused(&self) -> bool {
@@ -241,7 +241,7 @@ impl Conn {
         let out = self.out();
         Todo {
             read: !self.is_paused()
-                && !self.choked.load(Ordering::Relaxed)
+                && !self.has_backpressure.load(Ordering::Relaxed)
                 && out.bytes < HIGH_WATER
                 && !out.closing,
             write: out.blocked,

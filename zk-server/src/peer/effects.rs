@@ -91,7 +91,7 @@ impl Peer {
             Effect::Renew { observer, is_urgent } => self.report(None, Some(observer), is_urgent),
             Effect::Renewed { age_us } => self.notify_server(FromQuorum::Renewed { age_us }, out),
             Effect::Confirmed { at_us } => self.notify_server(FromQuorum::Confirmed { at_us }, out),
-            Effect::RoomChanged => self.update_growth_refusal(),
+            Effect::FreeSpaceChanged => self.update_growth_refusal(),
             Effect::Revalidated { session, valid } => {
                 self.notify_server(FromQuorum::Revalidated { session, valid }, out);
             }
@@ -231,7 +231,7 @@ impl Peer {
         self.admit_early_clients(out);
         self.election.set_epoch(self.current_epoch);
         self.events.push(PeerEvent::Serving { epoch });
-        self.has_restored();
+        self.finish_restore();
 
         // A learner's first report also begins its lease.
         self.report_disk_state();

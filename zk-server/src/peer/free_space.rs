@@ -20,7 +20,7 @@ impl Peer {
         let Role::Leading(leader) = &self.role else {
             return;
         };
-        let is_refused = !leader.has_room(self.is_disk_full);
+        let is_refused = !leader.has_free_space(self.is_disk_full);
         if let Some(server) = self.server_mut() {
             server.refuse_growth(is_refused);
         }

@@ -82,7 +82,7 @@ impl Peer {
         self.check_backing();
     }
 
-    pub(super) fn set_reachable(
+    pub(super) fn set_unreachable(
         &mut self,
         server: ServerId,
         gone: bool,
@@ -234,7 +234,7 @@ impl Peer {
         // A read-only server may have run during the election.
         self.stop_server(out);
         if leader != self.settings.id {
-            self.end_restore(&format!("server {leader} was elected to lead"));
+            self.abort_restore(&format!("server {leader} was elected to lead"));
         }
 
         let took_us = self.now.mono_us - self.looking_since_us;

@@ -179,7 +179,7 @@ impl Peer {
             PeerInput::Oracle { grants } => self.set_oracle_grant(grants, out),
             PeerInput::DiskSpace { is_full } => self.set_disk_full(is_full),
             PeerInput::CouldListen => self.set_can_lead(true, out),
-            PeerInput::OutOfReach { server, gone } => self.set_reachable(server, gone, out),
+            PeerInput::OutOfReach { server, gone } => self.set_unreachable(server, gone, out),
             PeerInput::Restore { database } => self.restore(database, out),
             PeerInput::Tick => self.tick(out),
             input => {

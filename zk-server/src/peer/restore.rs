@@ -38,11 +38,11 @@ pub(super) struct Restoring {
 #[derive(Debug)]
 enum Step {
     /// for this server to be the leader of a new epoch
-    Waits(Box<Database>),
+    Waiting(Box<Database>),
     /// The snapshot is the database, and learners get it; `before` is the state of the files.
     Offered { before: Box<Database> },
     /// the files get it
-    Kept,
+    Persisting,
 }
 
 impl Peer {
@@ -103,7 +103,7 @@ impl Peer {
         self.send_disk_order(DiskOrder::Flush, out);
         self.restoring = Some(Restoring {
             taken: database.last_zxid(),
-            step: Step::Waits(database),
+            step: Step::Waiting(database),
             ours,
             until_us: self.now.mono_us + self.settings.zab.ticks_us(self.settings.zab.init_limit),
         });
@@ -118,7 +118,7 @@ impl Peer {
             return;
         };
 
-        let Step::Waits(database) = &mut restoring.step else {
+        let Step::Waiting(database) = &mut restoring.step else {
             return;
         };
 
@@ -129,8 +129,8 @@ impl Peer {
         std::mem::swap(idle, database);
 
         // After the swap the step holds the former database, which returns if the restore fails.
-        let step = std::mem::replace(&mut restoring.step, Step::Kept);
-        if let Step::Waits(before) = step {
+        let step = std::mem::replace(&mut restoring.step, Step::Persisting);
+        if let Step::Waiting(before) = step {
             restoring.step = Step::Offered { before };
         }
 
@@ -169,7 +169,7 @@ impl Peer {
             return;
         };
 
-        let step = std::mem::replace(&mut restoring.step, Step::Kept);
+        let step = std::mem::replace(&mut restoring.step, Step::Persisting);
         let image = database.image();
         self.last_appended = database.last_zxid();
         if let Step::Offered { before } = step {
@@ -184,7 +184,7 @@ impl Peer {
     }
 
     /// Ends the restore once a quorum has the state.
-    pub(super) fn has_restored(&mut self) {
+    pub(super) fn finish_restore(&mut self) {
         let at = self.last_appended;
         if let Some(Restoring { taken, ours, .. }) = self.restoring.take() {
             let replaced = Replaced { at, taken, ours };
@@ -193,20 +193,20 @@ impl Peer {
     }
 
     /// Gives up a restore whose state may not have reached a quorum.
-    pub(super) fn end_restore(&mut self, why: &str) {
+    pub(super) fn abort_restore(&mut self, why: &str) {
         let Some(restoring) = self.restoring.take() else {
             return;
         };
 
         let now = match restoring.step {
-            Step::Waits(_) => "nothing has changed: try again",
+            Step::Waiting(_) => "nothing has changed: try again",
             Step::Offered { before } => {
                 self.db_owner = DatabaseOwner::Idle(before);
                 "this server has what it had; if another had taken the snapshot already and is elected now, it \
                  is the ensemble's state all the same: look at the data before you try again. A member of \
                  Apache's keeps what it was given: let it begin again with an empty version-2"
             }
-            Step::Kept => {
+            Step::Persisting => {
                 "others have the snapshot, and no quorum says so: look at the data before you try again. A \
                  member of Apache's keeps what it was given: let it begin again with an empty version-2 if the \
                  ensemble goes on without the snapshot"
@@ -218,14 +218,14 @@ impl Peer {
 
     pub(super) fn restore_deadline(&self) -> Option<u64> {
         let restoring = self.restoring.as_ref()?;
-        let waits = matches!(restoring.step, Step::Waits(_));
+        let waits = matches!(restoring.step, Step::Waiting(_));
         // A leader has limits of its own.
         (waits && !matches!(self.role, Role::Leading(_))).then_some(restoring.until_us)
     }
 
     pub(super) fn tick_restoring(&mut self) {
         if self.restore_deadline().is_some_and(|at| at <= self.now.mono_us) {
-            self.end_restore("no quorum has elected this server in time (initLimit)");
+            self.abort_restore("no quorum has elected this server in time (initLimit)");
         }
     }
 

@@ -57,7 +57,7 @@ impl Peer {
 
     /// Closes the role's connections and stops its server. The caller then orders a flush or a reload of the files.
     pub(super) fn retire(&mut self, reason: String, out: &mut Vec<PeerOutput>) {
-        self.end_restore(&reason);
+        self.abort_restore(&reason);
         let silent_us = match &self.role {
             Role::Learning(learner) => learner.leader_silence_us(self.now),
             Role::Leading(leader) => leader.quorum_silence_us(self.now),

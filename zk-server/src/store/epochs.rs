@@ -30,7 +30,7 @@ impl EpochFile {
 pub const MAX_EPOCH: Epoch = Epoch(i32::MAX as i64 - 1);
 
 /// There must be a later one: with any other number a server could neither lead nor follow.
-const POSSIBLE: std::ops::Range<Epoch> = Epoch(0)..MAX_EPOCH;
+const VALID_EPOCHS: std::ops::Range<Epoch> = Epoch(0)..MAX_EPOCH;
 
 /// `None` when the file is not there.
 pub fn read(disk: &dyn Disk, dir: &Path, file: EpochFile) -> Result<Option<Epoch>, StoreError> {
@@ -60,7 +60,7 @@ fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<Epoch>, StoreError
     };
     let text = String::from_utf8_lossy(&bytes);
     match text.lines().next().unwrap_or_default().trim().parse().map(Epoch) {
-        Ok(epoch) if POSSIBLE.contains(&epoch) => Ok(Some(epoch)),
+        Ok(epoch) if VALID_EPOCHS.contains(&epoch) => Ok(Some(epoch)),
         _ => Err(StoreError::BadEpoch { text: text.into_owned(), path }),
     }
 }

@@ -217,19 +217,19 @@ pub trait JobRunner {
     /// Znodes that are about to be replaced have a copy.
     fn set_aside(&mut self, _dropped: &Dropped) {}
     /// The disk is full. Returns when it makes sense to write again; false when the process is to end.
-    fn wait_for_room(&mut self, _full: &StoreError) -> bool {
+    fn wait_for_free_space(&mut self, _full: &StoreError) -> bool {
         false
     }
 }
 
 /// Does this again for as long as it fails because the disk is full.
 fn retry_while_disk_full<T>(
-    beside: &mut impl JobRunner,
+    runner: &mut impl JobRunner,
     mut work: impl FnMut() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
     loop {
         match work() {
-            Err(error) if error.is_disk_full() && beside.wait_for_room(&error) => {}
+            Err(error) if error.is_disk_full() && runner.wait_for_free_space(&error) => {}
             done => return done,
         }
     }
@@ -346,19 +346,19 @@ impl Worker {
     pub fn execute_orders(
         &mut self,
         orders: impl IntoIterator<Item = DiskOrder>,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         for order in orders {
-            self.execute_order(order, beside, done)?;
+            self.execute_order(order, runner, done)?;
         }
-        self.sync(beside, done)
+        self.sync(runner, done)
     }
 
     fn execute_order(
         &mut self,
         order: DiskOrder,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         match order {
@@ -366,31 +366,31 @@ impl Worker {
                 let is_batch_full =
                     self.pending.is_some_and(|batch| batch.records >= MAX_BATCH_RECORDS);
                 if zxid.epoch() > self.claimed || is_batch_full {
-                    self.sync(beside, done)?;
+                    self.sync(runner, done)?;
                 }
-                retry_while_disk_full(beside, || self.claim_epoch(zxid))?;
+                retry_while_disk_full(runner, || self.claim_epoch(zxid))?;
                 self.append(zxid, &record)?;
             }
-            DiskOrder::Roll => retry_while_disk_full(beside, || self.store.roll())?,
+            DiskOrder::Roll => retry_while_disk_full(runner, || self.store.roll())?,
             DiskOrder::Snapshot(image) => {
                 let snapshots = self.store.snapshots().clone();
-                beside.start(Job::Snapshot { snapshots, image });
+                runner.start(Job::Snapshot { snapshots, image });
             }
             DiskOrder::SetAside { .. } if mutants::is_active(Mutant::ReplaceWithoutCopy) => {}
             // Premise: the next order takes away only znodes that clients have changed, or that were never committed. No
             // server can know that, so a copy of them is synced first.
             DiskOrder::SetAside { ours, replacement } => {
                 let copy = || self.store.set_aside(&ours, &replacement);
-                if let Some(dropped) = retry_while_disk_full(beside, copy)? {
-                    beside.set_aside(&dropped);
+                if let Some(dropped) = retry_while_disk_full(runner, copy)? {
+                    runner.set_aside(&dropped);
                 }
             }
             DiskOrder::SaveSnapshot(image) => {
                 let zxid = image.0.zxid();
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 // an older state must not come back over this one
-                beside.finish();
-                retry_while_disk_full(beside, || {
+                runner.finish();
+                retry_while_disk_full(runner, || {
                     self.claim_epoch(zxid)?;
                     self.store.install_snapshot(&image)
                 })?;
@@ -398,14 +398,14 @@ impl Worker {
                 done.push(DiskDone::SnapshotSaved { zxid });
             }
             DiskOrder::Flush => {
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 done.push(DiskDone::Flushed);
             }
             DiskOrder::WriteEpoch { which, value } => {
                 if !mutants::is_active(Mutant::EpochBeforeHistory) {
-                    self.sync(beside, done)?;
+                    self.sync(runner, done)?;
                 }
-                retry_while_disk_full(beside, || {
+                retry_while_disk_full(runner, || {
                     self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
                 })?;
                 if which == EpochFile::Current {
@@ -414,20 +414,20 @@ impl Worker {
                 done.push(DiskDone::EpochWritten { which, value });
             }
             DiskOrder::Truncate { zxid } => {
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 // a snapshot that is being written may hold what goes away now
-                beside.finish();
-                retry_while_disk_full(beside, || self.store.truncate(zxid))?;
+                runner.finish();
+                retry_while_disk_full(runner, || self.store.truncate(zxid))?;
                 self.reload(done)?;
             }
             DiskOrder::Reload => {
-                self.sync(beside, done)?;
-                beside.finish();
-                retry_while_disk_full(beside, || self.store.close())?;
+                self.sync(runner, done)?;
+                runner.finish();
+                retry_while_disk_full(runner, || self.store.close())?;
                 self.reload(done)?;
             }
             DiskOrder::ReadLog { link, after, bytes } => {
-                beside.start(self.synced.read(link, after, bytes));
+                runner.start(self.synced.read(link, after, bytes));
             }
         }
         Ok(())
@@ -480,16 +480,16 @@ impl Worker {
 
     fn sync(
         &mut self,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         let Some(Batch { last: zxid, records }) = self.pending.take() else {
             return Ok(());
         };
-        beside.syncing();
-        let synced = retry_while_disk_full(beside, || self.store.sync())?;
+        runner.syncing();
+        let synced = retry_while_disk_full(runner, || self.store.sync())?;
         self.synced.set_last_zxid(Some(zxid));
-        beside.synced(&synced, records, self.store.was_slow(&synced));
+        runner.synced(&synced, records, self.store.was_slow(&synced));
         done.push(DiskDone::Logged { zxid });
         Ok(())
     }

@@ -19,7 +19,7 @@ const HEADER: &str = "version 1";
 
 /// Content of the file. A zxid is -1 where there is no such file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Mark {
+struct PairingFile {
     id: i64,
     /// the newest snapshot
     snapshot: Zxid,
@@ -31,7 +31,7 @@ struct Mark {
     former_id: Option<i64>,
 }
 
-impl Mark {
+impl PairingFile {
     fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, StoreError> {
         let path = dir.join(PAIRING);
         match read_small(disk, &path, 4096) {
@@ -85,9 +85,9 @@ pub(super) struct Pairing {
     /// a power cut takes no synced transaction away (`forceSync`)
     is_log_synced: bool,
     /// the content of the files, `dataDir` first
-    marks: [Option<Mark>; 2],
-    /// a write has failed, so that each file may have its mark or the former one
-    is_in_doubt: bool,
+    files: [Option<PairingFile>; 2],
+    /// a write has failed, so that each file may have its new content or the former one
+    is_write_unfinished: bool,
     /// the transaction that the logs have to reach
     required_end: Zxid,
 }
@@ -110,8 +110,8 @@ impl Pairing {
             id_step: id | 1,
             is_cutting: false,
             is_log_synced,
-            marks: [None; 2],
-            is_in_doubt: false,
+            files: [None; 2],
+            is_write_unfinished: false,
             required_end: Zxid::NONE,
         }
     }
@@ -119,45 +119,45 @@ impl Pairing {
     /// Checks the names of the files, before a recovery changes anything.
     pub(super) fn check_files(&mut self) -> Result<(), StoreError> {
         let disk = &*self.disk;
-        let of_data = Mark::read(disk, &self.snap_dir)?;
-        let of_logs = Mark::read(disk, &self.log_dir)?;
+        let of_data = PairingFile::read(disk, &self.snap_dir)?;
+        let of_logs = PairingFile::read(disk, &self.log_dir)?;
         let of_logs = if self.log_dir == self.snap_dir { None } else { of_logs };
-        self.marks = [of_data, of_logs];
+        self.files = [of_data, of_logs];
         self.required_end = Zxid::NONE;
-        if self.marks == [None; 2] || mutants::is_active(Mutant::StartWithoutLogDisk) {
+        if self.files == [None; 2] || mutants::is_active(Mutant::StartWithoutLogDisk) {
             return Ok(());
         }
 
         let logs = self.list(&self.log_dir)?;
         let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
         let log = newest(&logs, LOG);
-        let Some(mark) = of_data else {
+        let Some(file) = of_data else {
             // Only the log folder is paired, so the disk of `dataDir` may be missing.
-            let has_had_data = of_logs.is_some_and(|mark| mark.snapshot.max(log) > Zxid::ZERO);
+            let has_had_data = of_logs.is_some_and(|file| file.snapshot.max(log) > Zxid::ZERO);
             return self.refuse_if(snapshot == Zxid::NONE && has_had_data, Mismatch::NoSnapshots);
         };
 
-        self.former_id = mark.former_id;
-        let is_former_disk = of_logs.is_some_and(|other| Some(other.id) == mark.former_id);
-        let is_foreign = of_logs.is_some_and(|other| other.id != mark.id) && !is_former_disk;
+        self.former_id = file.former_id;
+        let is_former_disk = of_logs.is_some_and(|other| Some(other.id) == file.former_id);
+        let is_foreign = of_logs.is_some_and(|other| other.id != file.id) && !is_former_disk;
         self.refuse_if(is_foreign, Mismatch::OtherServer)?;
 
         // A leader's snapshot is complete, and the recovery is about to set all other files aside.
         if self.list(&self.snap_dir)?.iter().any(|entry| entry.name.starts_with(REFILLING)) {
-            self.id = mark.id;
+            self.id = file.id;
             return self.lower();
         }
         if is_former_disk {
-            self.id = mark.id;
+            self.id = file.id;
             return self.refuse_if(true, Mismatch::MissingLogs);
         }
 
         // An operator has removed snapshots, or has restored older files.
-        if snapshot < mark.snapshot {
+        if snapshot < file.snapshot {
             return Ok(());
         }
 
-        self.id = mark.id;
+        self.id = file.id;
         self.refuse_if(
             of_logs.is_some_and(|other| other.snapshot > snapshot),
             Mismatch::OlderSnapshots,
@@ -166,14 +166,14 @@ impl Pairing {
         // A repair has set the end of the log aside, or the log is being cut.
         let is_cut = |entry: &DirEntry| {
             entry.name.strip_prefix(DAMAGED).and_then(|name| names::zxid_of(name, LOG))
-                == Some(mark.log)
+                == Some(file.log)
         };
-        if of_logs.is_some() && (mark.log == Zxid::ZERO || logs.iter().any(is_cut)) {
+        if of_logs.is_some() && (file.log == Zxid::ZERO || logs.iter().any(is_cut)) {
             return Ok(());
         }
 
-        self.required_end = mark.end;
-        self.refuse_if(log < mark.log, Mismatch::MissingLogs)
+        self.required_end = file.end;
+        self.refuse_if(log < file.log, Mismatch::MissingLogs)
     }
 
     /// Checks the last transaction that the recovery has found.
@@ -190,7 +190,7 @@ impl Pairing {
     pub(super) fn raise(&mut self, end: Zxid) -> Result<(), StoreError> {
         self.is_cutting = false;
         if self.log_dir == self.snap_dir {
-            if std::mem::take(&mut self.marks) != [None; 2] {
+            if std::mem::take(&mut self.files) != [None; 2] {
                 remove_durably(&*self.disk, &self.snap_dir, PAIRING)?;
             }
             return Ok(());
@@ -202,37 +202,37 @@ impl Pairing {
             return Ok(());
         }
 
-        let mark = Mark { id: self.id, snapshot, log, end, former_id: self.former_id };
-        self.write(if self.is_log_synced { mark } else { mark.without_log_bounds() })
+        let file = PairingFile { id: self.id, snapshot, log, end, former_id: self.former_id };
+        self.write(if self.is_log_synced { file } else { file.without_log_bounds() })
     }
 
     /// Gives up the bounds, before logs or snapshots are cut. The id changes too, because an earlier copy of one folder may
     /// have the same zxids of the history that is cut.
     pub(super) fn lower(&mut self) -> Result<(), StoreError> {
-        let Some(mark) = self.marks[0] else { return Ok(()) };
+        let Some(file) = self.files[0] else { return Ok(()) };
         if !std::mem::replace(&mut self.is_cutting, true) {
             self.id = self.id.wrapping_add(self.id_step);
         }
-        let lowered = Mark { snapshot: Zxid::ZERO, ..mark.without_log_bounds() };
-        self.write(Mark { id: self.id, former_id: self.former_id, ..lowered })
+        let lowered = PairingFile { snapshot: Zxid::ZERO, ..file.without_log_bounds() };
+        self.write(PairingFile { id: self.id, former_id: self.former_id, ..lowered })
     }
 
-    fn write(&mut self, mark: Mark) -> Result<(), StoreError> {
+    fn write(&mut self, file: PairingFile) -> Result<(), StoreError> {
         // A power cut between the two files must not leave two ids.
-        if self.marks[1].is_some_and(|old| old.id != mark.id) {
+        if self.files[1].is_some_and(|old| old.id != file.id) {
             remove_durably(&*self.disk, &self.log_dir, PAIRING)?;
-            self.marks[1] = None;
+            self.files[1] = None;
         }
 
         // The flag stays set if a write fails, so that the next call writes both files.
-        let was_in_doubt = std::mem::replace(&mut self.is_in_doubt, true);
-        for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.marks) {
-            if written.replace(mark) != Some(mark) || was_in_doubt {
-                replace_small(&*self.disk, dir, PAIRING, mark.text().as_bytes())?;
+        let was_write_unfinished = std::mem::replace(&mut self.is_write_unfinished, true);
+        for (dir, written) in [&self.snap_dir, &self.log_dir].into_iter().zip(&mut self.files) {
+            if written.replace(file) != Some(file) || was_write_unfinished {
+                replace_small(&*self.disk, dir, PAIRING, file.text().as_bytes())?;
             }
         }
 
-        self.is_in_doubt = false;
+        self.is_write_unfinished = false;
         Ok(())
     }
 
@@ -251,7 +251,7 @@ pub(super) fn check_ids(
     log_dir: &Path,
     snap_dir: &Path,
 ) -> Result<(), StoreError> {
-    let id = |dir| Mark::read(disk, dir).map(|mark| mark.map(|mark| mark.id));
+    let id = |dir| PairingFile::read(disk, dir).map(|file| file.map(|file| file.id));
     match id(log_dir)? {
         Some(of_logs) if id(snap_dir)? != Some(of_logs) => {
             Err(Mismatch::OtherServer.error(log_dir, snap_dir))
@@ -262,8 +262,8 @@ pub(super) fn check_ids(
 
 /// Whether the file in `dir` records a snapshot with data, or a transaction after `end`.
 pub(super) fn records_more(disk: &dyn Disk, dir: &Path, end: Zxid) -> Result<bool, StoreError> {
-    let mark = Mark::read(disk, dir)?;
-    Ok(mark.is_some_and(|mark| mark.snapshot > Zxid::ZERO || mark.log.max(mark.end) > end))
+    let file = PairingFile::read(disk, dir)?;
+    Ok(file.is_some_and(|file| file.snapshot > Zxid::ZERO || file.log.max(file.end) > end))
 }
 
 fn newest(entries: &[DirEntry], prefix: &str) -> Zxid {

@@ -349,7 +349,7 @@ impl Recovery<'_> {
         };
 
         // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
-        let doubt = if tail.records_after > 0 {
+        let warning = if tail.records_after > 0 {
             ". If no power was lost, acknowledged transactions were damaged on the disk: check the disk"
         } else if damaged.damage.why == CHECKSUM {
             ". If no power was lost, its last record was damaged on the disk afterwards: check the disk"
@@ -359,7 +359,7 @@ impl Recovery<'_> {
 
         self.add_note(format!(
             "the torn end of {} was cut off at offset {offset} ({}){after}; {kept}; the last \
-             transaction is 0x{:x}{doubt}",
+             transaction is 0x{:x}{warning}",
             path.display(),
             damaged.damage.why,
             damaged.last_good.0

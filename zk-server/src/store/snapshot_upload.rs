@@ -18,10 +18,10 @@ use crate::tree::Database;
 /// Space to leave free for the log: a full disk stops the server.
 const RESERVE: u64 = 128 << 20;
 /// Number of bytes after which the free space is checked again.
-const LOOK_EVERY: u64 = 16 << 20;
+const SPACE_CHECK_INTERVAL_BYTES: u64 = 16 << 20;
 
 /// Epochs that a snapshot may have: enough later ones must remain for elections.
-const POSSIBLE: std::ops::Range<i64> = 0..(1 << 31) - 1000;
+const VALID_EPOCHS: std::ops::Range<i64> = 0..(1 << 31) - 1000;
 
 /// Where such snapshots are kept meanwhile.
 #[derive(Debug, Clone)]
@@ -35,11 +35,11 @@ pub struct SnapshotUpload {
 /// An upload in progress.
 #[derive(Debug)]
 pub struct Incoming {
-    intake: SnapshotUpload,
+    upload: SnapshotUpload,
     path: PathBuf,
     file: Box<dyn DiskFile>,
     len: u64,
-    looked_at: u64,
+    space_checked_at: u64,
 }
 
 /// A complete upload that has been checked.
@@ -80,11 +80,11 @@ impl SnapshotUpload {
         let path = self.dir.join(format!("{WRITING}restore.{name}"));
         let file = self.disk.create(&path);
         Ok(Incoming {
-            intake: self.clone(),
+            upload: self.clone(),
             file: file.map_err(StoreError::io("create", &path))?,
             path,
             len: 0,
-            looked_at: 0,
+            space_checked_at: 0,
         })
     }
 
@@ -101,9 +101,9 @@ impl SnapshotUpload {
 
 impl Incoming {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotUploadError> {
-        if self.len - self.looked_at >= LOOK_EVERY {
-            self.looked_at = self.len;
-            self.intake.check_free_space(0)?;
+        if self.len - self.space_checked_at >= SPACE_CHECK_INTERVAL_BYTES {
+            self.space_checked_at = self.len;
+            self.upload.check_free_space(0)?;
         }
         let written = self.file.write_at(bytes, self.len);
         written.map_err(StoreError::io("write to", &self.path))?;
@@ -133,7 +133,7 @@ impl Incoming {
         let mut name = self.path.clone().into_os_string();
         name.push(compression.suffix());
         let named = PathBuf::from(name);
-        let renamed = self.intake.disk.rename(&self.path, &named);
+        let renamed = self.upload.disk.rename(&self.path, &named);
         renamed.map_err(StoreError::io("rename", &self.path))?;
         self.path = named;
         Ok(())
@@ -142,21 +142,21 @@ impl Incoming {
     /// Reads what has come; an error says why that is no snapshot.
     pub fn read(mut self) -> Result<Received, SnapshotUploadError> {
         self.name_by_compression()?;
-        let mut database = Box::new(self.intake.settings.for_snapshot());
-        let loaded = snapshot::load(&*self.intake.disk, &self.path, &mut *database)
+        let mut database = Box::new(self.upload.settings.for_snapshot());
+        let loaded = snapshot::load(&*self.upload.disk, &self.path, &mut *database)
             .map_err(SnapshotUploadError::NoSnapshot)?;
         let trailer = loaded.trailer;
 
         // Snapshots of 3.8 and older have a zxid only in their digest.
         let digest = trailer.digest.map(|digest| Zxid(digest.zxid));
         let zxid = trailer.last_processed.or(digest).unwrap_or_default();
-        if !POSSIBLE.contains(&(zxid.0 >> 32)) {
+        if !VALID_EPOCHS.contains(&(zxid.0 >> 32)) {
             let why = format!("no server can go on from its zxid 0x{:x}", zxid.0);
             return Err(SnapshotUploadError::NoSnapshot(why));
         }
 
         let same_digest = database.finish_load(zxid);
-        database.committed_mut().set_limit(self.intake.settings.commit_log);
+        database.committed_mut().set_limit(self.upload.settings.commit_log);
         Ok(Received { database, zxid, nodes: loaded.nodes, longest: loaded.longest, same_digest })
     }
 }
@@ -164,6 +164,6 @@ impl Incoming {
 impl Drop for Incoming {
     fn drop(&mut self) {
         // A start removes it, should this fail.
-        let _ = self.intake.disk.remove(&self.path);
+        let _ = self.upload.disk.remove(&self.path);
     }
 }

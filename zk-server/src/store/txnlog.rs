@@ -32,9 +32,9 @@ pub const PREFIX_LEN: usize = 12;
 pub const MAX_BATCH_RECORDS: u64 = 1000;
 
 /// More than this is written out before the sync asks for it.
-const WRITE_OUT: usize = 4 << 20;
+const MAX_BUFFERED_BYTES: usize = 4 << 20;
 /// Bytes that the log gives back of its reserve when a small file finds no room.
-const SPARED: u64 = 64 << 10;
+const RELEASE_STEP_BYTES: u64 = 64 << 10;
 /// Maximum capacity that a buffer keeps between batches.
 const MAX_SPARE_BUFFER_BYTES: usize = 256 << 10;
 
@@ -136,7 +136,7 @@ impl TxnLog {
 
     /// Takes a record; it is durable after the next [`Self::sync`].
     pub fn append(&mut self, zxid: Zxid, record: &[u8]) -> Result<(), StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         if let Some(last) = self.last.filter(|last| zxid <= *last) {
             return Err(StoreError::OutOfOrder { zxid, last });
         }
@@ -145,7 +145,7 @@ impl TxnLog {
         push_record(&mut self.batch, record);
         self.last = Some(zxid);
 
-        if self.batch.len() >= WRITE_OUT && !self.is_out_of_space {
+        if self.batch.len() >= MAX_BUFFERED_BYTES && !self.is_out_of_space {
             match self.write_batch() {
                 // The sync reports it.
                 Err(error) if error.is_disk_full() => {}
@@ -160,18 +160,18 @@ impl TxnLog {
         let Some(log) = &mut self.current else {
             return false;
         };
-        let size = log.size.saturating_sub(SPARED);
+        let size = log.size.saturating_sub(RELEASE_STEP_BYTES);
         // Premise: all records end before the new size.
-        let is_spared = size > log.position && log.file.set_len(size).is_ok();
-        if is_spared {
+        let is_released = size > log.position && log.file.set_len(size).is_ok();
+        if is_released {
             log.size = size;
         }
-        is_spared
+        is_released
     }
 
     /// Makes everything appended durable.
     pub fn sync(&mut self) -> Result<Synced, StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
@@ -191,7 +191,7 @@ impl TxnLog {
     /// The next record starts a new file. This one is synced first: a newer file that outlives a
     /// power cut must never follow one that lost its end.
     pub fn roll(&mut self) -> Result<(), StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
@@ -206,7 +206,7 @@ impl TxnLog {
         self.sync()
     }
 
-    fn check(&self) -> Result<(), StoreError> {
+    fn check_not_poisoned(&self) -> Result<(), StoreError> {
         match &self.failed {
             Some(why) => Err(StoreError::Poisoned(why.clone())),
             None => Ok(()),
@@ -450,11 +450,11 @@ mod tests {
     #[test]
     fn reserve_is_given_back_only_behind_the_records() {
         let dir = tempfile::tempdir().unwrap();
-        let mut log = log(dir.path(), LogOptions { pre_alloc: 4 * SPARED, ..OPTIONS });
+        let mut log = log(dir.path(), LogOptions { pre_alloc: 4 * RELEASE_STEP_BYTES, ..OPTIONS });
         log.append(Zxid(1), &[7; 70_000]).unwrap();
         log.sync().unwrap();
         let releases = std::iter::repeat_with(|| log.release_preallocation());
-        assert_eq!(releases.take(10).filter(|is_spared| *is_spared).count(), 2);
+        assert_eq!(releases.take(10).filter(|is_released| *is_released).count(), 2);
         let bytes = std::fs::read(dir.path().join("log.1")).unwrap();
         assert!(bytes.iter().filter(|byte| **byte == 7).count() >= 70_000);
     }
@@ -470,7 +470,7 @@ mod tests {
         fn set(&self, is_full: bool) {
             self.0.store(is_full, std::sync::atomic::Ordering::Relaxed);
         }
-        fn check(&self) -> io::Result<()> {
+        fn check_not_poisoned(&self) -> io::Result<()> {
             if self.0.load(std::sync::atomic::Ordering::Relaxed) {
                 Err(io::ErrorKind::StorageFull.into())
             } else {
@@ -503,7 +503,7 @@ mod tests {
             RealDisk.writable(dir)
         }
         fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-            self.check()?;
+            self.check_not_poisoned()?;
             RealDisk.rename(from, to)
         }
         fn remove(&self, path: &Path) -> io::Result<()> {

@@ -241,7 +241,7 @@ impl Core {
         self.clock.mono_us() > self.armed_us.load(Ordering::Relaxed) + LATE_US
     }
 
-    /// Few bytes wait to be written to a connection that the core had choked.
+    /// Few bytes wait to be written to a connection that is under backpressure.
     pub fn on_drained(&self, conn: ConnId) {
         self.feed_input(Input::Drained { conn });
     }
@@ -550,7 +550,7 @@ impl Core {
             }
             Output::Choke { conn } => {
                 if let Some(conn) = state.conns.get(&conn) {
-                    conn.choke();
+                    conn.apply_backpressure();
                 }
             }
             Output::CheckTicket(ticket) => {

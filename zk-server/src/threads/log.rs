@@ -27,7 +27,7 @@ use crate::store::txnlog::Synced;
 use crate::store::{DiskFile, Job, JobRunner, StoreError, Worker};
 
 /// Between two tries to write to a full disk.
-const ROOM_INTERVAL: Duration = Duration::from_millis(500);
+const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Order to the log thread.
 #[derive(Debug)]
@@ -324,7 +324,7 @@ impl LogThread {
             core,
             settings,
             orders: Vec::new(),
-            beside: Reports { queue: queue.clone(), jobs, is_out_of_room: false },
+            runner: Reports { queue: queue.clone(), jobs, is_out_of_space: false },
         };
         let thread =
             std::thread::Builder::new().name("log".to_owned()).spawn(move || files.run())?;
@@ -347,7 +347,7 @@ struct Files {
     worker: Worker,
     core: Arc<Core>,
     settings: LogSettings,
-    beside: Reports,
+    runner: Reports,
     /// kept for its capacity
     orders: Vec<DiskOrder>,
 }
@@ -357,12 +357,12 @@ impl Files {
         let mut batch = Vec::new();
         let mut arrivals = Vec::new();
         let mut done = Vec::new();
-        while self.beside.queue.clone().take_batch(&mut batch, &mut arrivals) {
+        while self.runner.queue.clone().take_batch(&mut batch, &mut arrivals) {
             let taken = Instant::now();
             if let Err(error) = self.execute_batch(&mut batch, &mut done) {
                 exit_on_log_error(&error);
             }
-            self.beside.queue.note_times(&mut arrivals, taken);
+            self.runner.queue.note_times(&mut arrivals, taken);
         }
 
         // Snapshots that are being written end with the process, and the next start removes them.
@@ -388,13 +388,13 @@ impl Files {
                     self.write(done)?;
                     let snapshots = self.worker.store().snapshots().clone();
                     let job = Job::Snapshot { snapshots, image };
-                    self.beside.jobs.begin(job, Some(sender));
+                    self.runner.jobs.begin(job, Some(sender));
                 }
                 Order::Repair(order) => {
                     self.orders.push(DiskOrder::Roll);
                     self.write(done)?;
                     let snapshots = self.worker.store().snapshots().clone();
-                    self.beside.jobs.repair(order, snapshots);
+                    self.runner.jobs.repair(order, snapshots);
                 }
                 Order::Purge => purge = true,
                 Order::Expire { hours } => {
@@ -407,14 +407,14 @@ impl Files {
 
         self.write(done)?;
         if purge {
-            self.beside.jobs.purge();
+            self.runner.jobs.purge();
         }
         Ok(())
     }
 
     fn write(&mut self, done: &mut Vec<DiskDone>) -> Result<(), StoreError> {
         let orders = self.orders.drain(..);
-        let result = self.worker.execute_orders(orders, &mut self.beside, done);
+        let result = self.worker.execute_orders(orders, &mut self.runner, done);
         // What is durable is durable, even when a later order has failed.
         self.core.handle_disk_results(done.drain(..));
         result
@@ -466,7 +466,7 @@ struct Reports {
     queue: Arc<LogQueue>,
     jobs: Arc<Jobs>,
     /// the log waits until others have made room
-    is_out_of_room: bool,
+    is_out_of_space: bool,
 }
 
 impl JobRunner for Reports {
@@ -505,7 +505,7 @@ impl JobRunner for Reports {
     fn synced(&mut self, sync: &Synced, records: u64, slow: bool) {
         self.queue.waiting.end();
         self.jobs.check_disk_space();
-        if std::mem::take(&mut self.is_out_of_room) {
+        if std::mem::take(&mut self.is_out_of_space) {
             tracing::info!("The transaction log is written again");
         }
 
@@ -527,12 +527,12 @@ impl JobRunner for Reports {
         }
     }
 
-    fn wait_for_room(&mut self, full: &StoreError) -> bool {
+    fn wait_for_free_space(&mut self, full: &StoreError) -> bool {
         if self.jobs.space.is_ignored() || self.queue.stop.load(Ordering::Relaxed) {
             return false;
         }
 
-        let is_first = !std::mem::replace(&mut self.is_out_of_room, true);
+        let is_first = !std::mem::replace(&mut self.is_out_of_space, true);
         if is_first {
             tracing::error!(
                 "{full}. This server goes on, but counts no write as done until there is room. Make room there: zkCleanup.sh \
@@ -549,7 +549,7 @@ impl JobRunner for Reports {
 
         self.queue.waiting.end();
         self.jobs.check_disk_space();
-        std::thread::sleep(ROOM_INTERVAL);
+        std::thread::sleep(DISK_FULL_RETRY_INTERVAL);
         if was_syncing {
             self.queue.waiting.begin();
         }

@@ -100,7 +100,7 @@ pub enum Effect {
         until_us: Option<u64>,
     },
     /// Leader: a voter's disk has become nearly full, or has room again.
-    RoomChanged,
+    FreeSpaceChanged,
     /// Leader: a learner asks whether this session lives; the answer goes back by `on_revalidated`.
     Revalidate {
         link: LinkId,

@@ -21,7 +21,7 @@ use crate::extensions::renewal::{self, RENEWAL_SESSION};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::tree::Database;
 
-use super::handler::{self, Begun, Handlers, Stage, send};
+use super::handler::{self, Handlers, Stage, SyncStart, send};
 use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::settings::{Settings, Start};
@@ -192,17 +192,17 @@ impl ObserverMaster {
     fn finish_sync(
         &mut self,
         link: LinkId,
-        begun: Result<Begun, String>,
+        begun: Result<SyncStart, String>,
         start: &Start,
         out: &mut Vec<Effect>,
     ) {
         match begun {
-            Ok(Begun::Sent { .. }) => {
+            Ok(SyncStart::Sent { .. }) => {
                 // Observers do not get a configuration that is only proposed.
                 let config = start.active.text().clone();
                 self.observers.send_new_leader(link, self.epoch, config, out);
             }
-            Ok(Begun::Waits) => {}
+            Ok(SyncStart::Pending) => {}
             Err(reason) => self.close(link, reason, out),
         }
     }

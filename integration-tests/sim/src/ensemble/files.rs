@@ -53,7 +53,7 @@ impl JobRunner for Later {
     fn synced(&mut self, _: &Synced, _: u64, _: bool) {}
 
     /// The worker cannot block here. So it gets its room at once, and its answers are delayed until the disk has room.
-    fn wait_for_room(&mut self, _: &StoreError) -> bool {
+    fn wait_for_free_space(&mut self, _: &StoreError) -> bool {
         let Some(disk) = self.disk.take() else {
             return false;
         };

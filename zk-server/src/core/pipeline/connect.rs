@@ -123,7 +123,7 @@ impl Server {
     ) {
         let session = SessionId(request.session_id);
         self.stats.connection_revalidations += 1;
-        let knows = request.password == Some(&password(session)[..]);
+        let has_password = request.password == Some(&password(session)[..]);
         let local = self.tracker.is_local(session);
         if self.mode == Mode::ReadOnly && !local {
             if self.db.sessions().contains_key(&session) {
@@ -132,15 +132,15 @@ impl Server {
             }
             // The ensemble may have a session that has not reached this server, so it is not reported as expired. Java also
             // lets it read.
-            if knows {
+            if has_password {
                 self.tracker.track_local(session, timeout);
             }
         }
 
-        if knows && self.is_learner() && !local {
+        if has_password && self.is_learner() && !local {
             return self.request_revalidation(slot, session, out);
         }
-        if !knows {
+        if !has_password {
             return self.finish_session_init(slot, false, out);
         }
         if !self.tracker.touch(session, timeout) {

@@ -50,7 +50,7 @@ fn client_op(op: i32) -> Option<OpCode> {
 }
 
 /// Whether an operation proves the client's identity.
-fn is_proof(op: i32) -> bool {
+fn is_authentication(op: i32) -> bool {
     op == OpCode::Auth.code() || op == OpCode::Sasl.code()
 }
 
@@ -124,7 +124,7 @@ impl Server {
         }
 
         self.report_if_late(slot, out);
-        self.choke_if_full(slot, out);
+        self.apply_backpressure_if_full(slot, out);
         let at_us = self.now.mono_us;
         let write = client_op(header.op).filter(|&op| self.is_ordered(op, session));
         if self.is_throttle_full() {
@@ -132,10 +132,9 @@ impl Server {
         }
 
         // A write may start at once, but a read must wait for all earlier requests of its connection.
-        let must_wait = self
-            .conns
-            .get(slot)
-            .is_some_and(|c| c.throttled || c.choked || write.is_none() && !c.queue.is_empty());
+        let must_wait = self.conns.get(slot).is_some_and(|c| {
+            c.throttled || c.has_backpressure || write.is_none() && !c.queue.is_empty()
+        });
         if must_wait {
             // A session of the ensemble closes in its place among the writes; a local one must not become
             // one of the ensemble while its end waits.
@@ -258,7 +257,7 @@ impl Server {
         self.held += 1;
         if let Some(conn) = self.conns.get_mut(slot) {
             conn.queue.push(frame, at_us);
-            self.stuck += usize::from(conn.choked);
+            self.stuck += usize::from(conn.has_backpressure);
         }
         self.note_queued(slot);
     }
@@ -286,13 +285,13 @@ impl Server {
     }
 
     /// Delays a connection's further requests until its replies are written, if these are many.
-    fn choke_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
+    fn apply_backpressure_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
         if let Some(conn) = self.conns.get_mut(slot) {
             // A submitted write must be at the head of the queue when it commits, so the reads before it cannot wait.
             let full = conn.out.len() + conn.looked_at as usize >= MAX_REPLIES
                 || self.read_bytes >= MAX_REPLIES_OF_ALL;
-            if full && !conn.choked && !conn.queue.has_writes() {
-                conn.choked = true;
+            if full && !conn.has_backpressure && !conn.queue.has_writes() {
+                conn.has_backpressure = true;
                 self.stuck += conn.queue.len();
                 out.push(Output::Choke { conn: conn.id });
             }
@@ -305,7 +304,7 @@ impl Server {
             return;
         };
         if let Some(conn) = self.conns.get_mut(slot) {
-            if std::mem::take(&mut conn.choked) {
+            if std::mem::take(&mut conn.has_backpressure) {
                 self.stuck -= conn.queue.len();
             }
         }
@@ -355,14 +354,14 @@ impl Server {
             };
 
             if matches!(conn.queue.front(), Some(Waiting::Request { .. })) {
-                self.choke_if_full(slot, out);
+                self.apply_backpressure_if_full(slot, out);
             }
 
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
 
-            if conn.choked || conn.phase != Phase::Open {
+            if conn.has_backpressure || conn.phase != Phase::Open {
                 break;
             }
             let Some(Waiting::Request { frame, .. }) = conn.queue.front() else {
@@ -396,14 +395,14 @@ impl Server {
         if let Some(conn) = self.conns.get_mut(slot) {
             let held_back = full && matches!(conn.queue.front(), Some(Waiting::Request { .. }));
             // A connection under backpressure resumes when its client has read, not when the throttle opens.
-            conn.throttled &= !conn.choked && (held_back || !conn.queue.is_sorted());
+            conn.throttled &= !conn.has_backpressure && (held_back || !conn.queue.is_sorted());
         }
     }
 
     /// Submits queued writes ahead of their turn, if only a few reads are before them. Their replies keep their order.
     fn submit_queued_writes(&mut self, slot: u32, out: &mut Vec<Output>) {
         while let Some(conn) = self.conns.get(slot) {
-            if conn.choked || conn.phase != Phase::Open {
+            if conn.has_backpressure || conn.phase != Phase::Open {
                 return;
             }
             let Some((frame, at_us)) = conn.queue.first_unsorted() else {
@@ -416,7 +415,7 @@ impl Server {
             let op = match client_op(header.op) {
                 Some(op) if self.is_ordered(op, conn.session) => op,
                 // Later requests depend on this authentication, so they must not overtake it.
-                None if is_proof(header.op) => return,
+                None if is_authentication(header.op) => return,
                 _ => {
                     if let Some(conn) = self.conns.get_mut(slot) {
                         conn.queue.mark_read();
@@ -493,7 +492,7 @@ impl Server {
             }
         }
 
-        if is_proof(header.op) {
+        if is_authentication(header.op) {
             // Sent before the session was there.
             return self.handle_request(slot, frame, 0..frame.len(), out);
         }

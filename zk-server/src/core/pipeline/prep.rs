@@ -241,7 +241,7 @@ impl Prep<'_> {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
 
-        quota_text(path, op.data)?;
+        check_quota_text(path, op.data)?;
         self.check_quota(path, op.data.map_or(0, <[u8]>::len) as i64, 1)?;
 
         let cversion = parent.stat.cversion.wrapping_add(1);
@@ -358,7 +358,7 @@ impl Prep<'_> {
         path::validate(op.path).map_err(|_| ErrorCode::BadArguments)?;
         let mut node = self.find(op.path)?;
         self.check_acl(&node, perms::WRITE)?;
-        quota_text(op.path, op.data)?;
+        check_quota_text(op.path, op.data)?;
 
         let len = op.data.map_or(0, <[u8]>::len);
         self.check_quota(op.path, len as i64 - node.data_len as i64, 0)?;
@@ -478,7 +478,7 @@ fn next_version(current: i32, expected: i32) -> Checked<i32> {
 }
 
 /// Refuses a malformed quota, and a quota for the root. A Java server before 3.10 fails on those, also when it replays its log.
-fn quota_text(path: &str, data: Option<&[u8]>) -> Checked {
+fn check_quota_text(path: &str, data: Option<&[u8]>) -> Checked {
     match quota::subtree_of(path) {
         Some(subtree) if subtree.is_empty() || !data.is_some_and(StatsTrack::is_valid) => {
             Err(ErrorCode::BadArguments)

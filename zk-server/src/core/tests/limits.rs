@@ -248,7 +248,7 @@ fn replies_are_not_made_faster_than_they_are_read() {
             assert!(r.err == 0 && (r.body.len() < 1000 || old), "{}", r.xid);
             xids.push(r.xid);
         }
-        match w.choked.pop() {
+        match w.backpressured.pop() {
             Some(conn) => w.input(Input::Drained { conn }),
             None => break,
         }
@@ -279,14 +279,14 @@ fn a_write_does_not_overtake_answers_that_wait_for_their_client() {
         frames.extend((0..5).map(|_| c.frame(OpCode::GetData, &read.to_vec())));
         w.send(c.conn, &frames);
         w.sync();
-        assert_eq!(w.choked, [c.conn]);
+        assert_eq!(w.backpressured, [c.conn]);
         let write = c.frame(OpCode::Create, &create_body("/y", 0));
         w.send(c.conn, &[write]);
         w.sync();
         // Where writes are throttled, another one is in the way when the client has read.
         let busy = other.frame(OpCode::Create, &create_body("/z", 0));
         w.send(other.conn, &[busy]);
-        while let Some(conn) = w.choked.pop() {
+        while let Some(conn) = w.backpressured.pop() {
             w.input(Input::Drained { conn });
         }
         w.sync();
@@ -315,7 +315,7 @@ fn one_commit_answers_only_some_of_many_large_reads() {
     let count = |w: &mut World| clients.iter().map(|c| w.take(c.conn).len()).sum::<usize>();
     let at_once = count(&mut w);
     assert!((41..=50).contains(&at_once), "{at_once}");
-    while let Some(conn) = w.choked.pop() {
+    while let Some(conn) = w.backpressured.pop() {
         w.input(Input::Drained { conn });
     }
     assert_eq!(at_once + count(&mut w), 80);
@@ -339,7 +339,7 @@ fn one_whose_reads_are_much_work_gives_others_their_turn() {
     let reads: Vec<_> = (0..50).map(|_| c.frame(OpCode::GetData, &read.to_vec())).collect();
     w.send(c.conn, &reads);
     let mut turns = vec![w.take(c.conn).len()];
-    while let Some(conn) = w.choked.pop() {
+    while let Some(conn) = w.backpressured.pop() {
         w.input(Input::Drained { conn });
         turns.push(w.take(conn).len());
     }
@@ -360,14 +360,14 @@ fn client_that_does_not_read_delays_no_other_client() {
     let frames: Vec<_> = (0..100).map(|_| c.frame(OpCode::GetData, &read.to_vec())).collect();
     w.send(c.conn, &frames[..90]);
     w.send(c.conn, &frames[90..]);
-    assert!(w.choked.contains(&c.conn) && w.server.outstanding_requests() > 50);
+    assert!(w.backpressured.contains(&c.conn) && w.server.outstanding_requests() > 50);
     let mut other = w.client();
     let writes = [0, 1].map(|n| other.frame(OpCode::Create, &create_body(&format!("/n{n}"), 0)));
     w.send(other.conn, &writes);
     assert_eq!(w.paused, []);
     w.take(other.conn);
     // Nothing of it is counted wrong afterwards.
-    while let Some(conn) = w.choked.pop() {
+    while let Some(conn) = w.backpressured.pop() {
         w.input(Input::Drained { conn });
         w.take(conn);
     }

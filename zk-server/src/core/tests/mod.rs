@@ -50,7 +50,7 @@ struct World {
     got: Vec<(ConnId, Vec<u8>)>,
     closed: Vec<ConnId>,
     paused: Vec<ConnId>,
-    choked: Vec<ConnId>,
+    backpressured: Vec<ConnId>,
     snapshots: Vec<crate::image::Image>,
     rolls: usize,
     next_conn: u64,
@@ -96,7 +96,7 @@ impl World {
             got: Vec::new(),
             closed: Vec::new(),
             paused: Vec::new(),
-            choked: Vec::new(),
+            backpressured: Vec::new(),
             snapshots: Vec::new(),
             rolls: 0,
             next_conn: 1,
@@ -118,7 +118,7 @@ impl World {
                 Output::Close { conn } => self.closed.push(conn),
                 Output::Pause { conn } => self.paused.push(conn),
                 Output::Resume { conn } => self.paused.retain(|c| *c != conn),
-                Output::Choke { conn } => self.choked.push(conn),
+                Output::Choke { conn } => self.backpressured.push(conn),
                 Output::Append { zxid, record } => {
                     self.log.push(record);
                     self.unsynced.push_back(zxid);

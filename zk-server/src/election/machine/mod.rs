@@ -359,10 +359,10 @@ impl Election {
         }
 
         let ballot = Ballot::from_notification(notification);
-        let asks = ballot.state == PeerState::Looking;
+        let is_sender_looking = ballot.state == PeerState::Looking;
         if self.looking.is_none() {
             self.note_backer(from, &ballot);
-            if asks {
+            if is_sender_looking {
                 let later = self.vote.round > 0 && ballot.vote.round > self.vote.round;
                 let server = from;
                 out.push(Effect::LooksAgain { server, later });
@@ -386,7 +386,7 @@ impl Election {
         let behind = theirs.round < self.round
             || (theirs.round == self.round
                 && self.vote.is_better_than(&theirs, |id| self.weight(id), |_| false));
-        if asks && behind && self.looking.is_some() {
+        if is_sender_looking && behind && self.looking.is_some() {
             self.send(from, out);
         }
     }
@@ -418,12 +418,12 @@ impl Election {
         // that has logged its own joining would wait for its leader to have it, and the leader for its vote
         // (in Java both wait for ever).
         // A voter checks the history even if it is a candidate, because any vote beats one for a passed-over server.
-        let enough = !self.view.is_voter(self.me)
+        let has_our_history = !self.view.is_voter(self.me)
             || ballot.vote.covers_history(&basis)
             || mutants::is_active(Mutant::VoteById);
         let passed_over = |id| self.passed_over.contains(id);
-        let better =
-            enough && ballot.vote.is_better_than(&self.vote, |id| self.weight(id), passed_over);
+        let better = has_our_history
+            && ballot.vote.is_better_than(&self.vote, |id| self.weight(id), passed_over);
         if better {
             self.vote = ballot.vote;
         }

@@ -24,7 +24,7 @@ use super::leader::LearnerStatus;
 use super::settings::Settings;
 
 pub(super) use state::{Handler, Stage};
-pub(super) use sync::{Begun, send};
+pub(super) use sync::{SyncStart, send};
 
 /// Content of a learner's first packet.
 #[derive(Debug)]

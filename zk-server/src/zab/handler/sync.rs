@@ -20,7 +20,7 @@ use super::sync_plan::{self, History, Plan};
 
 /// Result of the first step of a synchronisation.
 #[derive(Debug)]
-pub(in crate::zab) enum Begun {
+pub(in crate::zab) enum SyncStart {
     /// The missing transactions are being read from the log, or the learner is gone.
     Waits,
     /// All that is committed is sent; `Handlers::send_new_leader` ends it.
@@ -36,7 +36,7 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         let plan = sync_plan::plan_sync(zxid, db, &self.settings);
         if let Plan::ReadLog { bytes } = plan {
             if let Some(learner) = self.all.get_mut(&link) {
@@ -44,7 +44,7 @@ impl Handlers {
                 learner.deadline_us = None;
                 out.push(Effect::Disk(DiskOrder::ReadLog { link, after: zxid, bytes }));
             }
-            return Ok(Begun::Waits);
+            return Ok(SyncStart::Pending);
         }
         let plan = self.check_history(link, zxid, plan, db, &[]);
         self.execute_plan(link, zxid, plan, db, now, out)
@@ -58,14 +58,14 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         match self.all.get(&link).map(|learner| learner.stage) {
             Some(Stage::ReadingLog { zxid }) => {
                 let plan = sync_plan::plan_with_log(zxid, db, records, &self.settings);
                 let plan = self.check_history(link, zxid, plan, db, records);
                 self.execute_plan(link, zxid, plan, db, now, out)
             }
-            _ => Ok(Begun::Waits),
+            _ => Ok(SyncStart::Pending),
         }
     }
 
@@ -100,7 +100,7 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         let sync = match plan {
             Plan::Diff { .. } => Sync::Diff,
             Plan::Trunc { .. } => Sync::Trunc,
@@ -110,7 +110,7 @@ impl Handlers {
 
         let deadline = self.init_deadline_us(now);
         let Some(learner) = self.all.get_mut(&link) else {
-            return Ok(Begun::Waits);
+            return Ok(SyncStart::Pending);
         };
 
         learner.stage = Stage::Syncing;
@@ -144,7 +144,7 @@ impl Handlers {
         }
 
         learner.sent += (out.len() - before) as u64;
-        Ok(Begun::Sent { server, role })
+        Ok(SyncStart::Sent { server, role })
     }
 
     /// Servers that vote are brought up to date in any case (Java: `LearnerSyncThrottler`).

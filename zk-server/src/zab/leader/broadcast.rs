@@ -95,7 +95,7 @@ impl Leader {
             PacketType::Ping => {
                 let is_full = handler::read_ping_reply(packet, out)?;
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
-                    out.push(Effect::RoomChanged);
+                    out.push(Effect::FreeSpaceChanged);
                 }
                 self.read_covers(packet, now, out);
                 self.on_ping_reply(link, Zxid(packet.zxid), now, out);
@@ -158,7 +158,7 @@ impl Leader {
     /// Commits what a quorum has logged, in order.
     fn commit(&mut self, out: &mut Vec<Effect>) {
         // One `Effect::Commit` covers a run of proposals, so it is delayed until something must follow it.
-        let mut done = None;
+        let mut unannounced = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
             let Some(proposal) = self.outstanding.pop_committed(alone) else {
@@ -169,12 +169,12 @@ impl Leader {
             debug_assert!(self.last_committed < zxid, "commits are in order");
             debug_assert!(zxid <= self.last_proposed, "a commit was proposed");
             if self.rounds.has_waiting() {
-                out.extend(done.map(|zxid| Effect::Commit { zxid }));
+                out.extend(unannounced.map(|zxid| Effect::Commit { zxid }));
                 self.send_answers_before(zxid, out);
             }
 
             self.last_committed = zxid;
-            done = Some(zxid);
+            unannounced = Some(zxid);
             let leader = proposal.config.as_ref().map(|view| {
                 let acks = proposal.acks.servers().iter();
                 self.designated_leader(view, acks.copied())
@@ -183,12 +183,12 @@ impl Leader {
 
             if let (Some(view), Some(leader)) = (proposal.config, leader) {
                 out.push(Effect::Commit { zxid });
-                done = None;
+                unannounced = None;
                 self.activate_config(view, leader, out);
             }
         }
 
-        if let Some(zxid) = done {
+        if let Some(zxid) = unannounced {
             out.push(Effect::Commit { zxid });
         }
         self.send_answers(out);

@@ -34,7 +34,7 @@ impl Leader {
         let accepted_epoch = who.accepted_epoch;
         let voter = self.views.active.is_voter(server);
         if voter && self.phase != Phase::Discovering && accepted_epoch > self.epoch {
-            return self.later_epoch(server, accepted_epoch, out);
+            return self.on_later_epoch(server, accepted_epoch, out);
         }
 
         if !self.views.has_member(server) && self.non_member_count() >= MAX_NON_MEMBERS {
@@ -58,7 +58,7 @@ impl Leader {
 
     /// A voter comes with a later epoch than this leader's. Java's leader stays, and that server can't
     /// ever follow it.
-    fn later_epoch(
+    fn on_later_epoch(
         &mut self,
         server: ServerId,
         accepted: Epoch,

@@ -285,7 +285,7 @@ impl Leader {
     /// The last byte of a `SendSnapshot` has been written: from here on the learner is expected to
     /// answer within `initLimit`.
     pub fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
-        if self.deadline_us.is_some() && self.gives_a_voter_its_snapshot() {
+        if self.deadline_us.is_some() && self.is_sending_snapshot_to_voter() {
             self.set_deadline(now);
         }
         self.learners.on_snapshot_sent(link, now);
@@ -314,7 +314,7 @@ impl Leader {
         }
 
         if self.deadline_us.is_some_and(|at| at <= now.mono_us) {
-            if !self.gives_a_voter_its_snapshot() {
+            if !self.is_sending_snapshot_to_voter() {
                 let reason = self.timeout_reason();
                 return self.abandon(reason, out);
             }

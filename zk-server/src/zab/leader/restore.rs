@@ -20,18 +20,18 @@ use super::{Leader, Phase};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RestoreStep {
     /// no quorum has accepted the epoch
-    Waits,
+    Waiting,
     /// learners get it
     Offered,
     /// this server's files get it
-    Kept,
+    Persisting,
 }
 
 impl Leader {
     /// Creates a leader whose history will be an operator's snapshot (`Effect::InstallRestored`).
     pub fn for_restore(settings: Settings, start: Start, now: Now) -> Self {
         let mut leader = Self::new(settings, start, now);
-        leader.restore = Some(RestoreStep::Waits);
+        leader.restore = Some(RestoreStep::Waiting);
         leader.epoch = leader.start.accepted_epoch.offset(leader.epoch_increment());
         leader
     }
@@ -80,7 +80,7 @@ impl Leader {
         let mut with_me = self.established.clone();
         with_me.insert(self.start.me);
         if self.views.have_quorum(&with_me) {
-            self.restore = Some(RestoreStep::Kept);
+            self.restore = Some(RestoreStep::Persisting);
             // No deadline applies, because a large snapshot takes long on a slow disk.
             self.deadline_us = None;
             self.learners.suspend_deadlines();
@@ -91,7 +91,7 @@ impl Leader {
     }
 
     pub(super) fn is_persisting(&self) -> bool {
-        self.restore == Some(RestoreStep::Kept) && self.phase == Phase::Establishing
+        self.restore == Some(RestoreStep::Persisting) && self.phase == Phase::Establishing
     }
 
     /// Learners wait for UPTODATE no longer than `syncLimit` in silence.

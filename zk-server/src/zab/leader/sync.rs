@@ -9,7 +9,7 @@ use crate::ids::{LinkId, Now, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::tree::Database;
 use crate::zab::event::Event;
-use crate::zab::handler::{Begun, Handler, Stage, send};
+use crate::zab::handler::{Handler, Stage, SyncStart, send};
 use crate::zab::io::Effect;
 
 use super::{Leader, Phase};
@@ -53,10 +53,15 @@ impl Leader {
     }
 
     /// Sends a follower the outstanding proposals after the committed history, and then sends any learner NEWLEADER.
-    fn finish_sync(&mut self, link: LinkId, begun: Result<Begun, String>, out: &mut Vec<Effect>) {
+    fn finish_sync(
+        &mut self,
+        link: LinkId,
+        begun: Result<SyncStart, String>,
+        out: &mut Vec<Effect>,
+    ) {
         let (server, role) = match begun {
-            Ok(Begun::Sent { server, role }) => (server, role),
-            Ok(Begun::Waits) => return,
+            Ok(SyncStart::Sent { server, role }) => (server, role),
+            Ok(SyncStart::Pending) => return,
             Err(reason) => return self.close(link, reason, out),
         };
         if role == Role::Participant && !mutants::is_active(Mutant::MissProposalsInSync) {
@@ -100,7 +105,7 @@ impl Leader {
     }
 
     /// Whether a snapshot is being sent to a voter. That has no deadline: the connection ends if the transfer stalls.
-    pub(super) fn gives_a_voter_its_snapshot(&self) -> bool {
+    pub(super) fn is_sending_snapshot_to_voter(&self) -> bool {
         let votes =
             |learner: &Handler| learner.server.is_some_and(|id| self.views.is_voter_in_all(id));
         self.learners

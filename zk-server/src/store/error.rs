@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use proto::escape::shell_word;
 
 use super::pairing::PAIRING;
+use super::reader::DamageKind;
 use crate::ids::{Epoch, Zxid};
 
 /// The way of a member that others can replace. Followed by a server alone, it loses nothing: the folder is kept.
@@ -41,7 +42,7 @@ pub enum StoreError {
         "{path} is damaged at offset {offset}: {why}. The last good transaction is 0x{:x}. {advice}",
         last_good.0
     )]
-    DamagedLog { path: PathBuf, offset: u64, why: &'static str, last_good: Zxid, advice: String },
+    DamagedLog { path: PathBuf, offset: u64, why: DamageKind, last_good: Zxid, advice: String },
 
     /// Java starts anyway, with a tree without the missing transactions.
     #[error(

@@ -18,12 +18,6 @@ use super::reserve::last_nonzero;
 use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, MAX_BATCH_RECORDS, PREFIX_LEN};
 use crate::ids::Zxid;
 
-/// A whole record whose bytes are not those that were written.
-pub const CHECKSUM: &str = "the record's checksum is wrong";
-/// A file that begins with other bytes than a log does.
-pub const FOREIGN: &str = "this is not a transaction log";
-/// A record whose length exceeds the rest of the file.
-pub const PAST_END: &str = "the record goes on past the end of the file";
 const CHUNK: usize = 1 << 20;
 /// The unit that a disk writes whole or not at all.
 const SECTOR: u64 = 512;
@@ -52,11 +46,38 @@ impl Entry<'_> {
     }
 }
 
+/// Reason why a log cannot be read further.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum DamageKind {
+    #[error("the file header is cut off")]
+    HeaderCutOff,
+    #[error("the file header was never written")]
+    HeaderUnwritten,
+    #[error("this is not a transaction log")]
+    NotALog,
+    #[error("the file is cut off")]
+    FileCutOff,
+    #[error("there is no record here, but there are bytes further on")]
+    MissingRecord,
+    #[error("the record's length is negative")]
+    NegativeLength,
+    #[error("the record goes on past the end of the file")]
+    PastEnd,
+    #[error("the record is too short for a transaction")]
+    TooShort,
+    #[error("the record is too long for a transaction")]
+    TooLong,
+    #[error("the record's end mark is missing")]
+    MissingEndMark,
+    #[error("the record's checksum is wrong")]
+    WrongChecksum,
+}
+
 /// Damage at the place of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Damage {
     pub offset: u64,
-    pub why: &'static str,
+    pub why: DamageKind,
 }
 
 /// Where [`LogReader::advance`] has arrived.
@@ -133,15 +154,15 @@ impl LogReader {
     fn check_header(mut self) -> Result<Result<Self, Damage>, StoreError> {
         let damage = |why| Damage { offset: 0, why };
         if self.len < FILE_HEADER_LEN as u64 {
-            return Ok(Err(damage("the file header is cut off")));
+            return Ok(Err(damage(DamageKind::HeaderCutOff)));
         }
 
         let header = self.bytes_at(0, FILE_HEADER_LEN)?;
         if header.iter().all(|b| *b == 0) {
-            return Ok(Err(damage("the file header was never written")));
+            return Ok(Err(damage(DamageKind::HeaderUnwritten)));
         }
         if &header[..4] != MAGIC {
-            return Ok(Err(damage(FOREIGN)));
+            return Ok(Err(damage(DamageKind::NotALog)));
         }
         Ok(Ok(self))
     }
@@ -168,14 +189,14 @@ impl LogReader {
             Ok(Some(len)) => {
                 let bytes = self.bytes_at(offset + PREFIX_LEN as u64, len)?;
                 let Ok(header) = TxnHeader::from_bytes(bytes) else {
-                    return damaged("the record is too short for a transaction");
+                    return damaged(DamageKind::TooShort);
                 };
                 self.current = (offset, len, header);
                 self.offset = offset + (PREFIX_LEN + len + 1) as u64;
                 Ok(Step::Entry)
             }
             Ok(None) if self.end_of_nonzero(offset)? == offset => Ok(Step::End(offset)),
-            Ok(None) => damaged("there is no record here, but there are bytes further on"),
+            Ok(None) => damaged(DamageKind::MissingRecord),
             Err(why) => damaged(why),
         }
     }
@@ -189,7 +210,7 @@ impl LogReader {
     }
 
     /// Judges what stands at `offset`: the length of a whole record, nothing, or why it is damaged.
-    fn parse(&mut self, offset: u64) -> Result<Result<Option<usize>, &'static str>, StoreError> {
+    fn parse(&mut self, offset: u64) -> Result<Result<Option<usize>, DamageKind>, StoreError> {
         let left = self.len.saturating_sub(offset);
         if left < PREFIX_LEN as u64 {
             return Ok(Ok(None));
@@ -200,25 +221,25 @@ impl LogReader {
             return Ok(Ok(None));
         }
         let Ok(len) = usize::try_from(len) else {
-            return Ok(Err("the record's length is negative"));
+            return Ok(Err(DamageKind::NegativeLength));
         };
         if (len as u64) >= left - PREFIX_LEN as u64 {
-            return Ok(Err(PAST_END));
+            return Ok(Err(DamageKind::PastEnd));
         }
         if len < HEADER_LEN {
-            return Ok(Err("the record is too short for a transaction"));
+            return Ok(Err(DamageKind::TooShort));
         }
 
         if len > self.max_record_bytes {
-            return Ok(Err("the record is too long for a transaction"));
+            return Ok(Err(DamageKind::TooLong));
         }
 
         let body = self.bytes_at(offset + PREFIX_LEN as u64, len + 1)?;
         if body[len] != END_MARK {
-            return Ok(Err("the record's end mark is missing"));
+            return Ok(Err(DamageKind::MissingEndMark));
         }
         if u64::from(adler32(&&body[..len])) != crc {
-            return Ok(Err(CHECKSUM));
+            return Ok(Err(DamageKind::WrongChecksum));
         }
         Ok(Ok(Some(len)))
     }

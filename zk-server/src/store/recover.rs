@@ -18,7 +18,7 @@ use super::disk::{Access, Disk, DiskFile};
 use super::error::{REFILL, StoreError};
 use super::logs_alone;
 use super::names::{self, INSTALLING, LOG, Named, REFILLING, REPLACING, WRITING};
-use super::reader::{CHECKSUM, FOREIGN, LogReader, Step, Tail};
+use super::reader::{DamageKind, LogReader, Step, Tail};
 use super::refill;
 use super::reserve;
 use super::scan::{DamagedFile, LogScan, ScanStep};
@@ -351,7 +351,7 @@ impl Recovery<'_> {
         // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
         let warning = if tail.records_after > 0 {
             ". If no power was lost, acknowledged transactions were damaged on the disk: check the disk"
-        } else if damaged.damage.why == CHECKSUM {
+        } else if damaged.damage.why == DamageKind::WrongChecksum {
             ". If no power was lost, its last record was damaged on the disk afterwards: check the disk"
         } else {
             ""
@@ -384,7 +384,7 @@ impl Recovery<'_> {
         // Without a header: cut short or never written is a power cut, other bytes are not.
         let mut reader = LogReader::open_unchecked(self.disk, path)?;
         let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;
-        let foreign = damaged.damage.why == FOREIGN;
+        let foreign = damaged.damage.why == DamageKind::NotALog;
         Ok(Tail {
             used: self.file_size(path)?,
             records_after: tail.records_after.max(u64::from(foreign)),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::disk::Disk;
 use super::error::StoreError;
 use super::names::{self, LOG, Named, SNAPSHOT};
-use super::reader::{CHECKSUM, Damage, Entry, FOREIGN, LogReader, Step, Tail};
+use super::reader::{Damage, DamageKind, Entry, LogReader, Step, Tail};
 use crate::ids::Zxid;
 
 /// Where [`LogScan::advance`] has arrived.
@@ -193,7 +193,7 @@ impl<'d> LogScan<'d> {
         reader: Option<LogReader>,
     ) -> Result<bool, StoreError> {
         let Some(mut reader) = reader else {
-            if damage.why == FOREIGN {
+            if damage.why == DamageKind::NotALog {
                 return Ok(true);
             }
             let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
@@ -212,7 +212,7 @@ impl<'d> LogScan<'d> {
 /// Whether Java's server may have continued behind this hole after a power cut. It takes the hole for the file's end unless a
 /// checksum is wrong, and leaves the padding. Our start cuts a hole off.
 fn is_left_by_java(damage: Damage, tail: &Tail) -> bool {
-    damage.why != CHECKSUM && tail.is_padded && tail.fits_one_batch()
+    damage.why != DamageKind::WrongChecksum && tail.is_padded && tail.fits_one_batch()
 }
 
 /// Whether nothing can be missing between the two: the next of the epoch, or a newer epoch.

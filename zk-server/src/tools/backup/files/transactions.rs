@@ -10,7 +10,7 @@ use super::{BackupError, Folders};
 use crate::ids::Zxid;
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Damage, Entry, FOREIGN, LogReader, Step};
+use crate::store::reader::{Damage, DamageKind, Entry, LogReader, Step};
 use crate::store::real::RealDisk;
 use crate::store::scan::{DamagedFile, LogScan, ScanStep};
 use crate::tree::txn::{Body, Record, TxnError};
@@ -59,7 +59,7 @@ pub(super) fn is_unfinished(
         let mut reader = LogReader::open_unchecked(&RealDisk, path)?;
         let is_empty = reader.inspect_tail(damage, last_good)?.records_after == 0;
         // A header that was being written is whole before the records are.
-        return Ok(damage.why != FOREIGN && (is_empty || open()?.is_ok()));
+        return Ok(damage.why != DamageKind::NotALog && (is_empty || open()?.is_ok()));
     };
 
     let tail = reader.inspect_tail(damage, last_good)?;

@@ -18,7 +18,7 @@ use crate::ids::Zxid;
 use crate::store::epochs::{self, EpochFile};
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Damage, Entry, LogReader, PAST_END, Step};
+use crate::store::reader::{Damage, DamageKind, Entry, LogReader, Step};
 use crate::store::real::RealDisk;
 use crate::store::snapshot;
 use crate::store::txnlog::PREFIX_LEN;
@@ -144,7 +144,8 @@ fn is_before_padding(
     reader: &mut LogReader,
     damage: Damage,
 ) -> Result<bool, StoreError> {
-    Ok(damage.why != PAST_END && has_padding(file, reader.inspect_tail(damage, file.zxid)?.used))
+    Ok(damage.why != DamageKind::PastEnd
+        && has_padding(file, reader.inspect_tail(damage, file.zxid)?.used))
 }
 
 /// Checks all files of a folder, which may have none.
@@ -301,7 +302,7 @@ fn read_log(
             Step::End(offset) if offset == file.len && count > 0 => return Ok(count),
             Step::End(offset) if has_padding(file, offset) => return Ok(count),
             Step::End(offset) => {
-                let why = "the file is cut off";
+                let why = DamageKind::FileCutOff;
                 return Err(damaged(Damage { offset, why }));
             }
             Step::Damaged(damage) => {

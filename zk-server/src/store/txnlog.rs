@@ -470,7 +470,7 @@ mod tests {
         fn set(&self, is_full: bool) {
             self.0.store(is_full, std::sync::atomic::Ordering::Relaxed);
         }
-        fn check_not_poisoned(&self) -> io::Result<()> {
+        fn check(&self) -> io::Result<()> {
             if self.0.load(std::sync::atomic::Ordering::Relaxed) {
                 Err(io::ErrorKind::StorageFull.into())
             } else {
@@ -503,7 +503,7 @@ mod tests {
             RealDisk.writable(dir)
         }
         fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-            self.check_not_poisoned()?;
+            self.check()?;
             RealDisk.rename(from, to)
         }
         fn remove(&self, path: &Path) -> io::Result<()> {

@@ -24,7 +24,7 @@ pub(super) fn record(zxid: i64) -> Bytes {
 }
 
 /// Two of the same zxid differ when their authors do.
-pub(super) fn record_by(zxid: i64, author: i64) -> Bytes {
+pub(crate) fn record_by(zxid: i64, author: i64) -> Bytes {
     let header = TxnHeader { client_id: author, cxid: zxid as i32, zxid, time: 0, op: -1 };
     let mut out = Vec::new();
     header.write(&mut out);
@@ -49,7 +49,7 @@ pub(super) fn database(history: &[i64], kept: usize) -> Database {
     replay(records, kept)
 }
 
-pub(super) fn replay(history: impl IntoIterator<Item = (i64, Bytes)>, kept: usize) -> Database {
+pub(crate) fn replay(history: impl IntoIterator<Item = (i64, Bytes)>, kept: usize) -> Database {
     let mut db = Database::new(EphemeralTypes::default(), true);
     db.committed_mut().set_limit(kept);
     for (zxid, record) in history {

@@ -22,7 +22,7 @@ use super::sync_plan::{self, History, Plan};
 #[derive(Debug)]
 pub(in crate::zab) enum SyncStart {
     /// The missing transactions are being read from the log, or the learner is gone.
-    Waits,
+    Pending,
     /// All that is committed is sent; `Handlers::send_new_leader` ends it.
     Sent { server: ServerId, role: Role },
 }

@@ -255,7 +255,6 @@ impl Session {
             self.active.insert(slot);
         } else {
             self.active.remove(&slot);
-
         };
         if !answer.data.records.is_empty() {
             self.last_turn += 1;

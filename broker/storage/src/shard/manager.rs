@@ -16,12 +16,10 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::{oneshot, watch};
 
 use super::boot;
+use super::checkpoints::{Written, collect_checkpoints, query_shards, write_checkpoints};
 use super::command::{Command, LogCheckpoint};
 use super::context::ShardContext;
-use super::control::{
-    Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
-    write_checkpoints,
-};
+use super::control::{Event, run_control_loop, spawn_follower_checks};
 use super::dirs::{LogDirs, StartError};
 use super::flusher;
 use super::load::load_all;

@@ -29,6 +29,7 @@
 
 mod append;
 mod boot;
+mod checkpoints;
 mod cleaner;
 mod clock_watch;
 mod command;
@@ -46,6 +47,7 @@ mod folders;
 mod high_watermarks;
 mod inventory;
 mod limit;
+mod list_offsets;
 mod load;
 mod manager;
 mod moves;

@@ -1,10 +1,10 @@
 //! The limit for a log directory (`log.dir.limit`): a thread deletes the oldest segments before the disk is full. Java has no
 //! such limit. The thread starts when a limit is set. It syncs nothing, so it keeps up with producers on a slow disk.
 //!
-//! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `outlook` says how long a disk lasts.
+//! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `forecast` says how long a disk lasts.
 
 mod capacity;
-mod outlook;
+mod forecast;
 mod partition;
 mod plan;
 #[cfg(test)]

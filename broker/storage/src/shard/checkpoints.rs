@@ -1,0 +1,98 @@
+//! Collects the offsets of all logs, and writes them to the checkpoint files of their log directories.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::Instant;
+
+use super::command::{Command, LogCheckpoint};
+use super::high_watermarks::StoredMarks;
+use super::shards::Shards;
+use crate::log::checkpoint::{self, Offsets};
+
+/// Asks all shards and puts their answers together.
+pub(super) fn query_shards(
+    shards: &Shards,
+    command: impl Fn(mpsc::Sender<Vec<LogCheckpoint>>) -> Command,
+) -> Vec<LogCheckpoint> {
+    let (reply, answers) = mpsc::channel();
+    for sender in shards.senders() {
+        let _ = sender.blocking_send(command(reply.clone()));
+    }
+    drop(reply);
+    answers.into_iter().flatten().collect()
+}
+
+/// All logs, with those that are not ready yet. A log that becomes ready meanwhile is in the shards' answers.
+pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<LogCheckpoint> {
+    let unready = shards.recovery().checkpoints();
+    let mut logs = query_shards(shards, |reply| Command::Collect { reply });
+    if !unready.is_empty() {
+        let ready: HashSet<_> = logs.iter().map(|log| log.partition.clone()).collect();
+        logs.extend(unready.into_iter().filter(|log| !ready.contains(&log.partition)));
+    }
+    logs
+}
+
+/// The content of the checkpoint files, so that the same need not be written again.
+#[derive(Default)]
+pub(super) struct Written<'a> {
+    pub(super) files: HashMap<(PathBuf, &'static str), Offsets>,
+    pub(super) marks: HashMap<PathBuf, StoredMarks>,
+    /// `None`: high watermarks go only into their file
+    pub(super) takers_of_notes: Option<&'a Shards>,
+}
+
+impl Written<'_> {
+    /// Stores the high watermarks of a directory. Returns the bytes that were written to its file.
+    fn store_marks(&mut self, dir: &Path, marks: Offsets) -> std::io::Result<usize> {
+        let now = Instant::now();
+        // after a failure the next call writes the file
+        let mut known = self.marks.remove(dir);
+        let noted = known.take_if(|known| known.update(dir, &marks, self.takers_of_notes, now));
+        let (stored, bytes) = match noted {
+            Some(stored) => (stored, 0),
+            None => StoredMarks::write(dir, marks, now)?,
+        };
+        self.marks.insert(dir.to_owned(), stored);
+        Ok(bytes)
+    }
+}
+
+/// Gives the bytes that were written.
+pub(super) fn write_checkpoints(
+    dir: &Path,
+    logs: &[LogCheckpoint],
+    names: &[&'static str],
+    written: &mut Written,
+) -> std::io::Result<usize> {
+    let mut bytes = 0;
+    let here = logs.iter().filter(|l| l.dir.parent() == Some(dir));
+    for &name in names {
+        let of = |l: &LogCheckpoint| match name {
+            checkpoint::RECOVERY_POINT => Some(l.offsets.recovery_point),
+            checkpoint::HIGH_WATERMARK => Some(l.offsets.high_watermark),
+            checkpoint::CLEANED => l.cleaned_to,
+            checkpoint::ALONE => l.sole_isr_epoch.map(|epoch| epoch.get().into()),
+            // A start that is in the first segment's name needs no entry.
+            _ => (l.offsets.log_start > l.first_segment).then_some(l.offsets.log_start),
+        };
+
+        let offsets: Offsets =
+            here.clone().filter_map(|l| Some((l.partition.clone(), of(l)?))).collect();
+        if name == checkpoint::HIGH_WATERMARK {
+            bytes += written.store_marks(dir, offsets)?;
+            continue;
+        }
+
+        let key = (dir.to_owned(), name);
+        // the file is not created while no log has been the sole member of its ISR
+        let has_none = name == checkpoint::ALONE && offsets.is_empty();
+        let is_needless = has_none && !written.files.contains_key(&key);
+        if !is_needless && written.files.get(&key) != Some(&offsets) {
+            bytes += checkpoint::write_offsets(dir, name, &offsets)?;
+            written.files.insert(key, offsets);
+        }
+    }
+    Ok(bytes)
+}

@@ -139,6 +139,8 @@ impl Log {
         } else {
             None
         };
+
+        // A producer's retry is answered with the offsets of the original batch.
         if let Some(first) = self.check_producer(&header, marker.map(|m| m.0), origin, now_ms)? {
             return Ok(AppendInfo {
                 first_offset: first.first_offset(),
@@ -170,14 +172,14 @@ impl Log {
         self.active_segment().copy_unwritten()
     }
 
-    /// Writes what was taken, all batches with one call, and flushes if that is due. After an error
+    /// Writes the staged batches with one call, and flushes if that is due. After an error
     /// nothing of it is in the log.
     pub fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
         let written = self.active_segment().write_buffered();
         self.check_append_result(written, now_ms)?;
-        self.room.written_end = self.log_end;
+        self.free_space.written_end = self.log_end;
         self.assert_offsets();
         self.flush_if_due(now_ms)
     }
@@ -188,21 +190,8 @@ impl Log {
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
         self.check_room()?;
-        self.begin_with(records, now_ms)?;
-        let mut next = self.log_end;
-        for batch in Batches::new(records) {
-            let header = batch?.header;
-            let first = first_offset(&header);
-            if first < next || header.last_offset() < first {
-                return Err(LogError::UnexpectedOffset {
-                    partition: self.name.clone(),
-                    offset: first,
-                    next,
-                });
-            }
-            self.check_fits(header.size)?;
-            next = header.next_offset();
-        }
+        self.truncate_overlap(records, now_ms)?;
+        self.check_fetched(records)?;
 
         let mut batches = Batches::new(records);
         let mut at = 0;
@@ -219,10 +208,30 @@ impl Log {
         Ok(self.log_end)
     }
 
-    /// After DeleteRecords a leader's log may start inside a batch, and a log that is to continue there gets the
-    /// batch as a whole. An empty one begins where the batch does; what another has of those offsets is not the
-    /// leader's.
-    fn begin_with(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
+    /// Checks that the offsets of fetched batches rise from the log's end on, and that each batch fits into a segment.
+    fn check_fetched(&self, records: &Bytes) -> Result<(), LogError> {
+        let mut next = self.log_end;
+        for batch in Batches::new(records) {
+            let header = batch?.header;
+            let first = first_offset(&header);
+            if first < next || header.last_offset() < first {
+                return Err(LogError::UnexpectedOffset {
+                    partition: self.name.clone(),
+                    offset: first,
+                    next,
+                });
+            }
+            self.check_fits(header.size)?;
+            next = header.next_offset();
+        }
+        Ok(())
+    }
+
+    /// Truncates the log to the start of the first fetched batch, if the log ends inside that batch.
+    ///
+    /// After DeleteRecords a leader's log may start inside a batch, and the follower gets that batch as a whole. Any records
+    /// that the follower has at those offsets are not the leader's.
+    fn truncate_overlap(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
         let Some(batch) = Batch::first(records)? else {
             return Ok(());
         };

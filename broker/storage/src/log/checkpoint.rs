@@ -17,7 +17,10 @@ pub(crate) const LOG_START: &str = "log-start-offset-checkpoint";
 pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 pub(crate) const HIGH_WATERMARK: &str = "replication-offset-checkpoint";
 /// the leader epoch in which this broker was alone in sync, and lived: ours alone, and no file that Java looks at
-pub(crate) const ALONE: &str = "alone-in-sync-checkpoint";
+pub(crate) const SOLE_ISR: &str = "alone-in-sync-checkpoint";
+/// The checkpoint files that have entries for partitions.
+pub(crate) const ALL_FILES: [&str; 5] =
+    [RECOVERY_POINT, LOG_START, HIGH_WATERMARK, CLEANED, SOLE_ISR];
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The boot in which the logs were last known whole: ours alone, and no file that Java looks at.
 const BOOT: &str = ".boot-id";
@@ -26,7 +29,7 @@ pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 /// Offsets of partitions, as one of the checkpoint files of a log directory has them.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// Gives the bytes that were written.
+/// Replaces a checkpoint file atomically, and returns its size.
 pub(crate) fn write_offsets(dir: &Path, name: &str, offsets: &Offsets) -> io::Result<usize> {
     let lines =
         offsets.iter().map(|(tp, offset)| format!("{} {} {offset}", tp.topic, tp.partition));

@@ -121,8 +121,8 @@ impl WriteBack {
 pub(super) struct DataFile {
     path: PathBuf,
     file: Option<Arc<File>>,
-    /// of another owner: it is not made where it has gone
-    is_foreign: bool,
+    /// Another owner writes the file, so it is not created if it is missing.
+    is_read_only: bool,
     len: u64,
     /// write-back was started for everything below
     written_back: u64,
@@ -143,7 +143,7 @@ impl DataFile {
         Ok(Self {
             path,
             file: None,
-            is_foreign: false,
+            is_read_only: false,
             len,
             written_back: len - len % WRITE_BACK_BYTES,
             unwritten: Vec::new(),
@@ -153,7 +153,7 @@ impl DataFile {
 
     /// Marks the file as read-only, as another owner writes it.
     pub(super) fn set_read_only(&mut self) {
-        self.is_foreign = true;
+        self.is_read_only = true;
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -177,8 +177,8 @@ impl DataFile {
 
         let file = OpenOptions::new()
             .read(true)
-            .write(!self.is_foreign)
-            .create(!self.is_foreign)
+            .write(!self.is_read_only)
+            .create(!self.is_read_only)
             .truncate(false)
             .open(&self.path)
             .map_err(|e| with_path_context(&self.path, "open", e))?;
@@ -233,7 +233,7 @@ impl DataFile {
         Some((file, self.len - len as u64, bytes.into()))
     }
 
-    /// Appends a part of `bytes`, with the bytes that follow it there.
+    /// Buffers a part of `bytes`. Adjacent parts of the same buffer are written with one call.
     pub(super) fn append_piece(&mut self, bytes: &Bytes, part: Range<usize>) -> io::Result<()> {
         let size = part.len() as u64;
         match &mut self.piece {
@@ -288,7 +288,7 @@ impl DataFile {
         written
     }
 
-    /// A write that failed may have left a part.
+    /// Removes the bytes that a failed write may have left after `len`.
     fn cut_to_len(&mut self) {
         if let Some(file) = &self.file {
             // where that fails too, recovery does it
@@ -309,7 +309,11 @@ impl DataFile {
     /// Returns the pieces that were completed since the last call.
     pub(super) fn take_write_back(&mut self) -> Option<WriteBack> {
         let is_written = self.unwritten.is_empty() && self.piece.is_none();
-        let file = self.file.as_ref().filter(|_| is_written)?;
+        if !is_written {
+            return None;
+        }
+
+        let file = self.file.as_ref()?;
         let end = self.len - self.len % WRITE_BACK_BYTES;
         let start = std::mem::replace(&mut self.written_back, end);
         (start < end).then(|| WriteBack { file: file.clone(), range: start..end })
@@ -460,7 +464,7 @@ impl DataFile {
             .map_or(0, |d| d.as_millis() as i64)
     }
 
-    /// Has it look as if it was last written then.
+    /// Sets the file's modification time.
     pub(super) fn set_modified(&mut self, ms: i64) -> io::Result<()> {
         let time = UNIX_EPOCH + Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         let set = self.handle()?.set_modified(time);
@@ -682,7 +686,8 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
             };
         }
 
-        if if dirs { kind.is_dir() } else { kind.is_file() } {
+        let is_wanted = if dirs { kind.is_dir() } else { kind.is_file() };
+        if is_wanted {
             if let Ok(name) = entry.file_name().into_string() {
                 names.push(name);
             }

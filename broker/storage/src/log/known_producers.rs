@@ -39,7 +39,7 @@ impl KnownProducers {
         self.count() < self.most
     }
 
-    /// More than a quarter: only those that are active are kept.
+    /// Returns whether more than a quarter of the limit is used. Inactive producers then expire sooner.
     pub fn is_crowded(&self) -> bool {
         self.count() > self.most / 4
     }
@@ -62,7 +62,7 @@ impl Share {
         &self.all
     }
 
-    /// Is counted there from now on.
+    /// Moves this partition's count to the total `all`.
     pub(super) fn join(&mut self, all: Arc<KnownProducers>) {
         let own = self.own;
         self.set(0);

@@ -18,10 +18,10 @@ use super::limit::SharedStart;
 use super::partition_log::{Lineage, Log};
 use super::producer::ProducerState;
 use super::recover::{Recovery, Written};
-use super::room::Room;
+use super::room::FreeSpace;
 use super::segment::Segment;
 use super::set_aside::{SetAsideState, remove_unfinished_cut};
-use super::sole_isr::Alone;
+use super::sole_isr::SoleIsr;
 use super::start::RecordedStart;
 use super::swap::{base_offset_of, finish_swaps};
 
@@ -37,7 +37,7 @@ pub struct LoadOptions {
     pub recovery_point: i64,
     /// the log directory was closed cleanly
     pub clean: bool,
-    /// The machine has not ended since: what was written is there, but for the end of a write that was interrupted.
+    /// The machine has not restarted, so the files have all that was written, except for an interrupted last write.
     pub whole: bool,
     pub now_ms: i64,
 }
@@ -59,7 +59,8 @@ impl Log {
         observer: Observer<'_>,
     ) -> Result<Self, LogError> {
         let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
-        // looked at once: a start does this for thousands of logs
+
+        // The folder is listed only once, because a start opens thousands of logs.
         let names = finish_swaps(dir)?;
         let (epoch_file, epochs) = EpochFile::open(dir)?;
         let (epochs, epochs_damaged) = match epochs {
@@ -81,14 +82,14 @@ impl Log {
             high_watermark: 0,
             recovery_point,
             poisoned: false,
-            room: Room::default(),
+            free_space: FreeSpace::default(),
             set_aside: SetAsideState::default(),
             last_flush_ms: now_ms,
             files_to_delete: Vec::new(),
             dir_changed: true,
             lineage: Lineage::default(),
             cleaned_to,
-            alone: Alone::default(),
+            sole_isr: SoleIsr::default(),
             shared: SharedStart::find(&names),
             start: RecordedStart::find(&names),
             damage: LogDamage::default(),
@@ -107,7 +108,7 @@ impl Log {
         let log_end = log.recover_log_end(clean, &recovery)?;
         let log_start = log.log_start;
         log.log_end = log_end;
-        log.room.written_end = log_end;
+        log.free_space.written_end = log_end;
 
         if clean && log_end < recovery_point {
             tracing::warn!(
@@ -123,39 +124,8 @@ impl Log {
         log.high_watermark = log.log_start;
         log.find_lost_start(log_start, stored_epochs.earliest());
 
-        if let Some(what) = &epochs_damaged {
-            tracing::warn!(
-                "[{}] leader-epoch-checkpoint {what}; rebuilding it from the log",
-                log.name
-            );
-            log.rebuild_epochs()?;
-        }
-
-        log.epochs.truncate_from_end(log_end);
-        log.epochs.truncate_from_start(log_start.min(log.shared_start()));
-        if epochs_damaged.is_some() {
-            log.epoch_file.write(&log.epochs)?;
-        } else {
-            // What differs is written by the next flush, and found again by recovery until then.
-            log.epochs.compare_with_stored(&stored_epochs);
-        }
-
-        let bases: BTreeSet<i64> = log.segments.iter().map(|s| s.base_offset).collect();
-        // What recovery has just read need not be read again, unless some of it is deleted.
-        let is_known = !clean
-            && log.producers.map_end_offset() == log_end
-            && bases.last().is_some_and(|base| log.log_start <= *base);
-        log.producers.remove_stray_snapshots(&bases)?;
-
-        if is_known {
-            log.producers.forget_unreplicated();
-            log.producers.truncate_and_reload(log.log_start, log_end)?;
-            let expiration_ms = log.config.producer_id_expiration_ms;
-            log.producers.init_last_seen(now_ms, expiration_ms);
-        } else {
-            log.producers.forget_all();
-            log.rebuild_producers(log.log_start, log_end, clean, now_ms)?;
-        }
+        log.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
+        log.restore_producers(clean, now_ms)?;
 
         log.active_segment().create_files()?;
         log.set_cleaned_to(cleaned_to);
@@ -163,6 +133,54 @@ impl Log {
         Ok(log)
     }
 
+    /// Trims the leader epochs to the recovered log. `parse_error` is set if their file is damaged, which is then rebuilt.
+    fn restore_epochs(
+        &mut self,
+        checkpointed_start: i64,
+        stored: &LeaderEpochs,
+        parse_error: Option<&str>,
+    ) -> Result<(), LogError> {
+        if let Some(what) = parse_error {
+            tracing::warn!(
+                "[{}] leader-epoch-checkpoint {what}; rebuilding it from the log",
+                self.name
+            );
+            self.rebuild_epochs()?;
+        }
+
+        self.epochs.truncate_from_end(self.log_end);
+        self.epochs.truncate_from_start(checkpointed_start.min(self.shared_start()));
+
+        if parse_error.is_some() {
+            self.epoch_file.write(&self.epochs)?;
+        } else {
+            // The next flush writes any difference. Until then, recovery finds it again.
+            self.epochs.compare_with_stored(stored);
+        }
+        Ok(())
+    }
+
+    /// Brings the producer state to the end of the recovered log.
+    fn restore_producers(&mut self, clean: bool, now_ms: i64) -> Result<(), LogError> {
+        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base_offset).collect();
+        // The batches that recovery has just read need not be read again, unless some of them are deleted.
+        let is_built_by_recovery = !clean
+            && self.producers.map_end_offset() == self.log_end
+            && bases.last().is_some_and(|base| self.log_start <= *base);
+        self.producers.remove_stray_snapshots(&bases)?;
+
+        if !is_built_by_recovery {
+            self.producers.forget_all();
+            return self.rebuild_producers(self.log_start, self.log_end, clean, now_ms);
+        }
+
+        self.producers.forget_unreplicated();
+        self.producers.truncate_and_reload(self.log_start, self.log_end)?;
+        self.producers.init_last_seen(now_ms, self.config.producer_id_expiration_ms);
+        Ok(())
+    }
+
+    /// Opens the segments among the files `names`. Removes indexes without a data file, and rebuilds damaged ones.
     fn open_segments(
         &mut self,
         names: &[String],

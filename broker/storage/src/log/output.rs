@@ -77,7 +77,7 @@ impl Output {
         self.segment.discard();
     }
 
-    /// Writes what was taken; gives its size.
+    /// Writes the buffered batches and aborted transactions. Returns the size of the batches.
     pub(super) fn write(&mut self) -> io::Result<usize> {
         let bytes = Bytes::from(std::mem::take(&mut self.bytes));
         if self.segment.size() + bytes.len() as u64 > MAX_SEGMENT_BYTES {
@@ -111,7 +111,7 @@ impl Output {
         Ok(written)
     }
 
-    /// Everything is on stable storage. The file is as old as what it replaces: retention may go by that.
+    /// Seals and syncs the segment. It gets the modification time of the segments that it replaces, which retention may use.
     /// `has_no_lawful_gap`: offsets between this segment and the next one would be missing.
     pub(super) fn finish(
         mut self,

@@ -24,10 +24,10 @@ use super::file::{self, WriteBack};
 use super::known_producers::KnownProducers;
 use super::limit::SharedStart;
 use super::producer::{Producer, ProducerState};
-use super::room::Room;
+use super::room::FreeSpace;
 use super::segment::{Segment, damaged_path, file_name};
 use super::set_aside::SetAsideState;
-use super::sole_isr::Alone;
+use super::sole_isr::SoleIsr;
 use super::start::RecordedStart;
 use crate::mutants::{self, Mutant};
 
@@ -41,7 +41,7 @@ pub struct Offsets {
     pub recovery_point: i64,
 }
 
-/// A log at one time: another may get its name, and its end may be cut off.
+/// The identity of an open log and its number of truncations. The result of background work is valid only while both are unchanged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lineage {
     log: Arc<()>,
@@ -77,18 +77,18 @@ pub struct Log {
     /// everything below is on stable storage
     pub(super) recovery_point: i64,
     pub(super) poisoned: bool,
-    pub(super) room: Room,
+    pub(super) free_space: FreeSpace,
     pub(super) set_aside: SetAsideState,
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
     pub(super) files_to_delete: Vec<FileToDelete>,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
-    /// what its tickets know it by
+    /// Shows whether the result of a flush, a compaction or a repair still applies.
     pub(super) lineage: Lineage,
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
-    pub(super) alone: Alone,
+    pub(super) sole_isr: SoleIsr,
     pub(super) shared: SharedStart,
     pub(super) start: RecordedStart,
     pub(super) damage: LogDamage,
@@ -164,7 +164,7 @@ impl FlushJob {
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
         for handle in &self.files {
-            // a sync that fails has lost data, for want of room too
+            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;
         }
 
@@ -391,15 +391,13 @@ impl Log {
         let max_index = self.config.segment_index_bytes;
         let max_ms = self.config.max_segment_ms();
         let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
+
         let active = self.active_segment();
-        let full = active.size() + size as u64 > max_bytes;
-        let due = active.size() > 0
+        let has_batches = active.size() > 0;
+        let is_full = has_batches && active.size() + size as u64 > max_bytes;
+        let is_old = has_batches
             && active.age_for_roll(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
-        if full && active.size() > 0
-            || due
-            || active.is_index_full(max_index)
-            || !active.can_hold(last_offset)
-        {
+        if is_full || is_old || active.is_index_full(max_index) || !active.can_hold(last_offset) {
             self.roll(first_offset, now_ms)?;
         }
         Ok(())
@@ -416,28 +414,7 @@ impl Log {
             return Ok(());
         }
 
-        // Premise: a file with the name of the new segment has no records. Other records are kept.
-        let data = self.dir.join(file_name(base, ".log"));
-        if file::DataFile::at_path(data.clone())?.len() > 0 {
-            let kept = damaged_path(&data, base, 0);
-            tracing::warn!(
-                "{} is in the way of a new segment, and is kept as {}",
-                data.display(),
-                kept.display()
-            );
-            file::rename_if_exists(&data, &kept)?;
-        }
-
-        for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
-            let path = self.dir.join(file_name(base, suffix));
-            if file::remove_if_exists(&path)? {
-                tracing::warn!(
-                    "Newly rolled segment file {} already exists; deleting it first",
-                    path.display()
-                );
-            }
-        }
-
+        self.free_segment_names(base)?;
         let next = Segment::create(&self.dir, base, now_ms)?;
         let files = match self.seal_segments() {
             Ok(files) => files,
@@ -470,6 +447,32 @@ impl Log {
         // A flush that overtakes this job must see to the directory as well.
         self.dir_changed = true;
         tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
+        Ok(())
+    }
+
+    /// Removes the files that have the names of a new segment at `base`. A data file with records is renamed instead.
+    fn free_segment_names(&self, base: i64) -> io::Result<()> {
+        // Premise: a file with the name of the new segment has no records. Other records are kept.
+        let data = self.dir.join(file_name(base, ".log"));
+        if file::DataFile::at_path(data.clone())?.len() > 0 {
+            let kept = damaged_path(&data, base, 0);
+            tracing::warn!(
+                "{} is in the way of a new segment, and is kept as {}",
+                data.display(),
+                kept.display()
+            );
+            file::rename_if_exists(&data, &kept)?;
+        }
+
+        for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
+            let path = self.dir.join(file_name(base, suffix));
+            if file::remove_if_exists(&path)? {
+                tracing::warn!(
+                    "Newly rolled segment file {} already exists; deleting it first",
+                    path.display()
+                );
+            }
+        }
         Ok(())
     }
 
@@ -570,7 +573,7 @@ impl Log {
         self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
     }
 
-    /// Leaves a flush to be taken away where `flush.ms` is over.
+    /// Queues a job for [`Self::take_flush_jobs`] if `flush.ms` has passed.
     pub fn queue_due_flush(&mut self, now_ms: i64) -> Result<(), LogError> {
         if self.is_flush_due(now_ms) {
             let job = self.flush_job()?;
@@ -614,11 +617,11 @@ impl Log {
         file::sync_dir(&self.dir)
     }
 
-    /// Takes the place of a log whose records it has: what they do not tell goes over.
+    /// Copies the state that is not in the records from `other`, which this log replaces at the end of a move.
     pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
         self.config = other.config.clone();
         self.flush_times = other.flush_times.clone();
-        self.alone = other.alone;
+        self.sole_isr = other.sole_isr;
         self.set_aside = other.set_aside;
         self.start.requested = other.start.requested;
         self.producers.count_as(&other.producers);
@@ -630,7 +633,7 @@ impl Log {
             }
         }
 
-        self.room.broker = other.room.broker;
+        self.free_space.broker = other.free_space.broker;
         self.set_high_watermark(other.high_watermark);
         self.advance_log_start(other.log_start)?;
         if !self.store_shared_start(other.is_shortened().then(|| other.shared_start()))? {
@@ -639,7 +642,7 @@ impl Log {
         Ok(())
     }
 
-    /// The directory was renamed; open files go with it, and what is to be synced or removed has another name.
+    /// Updates all paths after the log's folder was renamed to `dir`.
     pub fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
         self.segments.iter_mut().for_each(|s| s.set_dir(dir));
@@ -649,6 +652,7 @@ impl Log {
             old.path = dir.join(old.path.file_name().unwrap_or_default());
         }
 
+        // Queued flushes have the former paths, so one new job replaces them.
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
             self.dir_changed = true;
             // where that fails, the log takes nothing more and says so

@@ -120,15 +120,21 @@ pub(super) struct ProducerState {
     ongoing: BTreeMap<i64, i64>,
     /// ended transactions whose marker is above the high watermark: first to last offset
     unreplicated: BTreeMap<i64, i64>,
-    /// those that ended below it are not among them: a snapshot does not name them
+    /// `unreplicated` has no transaction that ended below this offset, because a snapshot does not store those.
     ends_known_from: i64,
     /// offsets that have a snapshot file
     snapshots: BTreeSet<i64>,
     map_end_offset: i64,
     last_snapshot_offset: i64,
-    /// of producers that are not known here: the epoch and the lowest first sequence number of a batch that waits until its
-    /// transaction is verified
-    verifying: HashMap<i64, (i16, i32)>,
+    /// The waiting batches of producers that have no state here yet.
+    verifying: HashMap<i64, Verification>,
+}
+
+/// The earliest batch of a producer's latest epoch that waits for the verification of its transaction.
+#[derive(Debug, Clone, Copy)]
+struct Verification {
+    epoch: i16,
+    sequence: i32,
 }
 
 /// Limit of the producers that wait for verification. Further ones may begin with any sequence number.
@@ -265,13 +271,12 @@ impl ProducerState {
         let partition = &self.partition;
         let first = batch.base_sequence;
 
-        // Without a current epoch (all its records were deleted) any sequence is taken, but for one whose batch before that
-        // has been here.
+        // An unknown producer may begin with any sequence, unless that overtakes a batch which waits for verification.
         if known.epoch == NO_PRODUCER_EPOCH {
-            let before = self.verifying.get(&id);
-            let before =
-                before.filter(|(epoch, lowest)| *epoch == batch.producer_epoch && *lowest < first);
-            return before.map_or(Ok(()), |(_, lowest)| {
+            let overtaken = self.verifying.get(&id).filter(|waiting| {
+                waiting.epoch == batch.producer_epoch && waiting.sequence < first
+            });
+            return overtaken.map_or(Ok(()), |Verification { sequence: lowest, .. }| {
                 Err(LogError::OutOfOrderSequence(format!(
                     "Out of order sequence number for producer {id} at offset {offset} in partition {partition}: {first} (incoming seq. number), {lowest} (earliest seen sequence)"
                 )))
@@ -317,10 +322,11 @@ impl ProducerState {
         if self.producers.contains_key(&id) || self.verifying.len() >= MAX_VERIFYING {
             return;
         }
-        let lowest = self.verifying.entry(id).or_insert((epoch, first));
-        match epoch.cmp(&lowest.0) {
-            Ordering::Greater => *lowest = (epoch, first),
-            Ordering::Equal => lowest.1 = lowest.1.min(first),
+        let new = Verification { epoch, sequence: first };
+        let lowest = self.verifying.entry(id).or_insert(new);
+        match epoch.cmp(&lowest.epoch) {
+            Ordering::Greater => *lowest = new,
+            Ordering::Equal => lowest.sequence = lowest.sequence.min(first),
             Ordering::Less => {}
         }
     }
@@ -442,8 +448,8 @@ impl ProducerState {
         self.share.set(self.producers.len());
     }
 
-    /// As a snapshot has it, which does not say whose end all replicas lack: that is over for readers, and compaction may
-    /// have gone by it.
+    /// Forgets the ended transactions whose markers may be uncommitted, as a reload from a snapshot does. Readers and compaction
+    /// may already have treated them as complete.
     pub(super) fn forget_unreplicated(&mut self) {
         self.unreplicated.clear();
         self.ends_known_from = self.map_end_offset;

@@ -139,16 +139,19 @@ impl Log {
         }
     }
 
-    /// Where another log parts from this one, if it does: it ends at `offset`, with a record of this epoch.
+    /// Returns the point at which another log diverges from this one, if it does. That log ends at `offset` with a record of `epoch`.
     pub fn find_divergence(
         &self,
         epoch: LeaderEpoch,
         offset: i64,
     ) -> Result<Option<EpochEnd>, LogError> {
-        let end = self.end_offset_for_epoch(epoch);
-        let Some((found, end_offset)) = end.filter(|_| offset >= self.first_offset()) else {
+        if offset < self.first_offset() {
+            return Err(self.out_of_range_error(offset));
+        }
+        let Some((found, end_offset)) = self.end_offset_for_epoch(epoch) else {
             return Err(self.out_of_range_error(offset));
         };
+
         let end = EpochEnd { epoch: found, end_offset };
         Ok((found < epoch || end_offset < offset).then_some(end))
     }
@@ -272,13 +275,11 @@ impl Log {
 
     /// Where in a segment the batches below `bound` end.
     fn end_position(&mut self, at: usize, bound: i64, disk: Disk) -> Result<u64, ScanError> {
-        let last = at + 1 == self.segments.len();
-        if last && bound >= self.log_end
-            || self.segments.get(at + 1).is_some_and(|next| next.base_offset <= bound)
-        {
-            return Ok(self.segments[at].size());
-        }
         let size = self.segments[at].size();
+        let segment_end = self.segments.get(at + 1).map_or(self.log_end, |next| next.base_offset);
+        if segment_end <= bound {
+            return Ok(size);
+        }
         Ok(self.segments[at].locate(bound, disk)?.map_or(size, |b| b.position))
     }
 

@@ -290,6 +290,8 @@ impl Log {
         Ok(self.recovery_point)
     }
 
+    /// Recovers the segments from the recovery point on. After a power cut, the log ends with the first one that has lost its end.
+    /// `whole` means that the machine has not restarted, so only the last segment can be torn.
     pub(super) fn recover_unflushed(
         &mut self,
         whole: bool,
@@ -299,7 +301,7 @@ impl Log {
         let mut rest =
             self.segments.split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
-            // What the file has of these is older than their records, or of a leader's that were cut off.
+            // The file of epochs may be outdated for these segments, so their epochs are read from the batches.
             self.epochs.truncate_from_end(first.base_offset);
         }
 
@@ -430,7 +432,7 @@ impl Log {
         Ok(sound.offset)
     }
 
-    /// The log's end; makes the one segment that a log must have.
+    /// Returns the log's end. Begins an empty segment at the log start if no usable segment is left.
     pub(super) fn recover_log_end(
         &mut self,
         clean: bool,

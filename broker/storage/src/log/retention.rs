@@ -119,7 +119,7 @@ impl Log {
         let mut size = self.size();
         while count < self.segments.len()
             && self.is_replicated(count)
-            && self.is_beyond_limit(limit, (count, size), clock)?
+            && self.is_beyond_limit(limit, count, size, clock)?
         {
             size -= self.segments[count].size();
             count += 1;
@@ -137,7 +137,8 @@ impl Log {
     fn is_beyond_limit(
         &mut self,
         limit: Limit,
-        (i, size): (usize, u64),
+        i: usize,
+        size: u64,
         clock: &AgeClock,
     ) -> Result<bool, LogError> {
         Ok(match limit {
@@ -167,6 +168,7 @@ impl Log {
         *self.segments[i].stored_at_ms.get_or_insert(mono_ms)
     }
 
+    /// Returns the timestamp from which the age of segment `i` counts.
     pub(super) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
         let newest = self.segments[i].largest_timestamp(Disk::Wait);
         let newest = self.poison_on_error(newest)?;
@@ -187,7 +189,7 @@ impl Log {
     pub(super) fn retention_reason(&mut self, clock: &AgeClock) -> Result<Kept, LogError> {
         self.check_usable()?;
         for limit in self.retention_limits() {
-            if self.is_beyond_limit(limit, (0, self.size()), clock)? {
+            if self.is_beyond_limit(limit, 0, self.size(), clock)? {
                 let is_replicated = self.is_replicated(0);
                 return Ok(if is_replicated { Kept::Due } else { Kept::Unreplicated });
             }
@@ -215,6 +217,8 @@ impl Log {
         i + 1 == self.segments.len() && self.segments[i].size() == 0
     }
 
+    /// Deletes the oldest `count` segments, and raises the log start. Returns the number of deleted segments, which is one less
+    /// if a full disk prevents the roll of the active one.
     pub(super) fn delete_first(
         &mut self,
         count: usize,
@@ -235,6 +239,7 @@ impl Log {
             return Ok(0);
         };
 
+        // The new start is recorded first. After a crash, the deleted segments would otherwise count as lost.
         let start = next.base_offset.min(self.high_watermark);
         self.record_start(start)?;
         self.damage.lost_start = None;

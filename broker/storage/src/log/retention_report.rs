@@ -33,7 +33,11 @@ impl RetentionReport {
         for limit in log.retention_limits() {
             let size = log.size();
             let segments = log.delete_beyond(limit, clock)?;
-            let name = log.name().rsplit_once('-').filter(|_| segments > 0);
+            if segments == 0 {
+                continue;
+            }
+
+            let name = log.name().rsplit_once('-');
             if let Some((topic, Ok(partition))) = name.map(|(topic, n)| (topic, n.parse())) {
                 let mut all = self.0.borrow_mut();
                 let deleted = all.entry(limit).or_default();
@@ -104,7 +108,8 @@ impl Log {
                 let corrected_ms = clock.correct(newest_ms);
                 let newest = text::format_time(newest_ms);
                 let due = corrected_ms.saturating_add(config.retention_ms);
-                if let Some(doubt) = clock.describe_doubt().filter(|_| due < now_ms) {
+                let doubt = if due < now_ms { clock.describe_doubt() } else { None };
+                if let Some(doubt) = doubt {
                     return Ok(self.describe_kept(&format!(
                         "its newest record is from {newest}, which is older than {limit}, but {doubt}"
                     )));

@@ -10,11 +10,11 @@ use super::file;
 use super::partition_log::Log;
 
 #[derive(Debug, Default)]
-pub(super) struct Room {
-    /// whose disk it is; none: a disk without room has failed
+pub(super) struct FreeSpace {
+    /// The broker that errors name. With `None`, a full disk counts as a failed disk.
     pub(super) broker: Option<BrokerId>,
     /// no appends are taken for now
-    pub(super) is_lacking: bool,
+    pub(super) is_full: bool,
     /// the file of leader epochs may name records that were cut off
     is_epoch_file_stale: bool,
     /// the log's end without what is not written yet
@@ -22,19 +22,19 @@ pub(super) struct Room {
 }
 
 impl Log {
-    /// A disk without room has not failed from now on.
+    /// Treats a full disk as a temporary state from now on, and not as a failure.
     pub fn tolerate_full_disk(&mut self, broker: BrokerId) {
-        self.room.broker = Some(broker);
+        self.free_space.broker = Some(broker);
     }
 
     pub fn is_disk_full(&self) -> bool {
-        self.room.is_lacking
+        self.free_space.is_full
     }
 
-    /// There may be room again.
+    /// Allows appends again after the disk was full, unless an outdated file of leader epochs still cannot be written.
     pub fn try_room(&mut self) {
-        self.room.is_lacking = false;
-        if self.room.is_epoch_file_stale {
+        self.free_space.is_full = false;
+        if self.free_space.is_epoch_file_stale {
             // the log itself remembers a failure
             let _ = self.write_epochs_after_cut();
         }
@@ -44,9 +44,9 @@ impl Log {
     /// start drops entries beyond the log's end, but would apply them to new records.
     pub(super) fn write_epochs_after_cut(&mut self) -> Result<(), LogError> {
         let written = self.epoch_file.write(&self.epochs);
-        self.room.is_epoch_file_stale = self.is_out_of_room(&written);
-        if self.room.is_epoch_file_stale {
-            self.room.is_lacking = true;
+        self.free_space.is_epoch_file_stale = self.is_out_of_room(&written);
+        if self.free_space.is_epoch_file_stale {
+            self.free_space.is_full = true;
             return Ok(());
         }
         self.poison_on_error(written)
@@ -54,12 +54,12 @@ impl Log {
 
     /// Whether an operation has failed for want of room, and that is no failure of the disk.
     pub(super) fn is_out_of_room<T>(&self, result: &io::Result<T>) -> bool {
-        self.room.broker.is_some() && result.as_ref().is_err_and(file::is_full)
+        self.free_space.broker.is_some() && result.as_ref().is_err_and(file::is_full)
     }
 
     pub(super) fn check_room(&self) -> Result<(), LogError> {
-        match self.room.broker {
-            Some(broker) if self.room.is_lacking => Err(LogError::DiskFull { broker }),
+        match self.free_space.broker {
+            Some(broker) if self.free_space.is_full => Err(LogError::DiskFull { broker }),
             _ => Ok(()),
         }
     }
@@ -70,11 +70,11 @@ impl Log {
         result: io::Result<T>,
         now_ms: i64,
     ) -> Result<T, LogError> {
-        let broker = match (&result, self.room.broker) {
+        let broker = match (&result, self.free_space.broker) {
             (Err(error), Some(broker)) if file::is_full(error) => broker,
             _ => return self.poison_on_error(result),
         };
-        self.room.is_lacking = true;
+        self.free_space.is_full = true;
         self.active_segment().drop_unwritten();
         // a segment may have been rolled without its flush
         self.flush_asked = self.flush_asked.min(self.recovery_point);
@@ -84,11 +84,11 @@ impl Log {
 
     /// The error of a flush that could not write the file of leader epochs. Its data is still to be flushed.
     pub(super) fn disk_full_flush_error(&mut self, result: &io::Result<()>) -> Option<LogError> {
-        let broker = self.room.broker?;
+        let broker = self.free_space.broker?;
         if !result.as_ref().is_err_and(file::is_full) {
             return None;
         }
-        self.room.is_lacking = true;
+        self.free_space.is_full = true;
         self.flush_asked = self.flush_asked.min(self.recovery_point);
         Some(LogError::DiskFull { broker })
     }

@@ -112,7 +112,7 @@ impl Segment {
         Self::open_as(dir, base_offset, "", now_ms)
     }
 
-    /// One whose files have this at the end of their names.
+    /// Opens a segment whose file names have the suffix `end`.
     fn open_as(dir: &Path, base_offset: i64, end: &str, now_ms: i64) -> io::Result<Self> {
         let path = |suffix: &str| -> PathBuf {
             dir.join(format!("{}{end}", file_name(base_offset, suffix)))
@@ -148,7 +148,7 @@ impl Segment {
         now_ms: i64,
     ) -> io::Result<Self> {
         let open = || Self::open_as(dir, base_offset, end, now_ms);
-        // what was interrupted
+        // An interrupted attempt may have left files with these names.
         open()?.remove()?;
         open()
     }
@@ -162,8 +162,7 @@ impl Segment {
 
     /// Data, offsets, times and transactions.
     fn files(&mut self) -> [&mut DataFile; 4] {
-        let indexes = (self.offsets.file(), self.times.file(), self.txns.file());
-        [&mut self.log, indexes.0, indexes.1, indexes.2]
+        [&mut self.log, self.offsets.file(), self.times.file(), self.txns.file()]
     }
 
     /// Makes the files exist, as Java's do from the start. A new segment's data stays open for appends; what a start finds
@@ -227,7 +226,7 @@ impl Segment {
             && self.txns.is_sane(self.base_offset)?;
         let sane = sane && self.is_time_index_valid()?;
         if sane {
-            // retention asks for it, and is not to read then
+            // This caches the timestamp, so that retention need not read the disk.
             self.newest_timestamp(Disk::Wait)?;
         }
         self.close_handles();
@@ -249,6 +248,7 @@ impl Segment {
         }
     }
 
+    /// Returns the newest timestamp, and the last offset of its batch.
     pub(super) fn newest_timestamp(&mut self, disk: Disk) -> io::Result<(i64, i64)> {
         if let Some(newest) = self.max_timestamp {
             return Ok(newest);
@@ -326,7 +326,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Forgets the batches that were appended since.
+    /// Discards the buffered batches that are not written yet.
     pub(super) fn drop_unwritten(&mut self) {
         self.log.drop_unwritten();
     }
@@ -493,7 +493,7 @@ impl Segment {
         self.index_batch(header, position, interval)
     }
 
-    /// Every batch is in the indexes.
+    /// Completes the rebuilt indexes, and writes them.
     pub(super) fn finish_reindex(&mut self) -> io::Result<()> {
         self.finish_active_reindex()?;
         self.close_indexes()
@@ -629,7 +629,7 @@ impl Segment {
         Ok(files)
     }
 
-    /// Gives its files names that end so.
+    /// Renames the segment's files to their usual names plus the suffix `end`.
     pub(super) fn rename(&mut self, end: &str) -> io::Result<()> {
         let base = self.base_offset;
         let kinds = [".log", ".index", ".timeindex", ".txnindex"];

@@ -120,29 +120,40 @@ impl Log {
             Err(error) => error,
         };
         remove_unfinished_cut(&self.dir);
+        self.check_cut_without_copy(note, error)?;
+        Ok(None)
+    }
+
+    /// Succeeds if the records of `note` may be removed although `error` has prevented their copy. Committed records wait for
+    /// free space, and any other error of the disk stops the log.
+    fn check_cut_without_copy(&mut self, note: Note, error: io::Error) -> Result<(), LogError> {
+        if !file::is_full(&error) {
+            return self.poison_on_error(Err(error));
+        }
 
         let name = &self.name;
         let first = note.first_offset;
         let last = note.end_offset - 1;
-        match (file::is_full(&error), self.room.broker) {
-            // Premise: no record of the cut is known to be committed.
-            (true, _) if !note.is_committed() => {
-                tracing::info!(
-                    "[{name}] The uncommitted offsets {first} to {last} are not set aside: {error}"
-                );
-                Ok(None)
-            }
-            (true, Some(broker)) => {
-                if !std::mem::replace(&mut self.set_aside.is_wait_logged, true) {
-                    tracing::error!(
-                        "[{name}] This replica waits for disk space: its leader does not have the committed offsets {first} to \
-                         {last}, and they are cut only after they are set aside ({error}). Make room on that disk"
-                    );
-                }
-                Err(LogError::DiskFull { broker })
-            }
-            _ => self.poison_on_error(Err(error)),
+
+        // Premise: no record of the cut is known to be committed.
+        if !note.is_committed() {
+            tracing::info!(
+                "[{name}] The uncommitted offsets {first} to {last} are not set aside: {error}"
+            );
+            return Ok(());
         }
+
+        let Some(broker) = self.free_space.broker else {
+            return self.poison_on_error(Err(error));
+        };
+        if !self.set_aside.is_wait_logged {
+            self.set_aside.is_wait_logged = true;
+            tracing::error!(
+                "[{name}] This replica waits for disk space: its leader does not have the committed offsets {first} to \
+                 {last}, and they are cut only after they are set aside ({error}). Make room on that disk"
+            );
+        }
+        Err(LogError::DiskFull { broker })
     }
 
     /// Prepares to keep whole segments. Returns `None` if they have no bytes, or if the disk refuses the cut. The log is unchanged.
@@ -172,12 +183,16 @@ impl Log {
         }
     }
 
+    /// Finds the segments and bytes that have the records from `offset` on. A full cut takes only whole segments.
     fn find_scope(&mut self, offset: i64, is_full_cut: bool) -> io::Result<Scope> {
-        let index = self.segment_index_of(offset);
-        let Some(index) = index.filter(|_| !is_full_cut) else {
-            let whole = index.unwrap_or(0)..self.segments.len();
-            return Ok(Scope { first_offset: offset, whole, tail_position: None });
+        let index = match self.segment_index_of(offset) {
+            Some(index) if !is_full_cut => index,
+            index => {
+                let whole = index.unwrap_or(0)..self.segments.len();
+                return Ok(Scope { first_offset: offset, whole, tail_position: None });
+            }
         };
+
         let batch = self.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
         Ok(Scope {
             first_offset: batch.map_or(offset, |batch| batch.first_offset.min(offset)),
@@ -186,6 +201,7 @@ impl Log {
         })
     }
 
+    /// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
     fn write_cut(&mut self, scope: &Scope, note: Note) -> io::Result<Prepared> {
         let parent = self.dir.join(FOLDER);
         let last = set_aside::numbered_folders(&self.dir)?.pop();
@@ -204,7 +220,10 @@ impl Log {
             let name = file_name(segment.base_offset, ".log");
             let copied = choose_part(segment.size(), position, &unfinished)?;
             file::require_space(&self.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
-            if copied.end < segment.size() {
+
+            // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
+            let is_head_copied = copied.end < segment.size();
+            if is_head_copied {
                 prepared.head = Some(prepared.dir.join(&name));
                 first_moved -= 1;
             }
@@ -221,10 +240,12 @@ impl Log {
         }
 
         file::write_plain(&written[0], note.to_text().as_bytes())?;
+
+        // No flush of the log covers a file that has moved into the cut, so those files are synced now.
         let first_unflushed = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
         for segment in self.segments.range_mut(unflushed) {
-            // a sync of the log that fails has lost data, for want of room too
+            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
         }
 

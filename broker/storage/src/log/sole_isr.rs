@@ -8,31 +8,41 @@ use broker_common::ids::LeaderEpoch;
 use super::{Log, LogError};
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Alone {
-    /// the last leader epoch of which that is so
+pub(super) struct SoleIsr {
+    /// The last leader epoch in which this broker was the whole ISR, with all earlier records on its disk.
     epoch: Option<LeaderEpoch>,
-    /// one of which it is so once everything below this offset is on the disk
-    next: Option<(LeaderEpoch, i64)>,
+    pending: Option<PendingEpoch>,
+}
+
+/// A leader epoch that counts once the log is flushed up to `log_end`.
+#[derive(Debug, Clone, Copy)]
+struct PendingEpoch {
+    epoch: LeaderEpoch,
+    log_end: i64,
 }
 
 impl Log {
     /// Notes that no other replica is in sync from this leader epoch on.
     pub fn mark_sole_isr(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
-        self.alone = Alone { epoch: self.sole_isr_epoch(), next: Some((epoch, self.log_end)) };
+        let pending = Some(PendingEpoch { epoch, log_end: self.log_end });
+        self.sole_isr = SoleIsr { epoch: self.sole_isr_epoch(), pending };
+
         let job = self.flush_job()?;
         self.flush_jobs.extend(job);
         Ok(())
     }
 
-    /// For the checkpoint.
+    /// Returns the last leader epoch in which this broker was the whole ISR, with all earlier records on its disk.
     pub fn sole_isr_epoch(&self) -> Option<LeaderEpoch> {
-        let next = self.alone.next.filter(|next| next.1 <= self.recovery_point);
-        next.map(|next| next.0).or(self.alone.epoch)
+        match self.sole_isr.pending {
+            Some(pending) if pending.log_end <= self.recovery_point => Some(pending.epoch),
+            _ => self.sole_isr.epoch,
+        }
     }
 
     /// Sets the value from the checkpoint.
     pub fn set_sole_isr_epoch(&mut self, epoch: Option<LeaderEpoch>) {
-        self.alone = Alone { epoch, next: None };
+        self.sole_isr = SoleIsr { epoch, pending: None };
     }
 
     /// After a power cut: the last leader epoch in which this broker is known to have lived, by a record or by the

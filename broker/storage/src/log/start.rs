@@ -180,6 +180,7 @@ impl Log {
             return Ok(());
         };
 
+        // The explained segments are deleted. The unexplained ones are then the first of the log, and move into the cut.
         self.delete_first(kept.start, now_ms, "log start offset")?;
         self.record_start(self.segments[kept.len()].base_offset)?;
         let moved = self.segments.range(..kept.len()).try_for_each(|segment| cut.take(segment));

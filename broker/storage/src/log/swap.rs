@@ -35,6 +35,7 @@ impl Log {
         let bases: Vec<i64> = old.iter().map(|s| s.base_offset).collect();
         let removed = old.into_iter().try_for_each(|old| self.remove_segment(old, aside));
         let done = removed.and_then(|()| segment.rename(""));
+        // The new segment is inserted even after an error, so that the list of segments has no gap.
         self.segments.insert(at, segment);
         done?;
 
@@ -60,8 +61,8 @@ fn is_own(name: &str) -> bool {
         || name.strip_suffix(".tmp").is_some_and(|stem| whole_files.contains(&stem))
 }
 
-/// Ends what a crash interrupted: deletions (`.deleted`), cleanings (`.cleaned`) and swaps (`.swap`)
-/// of compaction. Gives the names of the files that are there then.
+/// Cleans up the deletions (`.deleted`), compactions (`.cleaned`) and swaps (`.swap`) that a crash has interrupted. Returns the
+/// names of the remaining files.
 pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
     let names = file::list(dir, false)?;
     let interrupted = [".deleted", ".cleaned", ".swap", ".tmp"];
@@ -70,6 +71,27 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
         return Ok(names);
     }
 
+    remove_leftovers(dir, &names)?;
+
+    // The remaining `.swap` files replace their old segments. They are renamed last, so that a start can repeat these steps.
+    let names = file::list(dir, false)?;
+    let swaps: Vec<&String> = names.iter().filter(|n| is_own(n) && n.ends_with(".swap")).collect();
+    let swap_bases: Vec<i64> = swaps
+        .iter()
+        .filter(|n| n.ends_with(".log.swap"))
+        .filter_map(|n| base_offset_of(n))
+        .collect();
+    remove_replaced_segments(dir, &names, &swap_bases)?;
+
+    for name in swaps {
+        let path = dir.join(name);
+        file::rename_if_exists(&path, &with_suffix_removed(&path, ".swap"))?;
+    }
+    file::list(dir, false)
+}
+
+/// Removes the files of deleted segments, temporary files, and the output of unfinished compactions.
+fn remove_leftovers(dir: &Path, names: &[String]) -> io::Result<()> {
     let first_cleaned =
         names.iter().filter(|n| n.ends_with(".cleaned")).filter_map(|n| base_offset_of(n)).min();
     for name in names.iter().filter(|name| is_own(name)) {
@@ -86,60 +108,56 @@ pub(super) fn finish_swaps(dir: &Path) -> io::Result<Vec<String>> {
             file::remove_if_exists(&dir.join(name))?;
         }
     }
-
-    let names = file::list(dir, false)?;
-    let swaps: Vec<&String> = names.iter().filter(|n| is_own(n) && n.ends_with(".swap")).collect();
-    let logs: Vec<i64> = swaps
-        .iter()
-        .filter(|n| n.ends_with(".log.swap"))
-        .filter_map(|n| base_offset_of(n))
-        .collect();
-
-    if let (Some(first), Some(last)) = (logs.iter().min(), logs.iter().max()) {
-        // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
-        let mut end = *last;
-        let mut are_whole = true;
-        for base in &logs {
-            let (next, is_whole) = swap_file_end_offset(dir, *base)?;
-            end = if is_whole { next } else { next.max(base + 1) };
-            are_whole &= is_whole;
-        }
-
-        for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED))
-        {
-            let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base))
-            else {
-                continue;
-            };
-
-            if !are_whole && name.ends_with(".log") {
-                let path = dir.join(name);
-                let kept = damaged_path(&path, base, 0);
-                tracing::error!(
-                    "The segment that compaction has made of {} is damaged; the former records are kept in {}",
-                    path.display(),
-                    kept.display()
-                );
-                file::rename_if_exists(&path, &kept)?;
-            } else {
-                tracing::info!(
-                    "Removing {}, which compaction has replaced",
-                    dir.join(name).display()
-                );
-                file::remove_if_exists(&dir.join(name))?;
-            }
-        }
-    }
-
-    for name in swaps {
-        let path = dir.join(name);
-        file::rename_if_exists(&path, &with_suffix_removed(&path, ".swap"))?;
-    }
-    file::list(dir, false)
+    Ok(())
 }
 
-/// The offset after the last batch in a `.log.swap` file, and whether the file ends there.
-fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<(i64, bool)> {
+/// Removes the segments that the `.swap` segments with these base offsets replace. If one of those is damaged, the old data
+/// files are kept as `.damaged`.
+fn remove_replaced_segments(dir: &Path, names: &[String], swap_bases: &[i64]) -> io::Result<()> {
+    let (Some(first), Some(last)) = (swap_bases.iter().min(), swap_bases.iter().max()) else {
+        return Ok(());
+    };
+
+    // Premise: the new segments have all that compaction keeps of the old ones, so each ends in a whole batch.
+    let mut end = *last;
+    let mut are_whole = true;
+    for base in swap_bases {
+        let SwapEnd { next_offset, is_whole } = read_swap_end(dir, *base)?;
+        end = if is_whole { next_offset } else { next_offset.max(base + 1) };
+        are_whole &= is_whole;
+    }
+
+    for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED)) {
+        let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base)) else {
+            continue;
+        };
+
+        if !are_whole && name.ends_with(".log") {
+            let path = dir.join(name);
+            let kept = damaged_path(&path, base, 0);
+            tracing::error!(
+                "The segment that compaction has made of {} is damaged; the former records are kept in {}",
+                path.display(),
+                kept.display()
+            );
+            file::rename_if_exists(&path, &kept)?;
+        } else {
+            tracing::info!("Removing {}, which compaction has replaced", dir.join(name).display());
+            file::remove_if_exists(&dir.join(name))?;
+        }
+    }
+    Ok(())
+}
+
+/// The end of a `.log.swap` file.
+struct SwapEnd {
+    /// The offset after the last complete batch.
+    next_offset: i64,
+    /// No bytes follow that batch.
+    is_whole: bool,
+}
+
+fn read_swap_end(dir: &Path, base: i64) -> io::Result<SwapEnd> {
     let mut data = file::DataFile::at_path(dir.join(format!("{base:020}.log.swap")))?;
     let mut scanner = Scanner::new(&mut data, 0, Disk::Wait);
     let mut end = base;
@@ -152,5 +170,5 @@ fn swap_file_end_offset(dir: &Path, base: i64) -> io::Result<(i64, bool)> {
     }
 
     let position = scanner.position();
-    Ok((end, position == data.len()))
+    Ok(SwapEnd { next_offset: end, is_whole: position == data.len() })
 }

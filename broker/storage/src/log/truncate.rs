@@ -47,7 +47,7 @@ impl Log {
     pub(super) fn discard_unwritten(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         // Premise: no client and no leader was sent an acknowledgement beyond `written_end`.
-        let offset = self.room.written_end;
+        let offset = self.free_space.written_end;
         if offset >= self.log_end {
             return self.truncate_to(offset, now_ms).map(drop);
         }
@@ -65,19 +65,7 @@ impl Log {
         self.lineage.truncations += 1;
         self.dir_changed = true;
         let note = self.commit_note();
-        let mut removed = Vec::new();
-        while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
-        {
-            removed.extend(self.segments.pop_back());
-        }
-
-        for segment in removed {
-            let base = segment.base_offset;
-            let done = self
-                .remove_segment(segment, aside.as_ref())
-                .and_then(|()| self.producers.remove_snapshot(base));
-            self.poison_on_error(done)?;
-        }
+        self.remove_segments_after(offset, aside.as_ref())?;
 
         // A power cut must not bring later segments back behind a shortened one.
         let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
@@ -90,6 +78,7 @@ impl Log {
         let offset = self.poison_on_error(cut)?;
         let active = self.active_segment().create_files();
         self.poison_on_error(active)?;
+
         self.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
@@ -98,17 +87,40 @@ impl Log {
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.epochs.truncate_from_end(offset);
 
-        // Records of an earlier epoch may follow: by the file they must not belong to the one that is cut off.
+        // The next records may have an earlier epoch. An outdated file would assign them to the epoch that was cut off.
         self.write_epochs_after_cut()?;
-        self.room.written_end = offset;
+        self.free_space.written_end = offset;
         self.rebuild_producers(self.log_start, offset, false, now_ms)?;
 
-        // transactions that ended below it are over, and are known again by their records only
+        // The replay counts each transaction that it ends as unreplicated. This clears those below the high watermark.
         self.set_high_watermark(self.high_watermark.min(offset));
         self.renew_commit_note(note);
         self.finish_set_aside(aside)
     }
 
+    /// Removes the segments that begin after `offset`, newest first, with their producer snapshots. The first segment stays.
+    fn remove_segments_after(
+        &mut self,
+        offset: i64,
+        aside: Option<&Prepared>,
+    ) -> Result<(), LogError> {
+        let mut removed = Vec::new();
+        while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
+        {
+            removed.extend(self.segments.pop_back());
+        }
+
+        for segment in removed {
+            let base = segment.base_offset;
+            let done = self
+                .remove_segment(segment, aside)
+                .and_then(|()| self.producers.remove_snapshot(base));
+            self.poison_on_error(done)?;
+        }
+        Ok(())
+    }
+
+    /// Moves a segment's data into the cut if it belongs there, and schedules the deletion of the remaining files.
     pub(super) fn remove_segment(
         &mut self,
         segment: Segment,
@@ -171,7 +183,7 @@ impl Log {
         self.log_start = offset;
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.log_end = offset;
-        self.room.written_end = offset;
+        self.free_space.written_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.high_watermark = offset;

@@ -80,7 +80,7 @@ impl Follower {
         let compares = leader.compares_on_fetch && !mutants::is_active(Mutant::CutToHighWatermark);
         let fetch = Next::Fetch {
             offset: end,
-            last_epoch: last_epoch.filter(|_| compares),
+            last_epoch: if compares { last_epoch } else { None },
             log_start: start,
         };
 

@@ -57,7 +57,7 @@ pub enum IsrChangeResult {
     Unknown,
     /// to be asked for again
     Again(IsrChange),
-    /// the answer is to a question of former times
+    /// the answer is to a proposal that is no longer pending
     Late,
 }
 
@@ -90,12 +90,12 @@ impl Isr {
     /// Whether the controller may regard a replica as in sync, since it may have written a pending change already. A leaving
     /// replica counts until the change is confirmed, and a joining replica counts from the start.
     pub fn maximal_contains(&self, replica: BrokerId) -> bool {
-        if let Some(pending) =
-            self.pending.as_ref().filter(|_| mutants::is_active(Mutant::ShrinkAtOnce))
-        {
-            return pending.isr.contains(&replica);
+        match &self.pending {
+            Some(pending) if mutants::is_active(Mutant::ShrinkAtOnce) => {
+                pending.isr.contains(&replica)
+            }
+            _ => self.committed.contains(&replica) || self.joining_replica() == Some(replica),
         }
-        self.committed.contains(&replica) || self.joining_replica() == Some(replica)
     }
 
     /// The largest number of replicas that may be in sync.
@@ -161,11 +161,11 @@ impl Isr {
     ) -> IsrChangeResult {
         if self.pending.as_ref() != Some(proposal) {
             // a controller that sends a LeaderAndIsr for each change may send it before its answer
-            let is_known = |now: &ConfirmedIsr| {
-                (now.partition_epoch, &now.isr) == (self.partition_epoch, &self.committed)
+            let is_known = |confirmed: &ConfirmedIsr| {
+                confirmed.partition_epoch == self.partition_epoch && confirmed.isr == self.committed
             };
             return match answer {
-                Ok(now) if is_known(&now) && now.isr == proposal.isr => {
+                Ok(confirmed) if is_known(&confirmed) && confirmed.isr == proposal.isr => {
                     IsrChangeResult::Changed(proposal.change.clone())
                 }
                 _ => IsrChangeResult::Late,
@@ -173,11 +173,15 @@ impl Isr {
         }
 
         match answer {
-            Ok(now) if now.leader_epoch != proposal.leader_epoch => IsrChangeResult::Unknown,
-            Ok(now) if now.partition_epoch < self.partition_epoch => IsrChangeResult::Unknown,
-            Ok(now) => {
-                self.committed = now.isr;
-                self.partition_epoch = now.partition_epoch;
+            Ok(confirmed) if confirmed.leader_epoch != proposal.leader_epoch => {
+                IsrChangeResult::Unknown
+            }
+            Ok(confirmed) if confirmed.partition_epoch < self.partition_epoch => {
+                IsrChangeResult::Unknown
+            }
+            Ok(confirmed) => {
+                self.committed = confirmed.isr;
+                self.partition_epoch = confirmed.partition_epoch;
                 self.pending = None;
                 IsrChangeResult::Changed(proposal.change.clone())
             }

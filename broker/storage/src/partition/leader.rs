@@ -136,32 +136,33 @@ impl Leader {
         leader
     }
 
-    /// An assignment has come to the broker that leads already. One that is no newer than what is known changes nothing: a
-    /// later change of the ISR may be written. Where an epoch is missing, another broker may have led, and followers may
-    /// have cut what they had fetched here (Java believes that they have it still). Returns the replicas that are no longer
-    /// in sync.
+    /// Applies an assignment to a broker that leads already. Returns the followers that it removes from the ISR.
     pub fn update_assignment(
         &mut self,
         assigned: &Assignment,
         log_end: i64,
         now_ms: i64,
     ) -> Vec<ReplicaLag> {
-        let newer = (assigned.leader_epoch, assigned.partition_epoch)
+        // An outdated or repeated assignment must not undo a later change of the ISR, which may be written already.
+        let is_newer = (assigned.leader_epoch, assigned.partition_epoch)
             > (self.epoch, self.isr.partition_epoch());
-        if !newer {
+        if !is_newer {
             return Vec::new();
         }
 
         debug_assert_eq!(assigned.leader, self.id);
         let Assignment { replicas, isr, .. } = assigned;
-        let gone = |f: &&Follower| {
+        let has_left_isr = |f: &&Follower| {
             let was_in = self.isr.committed().contains(&f.id);
             was_in && replicas.contains(&f.id) && !isr.contains(&f.id)
         };
-        let gone = self.followers.iter().filter(gone);
-        let gone = gone.map(|f| f.lag(log_end, now_ms)).collect();
-        let missed = assigned.leader_epoch > self.epoch.next();
-        if missed && !mutants::is_active(Mutant::TrustFormerPositions) {
+        let gone =
+            self.followers.iter().filter(has_left_isr).map(|f| f.lag(log_end, now_ms)).collect();
+
+        // Another broker may have led in a missed epoch, and the followers may have truncated what they had fetched here.
+        // Java continues to trust their positions.
+        let has_missed_epoch = assigned.leader_epoch > self.epoch.next();
+        if has_missed_epoch && !mutants::is_active(Mutant::TrustFormerPositions) {
             *self = Self::new(assigned, log_end, now_ms);
             return gone;
         }
@@ -212,7 +213,7 @@ impl Leader {
         &self.isr
     }
 
-    /// Alone: what is in its log is committed.
+    /// Returns whether the partition has other replicas.
     pub fn has_followers(&self) -> bool {
         !self.followers.is_empty()
     }
@@ -262,10 +263,12 @@ impl Leader {
 
     /// Records a fetch that did not name this partition. It arrived at `fetched_ms`, while both logs ended at `offset`.
     pub fn record_idle_fetch(&mut self, replica: BrokerId, offset: i64, fetched_ms: i64) {
+        if !self.isr.committed().contains(&replica) {
+            return;
+        }
+
         let is_there = |f: &&mut Follower| f.id == replica && f.log_end == offset;
-        let follower = self.followers.iter_mut().find(is_there);
-        let counts = self.isr.committed().contains(&replica);
-        if let Some(follower) = follower.filter(|_| counts) {
+        if let Some(follower) = self.followers.iter_mut().find(is_there) {
             follower.fetched_ms = follower.fetched_ms.max(fetched_ms);
             follower.caught_up_ms = follower.caught_up_ms.max(fetched_ms);
         }
@@ -291,7 +294,7 @@ impl Leader {
         self.replicated_end
     }
 
-    /// Where the logs of all replicas that live have started: what DeleteRecords has reached.
+    /// Returns the lowest log start of all live replicas. DeleteRecords waits for this offset.
     pub fn low_watermark(&self, log_start: i64, live: &[BrokerId]) -> i64 {
         let alive = |f: &&Follower| live.binary_search(&f.id).is_ok();
         let starts = self.followers.iter().filter(alive).map(|f| f.log_start);
@@ -310,7 +313,7 @@ impl Leader {
         self.followers.iter().filter(is_behind).map(|f| f.id).collect()
     }
 
-    /// The replica of these that a consumer reads on from: in sync, and the furthest of them.
+    /// Returns the most advanced follower among `near` that is in the ISR and has this offset.
     pub fn preferred_read_replica(&self, near: &[BrokerId], offset: i64) -> Option<BrokerId> {
         let has_it = |f: &&Follower| {
             let is_in_sync = near.contains(&f.id) && self.isr.committed().contains(&f.id);
@@ -321,7 +324,7 @@ impl Leader {
         nearest.map(|f| f.id)
     }
 
-    /// Proposes to add a follower to the ISR after its fetch: it joins the ISR. It has to have what the
+    /// Proposes to add a follower to the ISR after its fetch. It has to have what the
     /// ISR has, and all that was there when this epoch began: some of that may have been committed by the
     /// leader before.
     pub fn propose_expand(
@@ -331,12 +334,12 @@ impl Leader {
         inputs: &LagInputs<'_>,
     ) -> Option<IsrChange> {
         let follower = self.followers.iter().find(|f| f.id == replica)?;
-        let least = if mutants::is_active(Mutant::JoinBeforeEpochStart) {
+        let min_end = if mutants::is_active(Mutant::JoinBeforeEpochStart) {
             high_watermark
         } else {
             high_watermark.max(self.replicated_end).max(self.epoch_start)
         };
-        let has_all = follower.log_end >= least;
+        let has_all = follower.log_end >= min_end;
         let joins =
             has_all && self.isr.may_join(replica, inputs.now_ms) && inputs.is_alive(replica);
         joins.then(|| self.isr.propose(ChangeKind::Join(replica), self.id, self.epoch))
@@ -351,9 +354,9 @@ impl Leader {
         };
         let is_writable = |f: &&Follower| f.has_room && self.isr.committed().contains(&f.id);
         let writable = 1 + self.followers.iter().filter(is_writable).count();
-        let is_barred =
-            follower.log_end < room.log_end || room.has_room && writable >= room.min_isr;
-        is_barred && !mutants::is_active(Mutant::FullFollowerStaysInIsr)
+        let is_behind = follower.log_end < room.log_end;
+        let is_dispensable = room.has_room && writable >= room.min_isr;
+        (is_behind || is_dispensable) && !mutants::is_active(Mutant::FullFollowerStaysInIsr)
     }
 
     /// Proposes to remove the followers from the ISR that are barred for their full disks.
@@ -393,8 +396,7 @@ impl Leader {
         }
     }
 
-    /// Proposes to remove lagging followers from the ISR: those that are behind for too long leave
-    /// the ISR.
+    /// Proposes to remove the followers from the ISR that have not caught up within `replica.lag.time.max.ms`.
     pub fn propose_shrink(&mut self, log_end: i64, inputs: &LagInputs<'_>) -> Option<IsrChange> {
         if !self.isr.is_settled() {
             return None;

@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::command::{AppendItem, AppendReply, Appended};
-use super::commit_wait::WaitingRequest;
+use super::commit_wait::{Waiter, WaitingRequest};
 use super::worker::{Worker, finish_operation, not_here_error};
 use crate::log::{AppendInfo, LogError, Offsets};
 
@@ -21,7 +21,7 @@ const ENOUGH_APPENDS: usize = 64;
 /// Appends that their logs have taken but not written.
 #[derive(Default)]
 pub(super) struct StagedAppends {
-    appends: Vec<Taken>,
+    appends: Vec<StagedRequest>,
     bytes: usize,
 }
 
@@ -31,7 +31,7 @@ impl StagedAppends {
     }
 }
 
-struct Taken {
+struct StagedRequest {
     items: Vec<AppendItem>,
     /// for each the result of its log, and how long that took
     results: SmallVec<[(Result<AppendInfo, LogError>, Duration); 1]>,
@@ -40,7 +40,7 @@ struct Taken {
 }
 
 impl Worker {
-    /// Has the logs check and number records.
+    /// Validates a request's records, assigns their offsets and buffers them. Writes all staged appends once there are enough.
     pub(super) fn stage_appends(
         &mut self,
         mut items: Vec<AppendItem>,
@@ -65,14 +65,14 @@ impl Worker {
         }
 
         self.trim_scratch();
-        self.unwritten.appends.push(Taken { items, results, commit_within, reply });
+        self.unwritten.appends.push(StagedRequest { items, results, commit_within, reply });
         let StagedAppends { appends, bytes } = &self.unwritten;
         if *bytes >= ENOUGH_BYTES || appends.len() >= ENOUGH_APPENDS {
             self.write_staged();
         }
     }
 
-    /// Writes what was taken, and answers, or has it wait for other replicas.
+    /// Writes the staged appends. Each request is then answered, or parked until the ISR has its records.
     pub(super) fn write_staged(&mut self) {
         if self.unwritten.is_empty() {
             return;
@@ -82,37 +82,37 @@ impl Worker {
         let mut appends = std::mem::take(&mut self.unwritten.appends);
         self.unwritten.bytes = 0;
 
-        for taken in appends.drain(..) {
-            let waiter = taken.commit_within.map(|_| self.waiting_appends.next_id());
-            let each = taken.items.into_iter().zip(taken.results).enumerate();
+        for staged in appends.drain(..) {
+            let request_id = staged.commit_within.map(|_| self.waiting_appends.next_id());
+            let each = staged.items.into_iter().zip(staged.results).enumerate();
             let done = each.map(|(at, (item, (result, took)))| {
-                let place = waiter.map(|waiter| (waiter, at));
-                self.finish_append(&item, result, took, place, now)
+                let waiter = request_id.map(|request_id| Waiter { request_id, item: at });
+                self.finish_append(&item, result, took, waiter, now)
             });
 
             // the records' memory is free before the connection gets the result
             let done: Vec<Appended> = done.collect();
-            match taken.commit_within {
+            match staged.commit_within {
                 Some(limit) if done.iter().any(Appended::is_open) => {
-                    let waiting = WaitingRequest::new(done, taken.reply, &self.context);
+                    let waiting = WaitingRequest::new(done, staged.reply, &self.context);
                     self.park_appends(waiting, limit);
                 }
-                _ => self.finished_appends.push((taken.reply, done)),
+                _ => self.finished_appends.push((staged.reply, done)),
             }
         }
 
-        // with its room, for the next ones
+        // The empty vector keeps its capacity for the next appends.
         self.unwritten.appends = appends;
         self.wake_waiters();
     }
 
-    /// The first of a log has all of it written.
+    /// Writes a staged append, and returns its result. The first call for a partition writes all of its staged batches.
     fn finish_append(
         &mut self,
         item: &AppendItem,
         result: Result<AppendInfo, LogError>,
         took: Duration,
-        place: Option<(u64, usize)>,
+        waiter: Option<Waiter>,
         now: i64,
     ) -> Appended {
         let Some(partition) = self.partitions.get_mut(&item.partition) else {
@@ -126,7 +126,7 @@ impl Worker {
         };
 
         let result = result.and_then(|info| partition.write_staged(now).map(|()| info));
-        let appended = partition.append_result(result, took, place);
+        let appended = partition.append_result(result, took, waiter);
         finish_operation(partition, &self.flusher, &self.own, &self.events, &mut self.to_wake);
         appended
     }

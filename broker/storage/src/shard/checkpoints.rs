@@ -37,19 +37,28 @@ pub(super) fn collect_checkpoints(shards: &Shards) -> Vec<LogCheckpoint> {
 /// The content of the checkpoint files, so that the same need not be written again.
 #[derive(Default)]
 pub(super) struct Written<'a> {
-    pub(super) files: HashMap<(PathBuf, &'static str), Offsets>,
-    pub(super) marks: HashMap<PathBuf, StoredMarks>,
+    files: HashMap<(PathBuf, &'static str), Offsets>,
+    marks: HashMap<PathBuf, StoredMarks>,
     /// `None`: high watermarks go only into their file
-    pub(super) takers_of_notes: Option<&'a Shards>,
+    shards_for_notes: Option<&'a Shards>,
 }
 
-impl Written<'_> {
+impl<'a> Written<'a> {
+    pub(super) fn new(shards_for_notes: Option<&'a Shards>) -> Self {
+        Self { shards_for_notes, ..Self::default() }
+    }
+
+    /// Returns whether the directory's file of high watermarks has been behind the logs' notes for too long.
+    pub(super) fn is_overdue(&self, dir: &Path, now: Instant) -> bool {
+        self.marks.get(dir).is_some_and(|marks| marks.is_overdue(now))
+    }
+
     /// Stores the high watermarks of a directory. Returns the bytes that were written to its file.
     fn store_marks(&mut self, dir: &Path, marks: Offsets) -> std::io::Result<usize> {
         let now = Instant::now();
         // after a failure the next call writes the file
         let mut known = self.marks.remove(dir);
-        let noted = known.take_if(|known| known.update(dir, &marks, self.takers_of_notes, now));
+        let noted = known.take_if(|known| known.update(dir, &marks, self.shards_for_notes, now));
         let (stored, bytes) = match noted {
             Some(stored) => (stored, 0),
             None => StoredMarks::write(dir, marks, now)?,
@@ -59,7 +68,19 @@ impl Written<'_> {
     }
 }
 
-/// Gives the bytes that were written.
+/// Returns the value that the checkpoint file `name` stores for a log, if it stores one.
+fn checkpointed_value(name: &str, log: &LogCheckpoint) -> Option<i64> {
+    match name {
+        checkpoint::RECOVERY_POINT => Some(log.offsets.recovery_point),
+        checkpoint::HIGH_WATERMARK => Some(log.offsets.high_watermark),
+        checkpoint::CLEANED => log.cleaned_to,
+        checkpoint::SOLE_ISR => log.sole_isr_epoch.map(|epoch| epoch.get().into()),
+        // A start that is in the first segment's name needs no entry.
+        _ => (log.offsets.log_start > log.first_segment).then_some(log.offsets.log_start),
+    }
+}
+
+/// Writes those of the checkpoint files `names` whose content has changed. Returns the number of written bytes.
 pub(super) fn write_checkpoints(
     dir: &Path,
     logs: &[LogCheckpoint],
@@ -67,19 +88,12 @@ pub(super) fn write_checkpoints(
     written: &mut Written,
 ) -> std::io::Result<usize> {
     let mut bytes = 0;
-    let here = logs.iter().filter(|l| l.dir.parent() == Some(dir));
+    let here = logs.iter().filter(|log| log.dir.parent() == Some(dir));
     for &name in names {
-        let of = |l: &LogCheckpoint| match name {
-            checkpoint::RECOVERY_POINT => Some(l.offsets.recovery_point),
-            checkpoint::HIGH_WATERMARK => Some(l.offsets.high_watermark),
-            checkpoint::CLEANED => l.cleaned_to,
-            checkpoint::ALONE => l.sole_isr_epoch.map(|epoch| epoch.get().into()),
-            // A start that is in the first segment's name needs no entry.
-            _ => (l.offsets.log_start > l.first_segment).then_some(l.offsets.log_start),
-        };
-
-        let offsets: Offsets =
-            here.clone().filter_map(|l| Some((l.partition.clone(), of(l)?))).collect();
+        let offsets: Offsets = here
+            .clone()
+            .filter_map(|log| Some((log.partition.clone(), checkpointed_value(name, log)?)))
+            .collect();
         if name == checkpoint::HIGH_WATERMARK {
             bytes += written.store_marks(dir, offsets)?;
             continue;
@@ -87,7 +101,7 @@ pub(super) fn write_checkpoints(
 
         let key = (dir.to_owned(), name);
         // the file is not created while no log has been the sole member of its ISR
-        let has_none = name == checkpoint::ALONE && offsets.is_empty();
+        let has_none = name == checkpoint::SOLE_ISR && offsets.is_empty();
         let is_needless = has_none && !written.files.contains_key(&key);
         if !is_needless && written.files.get(&key) != Some(&offsets) {
             bytes += checkpoint::write_offsets(dir, name, &offsets)?;

@@ -105,7 +105,14 @@ pub struct CleanerMetrics {
     pub io_bytes: u64,
 }
 
-/// A partition that is set aside.
+/// A candidate for compaction.
+struct DirtyLog<'a> {
+    partition: &'a TopicPartition,
+    summary: &'a LogSummary,
+    dirty: DirtyRange,
+}
+
+/// A partition that the cleaner skips until its repair or the next start.
 #[derive(Debug)]
 struct Uncleanable {
     dir: PathBuf,
@@ -115,7 +122,7 @@ struct Uncleanable {
 #[derive(Debug, Default)]
 struct State {
     settings: CleanerSettings,
-    is_over: bool,
+    is_stopping: bool,
     handles: Vec<JoinHandle<()>>,
     /// by their numbers
     running: BTreeSet<usize>,
@@ -123,14 +130,14 @@ struct State {
     queue: Vec<TopicPartition>,
     /// what a thread has
     busy: BTreeSet<TopicPartition>,
-    aside: BTreeMap<TopicPartition, Uncleanable>,
+    uncleanable: BTreeMap<TopicPartition, Uncleanable>,
     last: BTreeMap<usize, (Stats, Duration)>,
     max_dirty_ratio: f64,
     max_delay_ms: i64,
     last_run: Option<Instant>,
     io_bytes: u64,
     /// until then the bytes that were read and written use up what is allowed
-    paid_until: Option<Instant>,
+    throttled_until: Option<Instant>,
 }
 
 /// State that all cleaner threads share.
@@ -148,12 +155,12 @@ impl Cleaner {
 
     /// Lets a log be compacted again after a repair.
     pub(super) fn retry(&self, partition: &TopicPartition) {
-        self.lock().aside.remove(partition);
+        self.lock().uncleanable.remove(partition);
     }
 
     /// Whether this thread should continue.
     fn should_run(state: &State, thread: usize) -> bool {
-        !state.is_over && thread < state.settings.threads
+        !state.is_stopping && thread < state.settings.threads
     }
 
     /// Waits for `time`, or until something changes.
@@ -176,8 +183,8 @@ impl Cleaner {
         };
 
         let now = Instant::now();
-        let until = state.paid_until.map_or(now, |until| until.max(now)) + takes;
-        state.paid_until = Some(until);
+        let until = state.throttled_until.map_or(now, |until| until.max(now)) + takes;
+        state.throttled_until = Some(until);
         let wait = until - now;
         if wait > Duration::from_millis(1) {
             self.pause(state, wait);
@@ -189,7 +196,7 @@ impl Cleaner {
     pub(super) fn close(&self) {
         let handles = {
             let mut state = self.lock();
-            state.is_over = true;
+            state.is_stopping = true;
             std::mem::take(&mut state.handles)
         };
         self.changed.notify_all();
@@ -205,9 +212,9 @@ impl Shards {
         let cleaner = self.cleaner();
         let mut state = cleaner.lock();
         state.settings = settings;
-        state.paid_until = None;
+        state.throttled_until = None;
         cleaner.changed.notify_all();
-        if !settings.enabled || state.is_over {
+        if !settings.enabled || state.is_stopping {
             return Ok(());
         }
 
@@ -221,7 +228,7 @@ impl Shards {
             let shards = self.downgrade();
             let thread = std::thread::Builder::new().name(format!("log-cleaner-{number}"));
             let handle = thread.spawn(move || {
-                // without the right to it they are as important as others
+                // If this fails, the thread keeps its normal priority.
                 let _ = rustix::process::nice(NICE);
                 while let Some(shards) = shards.upgrade() {
                     let thread = Thread { number, shards };
@@ -240,10 +247,10 @@ impl Shards {
         let state = self.cleaner().lock();
         let wanted = if state.settings.enabled { state.settings.threads } else { 0 };
         let mut uncleanable = BTreeMap::<PathBuf, (usize, u64)>::new();
-        for aside in state.aside.values() {
-            let (count, bytes) = uncleanable.entry(aside.dir.clone()).or_default();
+        for log in state.uncleanable.values() {
+            let (count, bytes) = uncleanable.entry(log.dir.clone()).or_default();
             *count += 1;
-            *bytes += aside.bytes;
+            *bytes += log.bytes;
         }
 
         CleanerMetrics {
@@ -319,7 +326,7 @@ impl Thread {
         state.busy.insert(next.clone()).then_some(next)
     }
 
-    /// Looks for logs that are worth it.
+    /// Fills the queue with the logs that are due for compaction, and updates the metrics.
     fn find_dirty_logs(&self) {
         let (reply, answers) = mpsc::channel();
         for shard in self.shards.senders() {
@@ -331,34 +338,38 @@ impl Thread {
         let logs: Vec<(TopicPartition, LogSummary)> = answers.into_iter().flatten().collect();
         let clock = self.shards.clock().read(now_ms());
         let mut found = Vec::new();
-        for (partition, survey) in &logs {
+        for (partition, summary) in &logs {
             // an unreadable log is reported when it is compacted, or has just been deleted
-            if let Ok(dirt) = DirtyRange::from_summary(survey, &clock, &mut FromFiles(survey)) {
-                found.push((partition, survey, dirt));
+            if let Ok(dirty) = DirtyRange::from_summary(summary, &clock, &mut FromFiles(summary)) {
+                found.push(DirtyLog { partition, summary, dirty });
             }
         }
 
-        found.sort_by(|(.., a), (.., b)| a.ratio().total_cmp(&b.ratio()));
+        found.sort_by(|a, b| a.dirty.ratio().total_cmp(&b.dirty.ratio()));
         let mut state = self.cleaner().lock();
         state.last_run = Some(Instant::now());
-        let mut aside = std::mem::take(&mut state.aside);
-        aside.retain(|partition, aside| {
-            let of_it = found.iter().find(|(name, ..)| *name == partition);
-            if let Some((_, survey, dirt)) = of_it {
-                aside.bytes = dirt.bytes;
-                aside.dir = parent(&survey.dir);
-            }
-            of_it.is_some()
+
+        // A log that is gone, or is no longer compacted, loses its mark.
+        state.uncleanable.retain(|partition, mark| {
+            let Some(log) = found.iter().find(|log| log.partition == partition) else {
+                return false;
+            };
+            mark.bytes = log.dirty.bytes;
+            mark.dir = parent(&log.summary.dir);
+            true
         });
-        found.retain(|(name, ..)| !aside.contains_key(*name) && !state.busy.contains(*name));
-        state.aside = aside;
-        state.max_dirty_ratio = found.last().map_or(0.0, |(.., dirt)| dirt.ratio());
-        state.max_delay_ms = found.iter().map(|(.., d)| d.overdue_ms).max().unwrap_or(0);
-        found.retain(|(_, survey, dirt)| dirt.is_due(survey.config.min_cleanable_ratio));
-        state.queue = found.iter().map(|(name, ..)| (*name).clone()).collect();
+
+        found.retain(|log| {
+            !state.uncleanable.contains_key(log.partition) && !state.busy.contains(log.partition)
+        });
+        state.max_dirty_ratio = found.last().map_or(0.0, |log| log.dirty.ratio());
+        state.max_delay_ms = found.iter().map(|log| log.dirty.overdue_ms).max().unwrap_or(0);
+
+        found.retain(|log| log.dirty.is_due(log.summary.config.min_cleanable_ratio));
+        state.queue = found.iter().map(|log| log.partition.clone()).collect();
     }
 
-    /// Whether that went well, or was not needed any more.
+    /// Compacts a log if that is still due and allowed. Returns false if the compaction began and did not finish.
     fn clean(&self, partition: &TopicPartition) -> bool {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
             let log = &hosted.log;
@@ -366,13 +377,13 @@ impl Thread {
                 .may_compact()
                 .then(|| (log.summary(), log.last_of_producers(), log.has_damage())))
         });
-        // it has gone, or its directory, its role or its settings have
-        let Ok(Some((survey, producers, has_damage))) = asked else {
+        // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
+        let Ok(Some((summary, producers, has_damage))) = asked else {
             return true;
         };
         if has_damage {
             // Compaction would make the missing records look as if it had removed them.
-            self.mark_uncleanable(partition, Some(&survey), "it is damaged");
+            self.mark_uncleanable(partition, Some(&summary), "it is damaged");
             self.retry_if_whole(partition);
             return true;
         }
@@ -380,35 +391,35 @@ impl Thread {
         let begun = Instant::now();
         let mut done_to = 0;
         let clock = self.shards.clock().read(now_ms());
-        let cleaned = DirtyRange::from_summary(&survey, &clock, &mut FromFiles(&survey))
+        let cleaned = DirtyRange::from_summary(&summary, &clock, &mut FromFiles(&summary))
             .map_err(CleanError::Io);
-        let cleaned = cleaned.and_then(|dirt| {
-            if !dirt.is_due(survey.config.min_cleanable_ratio) {
+        let cleaned = cleaned.and_then(|dirty| {
+            if !dirty.is_due(summary.config.min_cleanable_ratio) {
                 return Ok(None);
             }
 
-            let job = Job { survey: survey.clone(), dirt, producers, clock };
-            let means = self.cleaner().lock().settings.buffers_per_thread();
-            let mut around = CompactionHost {
+            let job = Job { summary: summary.clone(), dirty, producers, clock };
+            let buffers = self.cleaner().lock().settings.buffers_per_thread();
+            let mut host = CompactionHost {
                 thread: self,
                 partition,
-                survey: &survey,
+                summary: &summary,
                 unpaced: 0,
                 done_to: &mut done_to,
             };
-            let (end, stats) = job.run(means, &mut around)?;
-            self.finish(partition, &survey, end)?;
-            Ok(Some((dirt.first, end, stats)))
+            let (end, stats) = job.run(buffers, &mut host)?;
+            self.finish(partition, &summary, end)?;
+            Ok(Some((dirty.first, end, stats)))
         });
         match cleaned {
             Ok(None) => true,
             Ok(Some((first, end, stats))) => {
-                self.log_stats(partition, (first, end), stats, begun.elapsed());
+                self.log_stats(partition, first, end, stats, begun.elapsed());
                 true
             }
             Err(why) => {
-                remove_unfinished(&survey.dir);
-                self.on_failure(partition, &survey, done_to, why);
+                remove_unfinished(&summary.dir);
+                self.on_failure(partition, &summary, done_to, why);
                 false
             }
         }
@@ -418,13 +429,13 @@ impl Thread {
     fn finish(
         &self,
         partition: &TopicPartition,
-        survey: &LogSummary,
+        summary: &LogSummary,
         end: i64,
     ) -> Result<(), CleanError> {
-        file::sync_dir(&survey.dir)?;
-        let survey = survey.clone();
+        file::sync_dir(&summary.dir)?;
+        let summary = summary.clone();
         let reported = self.shards.blocking_run_on(partition, move |hosted| {
-            hosted.log.record_cleaned(&survey, end);
+            hosted.log.record_cleaned(&summary, end);
             Ok(())
         });
         reported.map_err(|_| CleanError::GivenUp)
@@ -433,7 +444,8 @@ impl Thread {
     fn log_stats(
         &self,
         partition: &TopicPartition,
-        (first, end): (i64, i64),
+        first: i64,
+        end: i64,
         stats: Stats,
         took: Duration,
     ) {
@@ -460,11 +472,11 @@ impl Thread {
         state.last.insert(self.number, (stats, took));
     }
 
-    /// `done_to`: the segments below have been replaced.
+    /// Marks a log as uncleanable, unless the failure is temporary. The compaction has replaced the segments below `done_to`.
     fn on_failure(
         &self,
         partition: &TopicPartition,
-        survey: &LogSummary,
+        summary: &LogSummary,
         done_to: i64,
         why: CleanError,
     ) {
@@ -472,7 +484,7 @@ impl Thread {
             return;
         }
 
-        let before = survey.clone();
+        let before = summary.clone();
         let asked = self.shards.blocking_run_on(partition, move |hosted| {
             Ok(hosted.log.matches_summary(&before, done_to))
         });
@@ -487,13 +499,13 @@ impl Thread {
             }
             CleanError::Damaged { segment, .. } => {
                 // The mark comes first, because the end of a repair removes it.
-                self.mark_uncleanable(partition, Some(survey), &why.to_string());
+                self.mark_uncleanable(partition, Some(summary), &why.to_string());
                 let _ = self.shards.blocking_run_on(partition, move |hosted| {
                     hosted.log.suspect_offset(segment);
                     Ok(())
                 });
             }
-            why => self.mark_uncleanable(partition, Some(survey), &why.to_string()),
+            why => self.mark_uncleanable(partition, Some(summary), &why.to_string()),
         }
     }
 
@@ -506,16 +518,21 @@ impl Thread {
         }
     }
 
-    fn mark_uncleanable(&self, partition: &TopicPartition, survey: Option<&LogSummary>, why: &str) {
+    fn mark_uncleanable(
+        &self,
+        partition: &TopicPartition,
+        summary: Option<&LogSummary>,
+        why: &str,
+    ) {
         tracing::warn!(
             "{partition} cannot be compacted, and keeps all its records until it is repaired or this broker starts again: {why}"
         );
-        let aside = Uncleanable {
-            dir: survey.map_or_else(PathBuf::new, |survey| parent(&survey.dir)),
+        let uncleanable = Uncleanable {
+            dir: summary.map_or_else(PathBuf::new, |summary| parent(&summary.dir)),
             bytes: 0,
         };
         let mut state = self.cleaner().lock();
-        state.aside.insert(partition.clone(), aside);
+        state.uncleanable.insert(partition.clone(), uncleanable);
     }
 }
 
@@ -527,7 +544,7 @@ fn parent(dir: &Path) -> PathBuf {
 struct CompactionHost<'a> {
     thread: &'a Thread,
     partition: &'a TopicPartition,
-    survey: &'a LogSummary,
+    summary: &'a LogSummary,
     unpaced: usize,
     /// what lies below was handed over
     done_to: &'a mut i64,
@@ -544,11 +561,11 @@ impl CleanerHost for CompactionHost<'_> {
     }
 
     fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
-        let survey = self.survey.clone();
+        let summary = self.summary.clone();
         let end = cleaned.end;
         let taken = self.thread.shards.blocking_run_on(self.partition, move |hosted| {
             // Premise: the log may still be compacted. Its role or its settings may have changed since it was read.
-            Ok(hosted.may_compact() && hosted.log.install_cleaned(&survey, cleaned)?)
+            Ok(hosted.may_compact() && hosted.log.install_cleaned(&summary, cleaned)?)
         });
         match taken {
             Ok(true) => {

@@ -56,7 +56,7 @@ pub struct Checked {
 #[derive(Debug)]
 pub struct Appended {
     pub result: Result<AppendInfo, LogError>,
-    /// it is in the log, and why that is not all that was asked for (acks=all)
+    /// With acks=all, the error for records that are in the log but are not known to be on enough replicas.
     pub uncommitted: Option<ErrorCode>,
     /// after the append; zeros if the partition is not here
     pub offsets: Offsets,
@@ -67,7 +67,7 @@ pub struct Appended {
 }
 
 impl Appended {
-    /// Whether other replicas have it may still turn out.
+    /// Returns whether the append still waits for other replicas.
     pub(super) fn is_open(&self) -> bool {
         self.uncommitted == Some(ErrorCode::REQUEST_TIMED_OUT)
     }

@@ -27,9 +27,15 @@ pub(super) struct Uncommitted {
     end: i64,
     /// of the leader that took it
     epoch: LeaderEpoch,
-    waiter: u64,
-    /// its place among those that its waiter waits for
-    item: usize,
+    waiter: Waiter,
+}
+
+/// One append of a waiting request.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Waiter {
+    pub(super) request_id: u64,
+    /// The index of the append within its request.
+    pub(super) item: usize,
 }
 
 /// The results of one request, which are yet to be sent.
@@ -84,28 +90,29 @@ impl WaitingRequest {
 }
 
 impl Partition {
-    /// The answer to an append. With a place to wait in, it is [`ErrorCode::REQUEST_TIMED_OUT`] until
+    /// The answer to an append. With a `waiter` (acks=all), it is [`ErrorCode::REQUEST_TIMED_OUT`] until
     /// [`Self::next_committed`] gives another result.
     pub(super) fn append_result(
         &mut self,
         result: Result<AppendInfo, LogError>,
         took: Duration,
-        place: Option<(u64, usize)>,
+        waiter: Option<Waiter>,
     ) -> Appended {
         let mut uncommitted = None;
-        if let (Some(place), Ok(info)) = (place, &result) {
-            uncommitted = self.wait_for_commit(info.last_offset + 1, place);
+        if let (Some(waiter), Ok(info)) = (waiter, &result) {
+            uncommitted = self.wait_for_commit(info.last_offset + 1, waiter);
         }
         Appended { result, uncommitted, offsets: self.log.offsets(), took, waited: Duration::ZERO }
     }
 
-    fn wait_for_commit(&mut self, end: i64, (waiter, item): (u64, usize)) -> Option<ErrorCode> {
+    /// Queues an append that ends at `end`, unless it is committed already. Returns the error that its producer would get now.
+    fn wait_for_commit(&mut self, end: i64, waiter: Waiter) -> Option<ErrorCode> {
         if self.log.high_watermark() >= end || mutants::is_active(Mutant::AcknowledgeAtOnce) {
             return self.min_isr_error();
         }
         let epoch = self.leader().map_or(LeaderEpoch::NONE, Leader::epoch);
-        let append = Uncommitted { end, epoch, waiter, item };
-        // only what an idempotent producer repeats is not the last
+        let append = Uncommitted { end, epoch, waiter };
+        // The retry of an idempotent producer has its original offsets, so it may belong before other appends.
         let at = self.uncommitted.partition_point(|other| other.end <= end);
         self.uncommitted.insert(at, append);
         Some(ErrorCode::REQUEST_TIMED_OUT)
@@ -163,12 +170,12 @@ impl WaitingAppends {
         finished: &mut Vec<FinishedAppend>,
     ) {
         while let Some((append, uncommitted)) = partition.next_committed() {
-            let Entry::Occupied(mut waiter) = self.requests.entry(append.waiter) else {
+            let Entry::Occupied(mut waiter) = self.requests.entry(append.waiter.request_id) else {
                 continue;
             };
-            if waiter.get_mut().0.resolve_item(append.item, uncommitted) {
+            if waiter.get_mut().0.resolve_item(append.waiter.item, uncommitted) {
                 let (request, due) = waiter.remove();
-                self.deadlines.remove(&(due, append.waiter));
+                self.deadlines.remove(&(due, append.waiter.request_id));
                 finished.push(request.finish());
             }
         }
@@ -230,7 +237,7 @@ impl Worker {
     fn forget_dismissed_appends(&mut self) {
         let requests = &self.waiting_appends.requests;
         for hosted in self.partitions.values_mut() {
-            let waits = |append: &Uncommitted| requests.contains_key(&append.waiter);
+            let waits = |append: &Uncommitted| requests.contains_key(&append.waiter.request_id);
             hosted.uncommitted.retain(waits);
         }
     }

@@ -126,7 +126,7 @@ impl MetaProperties {
 #[derive(Debug)]
 pub struct LogDirs {
     dirs: Vec<(PathBuf, MetaProperties)>,
-    /// those that the disk does not give
+    /// The directories that could not be opened.
     offline: Vec<PathBuf>,
     /// real path, and the configured one from the root on
     names: Vec<(PathBuf, PathBuf)>,
@@ -210,7 +210,7 @@ impl LogDirs {
         self.names.len()
     }
 
-    /// As the configuration has it, from the root on: so it is shown to operators, as by Java.
+    /// Returns the absolute path as configured, with links unresolved. Operators see this path, as with Java.
     pub fn configured_path(&self, dir: &Path) -> PathBuf {
         let known = self.names.iter().find(|(real, _)| real == dir);
         known.map_or_else(|| dir.to_owned(), |(_, name)| name.clone())
@@ -267,11 +267,14 @@ impl LogDirs {
     pub fn check_broker_id(&self, configured: i32, former: i32) -> Result<Option<i32>, StartError> {
         let stored = self.common_value("broker.id", |path, meta| {
             let stored = meta.broker_id?;
-            match configured >= 0 && stored != configured {
-                true if !has_partitions(path) => None,
-                true if stored == former => Some(configured),
-                _ => Some(stored),
+            let is_other_id = configured >= 0 && stored != configured;
+            if !is_other_id {
+                return Some(stored);
             }
+            if !has_partitions(path) {
+                return None;
+            }
+            Some(if stored == former { configured } else { stored })
         })?;
 
         match stored {
@@ -385,7 +388,7 @@ impl IdNotes {
     }
 }
 
-/// One that cannot be read may have some.
+/// Returns whether a directory may have partitions. An unreadable one may.
 fn has_partitions(dir: &Path) -> bool {
     file::list(dir, true).map_or(true, |names| names.iter().any(|name| is_partition(name)))
 }
@@ -480,7 +483,7 @@ fn parse_with_unique_id(name: &str) -> Option<TopicPartition> {
     let (partition, id) = name.rsplit_once('.')?;
     let is_id =
         id.len() == 32 && id.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    parse_partition(partition).filter(|_| is_id)
+    if is_id { parse_partition(partition) } else { None }
 }
 
 /// Builds `TOPIC-PARTITION.ID-SUFFIX`, with the topic cut so that the name has at most 255 bytes.

@@ -164,10 +164,12 @@ impl Worker {
                 hosted.take_concerned_reads(&mut reads);
                 let has_copy = hosted.last_write.is_some();
                 self.repeat_reads(&mut reads);
-                if let Some(hosted) =
-                    has_copy.then(|| self.partitions.get_mut(&partition)).flatten()
-                {
-                    hosted.last_write = None;
+
+                // The copy of the last write was only for the followers that were waiting.
+                if has_copy {
+                    if let Some(hosted) = self.partitions.get_mut(&partition) {
+                        hosted.last_write = None;
+                    }
                 }
             }
         }

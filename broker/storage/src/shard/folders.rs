@@ -41,7 +41,10 @@ fn read_topic_id(folder: &Path) -> io::Result<Option<String>> {
 fn parse_segment_name(name: &str) -> Option<(i64, &str)> {
     let (base, extension) = name.split_once('.')?;
     let is_padded = base.len() == 20 && base.bytes().all(|byte| byte.is_ascii_digit());
-    Some((base.parse().ok().filter(|_| is_padded)?, extension))
+    if !is_padded {
+        return None;
+    }
+    Some((base.parse().ok()?, extension))
 }
 
 /// Whether a folder with a partition's name is a log. A user's `photos-1` has such a name too, and loading it would
@@ -108,29 +111,30 @@ pub(super) fn read_extent(folder: &Path) -> io::Result<Extent> {
     let mut extent = Extent { start, end: base_of(segments.last()), epoch: -1 };
 
     for (base, path) in segments.iter().rev() {
-        // The index spares the read of a whole segment, unless a crash has left it wrong.
-        let indexed = read_last_indexed(path, *base)?;
-        let mut last = None;
-        if let Some((offset, position)) = indexed {
-            let mut is_right = false;
-            visit_batches_from(path, position, |batch| {
-                is_right |= batch.last_offset == offset;
-                last = Some(batch);
-                ControlFlow::Continue(())
-            })?;
-            last.take_if(|_| !is_right);
-        }
-        if last.is_none() {
-            last = find_last_batch_of(path)?;
-        }
-
-        if let Some(last) = last {
+        if let Some(last) = find_last_batch_by_index(path, *base)? {
             extent.end = extent.end.max(last.last_offset.saturating_add(1));
             extent.epoch = last.epoch();
             break;
         }
     }
     Ok(extent)
+}
+
+/// Returns the last batch of a segment. The index spares the read of the whole segment, unless a crash has left it wrong.
+fn find_last_batch_by_index(segment: &Path, base: i64) -> io::Result<Option<BatchStart>> {
+    let Some((offset, position)) = read_last_indexed(segment, base)? else {
+        return find_last_batch_of(segment);
+    };
+
+    let mut last = None;
+    let mut is_index_right = false;
+    visit_batches_from(segment, position, |batch| {
+        is_index_right |= batch.last_offset == offset;
+        last = Some(batch);
+        ControlFlow::Continue(())
+    })?;
+
+    if is_index_right { Ok(last) } else { find_last_batch_of(segment) }
 }
 
 /// Returns the offset and the position of the last entry in the index of a segment.
@@ -188,8 +192,12 @@ fn visit_batches_from(
         reader.read_exact(&mut rest)?;
         let length = u32::from_be_bytes(length);
         let mut unread = i64::from(length) - rest.len() as i64;
-        let after = left.checked_sub(OFFSET_AND_LENGTH_BYTES + u64::from(length));
-        let Some(after) = after.filter(|_| unread >= 0) else { break };
+        if unread < 0 {
+            break;
+        }
+        let Some(after) = left.checked_sub(OFFSET_AND_LENGTH_BYTES + u64::from(length)) else {
+            break;
+        };
 
         // In the older formats, the offset is that of the last record.
         let offset = i64::from_be_bytes(offset);

@@ -53,7 +53,7 @@ impl Job {
         self.dir.parent().unwrap_or(&self.dir)
     }
 
-    /// Reads the checkpoints of the directory.
+    /// Returns the entry that the checkpoints keep for this log until it is recovered.
     pub(super) fn read_checkpointed(&self) -> std::io::Result<LogCheckpoint> {
         Ok(LogCheckpoint {
             partition: self.partition.clone(),
@@ -77,7 +77,7 @@ impl Job {
 /// Bytes of each log directory whose check the start waits for: a few seconds on a memory card.
 pub(super) const CHECKED_BEFORE: u64 = 64 << 20;
 
-/// For how many logs the start waits, of those in one directory. They are in the order of what is to be checked.
+/// Returns the number of leading logs whose bytes to check fit into `limit` together.
 fn count_before(to_check: impl Iterator<Item = u64>, limit: u64) -> usize {
     let sums = to_check.scan(0u64, |sum, bytes| {
         *sum = sum.saturating_add(bytes);
@@ -118,6 +118,8 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
     Ok((jobs, interrupted))
 }
 
+/// Retires the old folders of finished moves, and drops their jobs.
+///
 /// A broker that stopped between the last two steps of a move has left both the old log and the new one. Any other note of a
 /// move must not stay: the old log is used again, and another folder may get the noted name one day.
 fn remove_replaced(jobs: &mut Vec<Job>, dirs: &Dirs) -> std::io::Result<()> {
@@ -142,6 +144,8 @@ fn remove_replaced(jobs: &mut Vec<Job>, dirs: &Dirs) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Fails if a partition has folders in two log directories.
+///
 /// Java recommends to delete what lies on the disk that has failed. Without replication that may be all records: the
 /// partition restarted empty while its disk was away.
 fn refuse_duplicates<'a>(jobs: &'a [Job]) -> Result<(), StartError> {
@@ -177,35 +181,93 @@ fn take_dir_offline(dirs: &Dirs, dir: &Path, text: String) -> Result<(), StartEr
     Ok(())
 }
 
+/// The checkpoints and markers that the previous run has left in a log directory.
+struct DirCheckpoints {
+    clean: bool,
+    whole: bool,
+    recovery_points: Offsets,
+    log_starts: Offsets,
+    high_watermarks: Offsets,
+    /// Set after a crash, when the logs may have noted later high watermarks than the file has.
+    stamp: Option<CheckpointStamp>,
+    cleaned: Offsets,
+    sole_isr_epochs: Offsets,
+}
+
+impl DirCheckpoints {
+    /// Reads the checkpoints, and removes the marker of a clean shutdown.
+    fn take(dir: &Path) -> std::io::Result<Self> {
+        let clean = checkpoint::take_clean_shutdown(dir)?;
+        let whole = boot::is_same_boot(dir)?;
+        let recovery_points = read_checkpoint(
+            dir,
+            checkpoint::RECOVERY_POINT,
+            "all its logs are recovered from their start",
+        )?;
+
+        let log_starts =
+            read_checkpoint(dir, checkpoint::LOG_START, "logs start at their first segment")?;
+        let high_watermarks = read_checkpoint(
+            dir,
+            checkpoint::HIGH_WATERMARK,
+            "high watermarks start at the logs' start",
+        )?;
+
+        let stamp = if clean { None } else { CheckpointStamp::read(dir) };
+        let cleaned = read_checkpoint(dir, checkpoint::CLEANED, "all logs are compacted again")?;
+        let sole_isr_epochs = read_checkpoint(
+            dir,
+            checkpoint::SOLE_ISR,
+            "after a power cut, brokers that were in sync before this one was alone may lead",
+        )?;
+        Ok(Self {
+            clean,
+            whole,
+            recovery_points,
+            log_starts,
+            high_watermarks,
+            stamp,
+            cleaned,
+            sole_isr_epochs,
+        })
+    }
+
+    /// Returns the job that loads the log in `folder`.
+    fn job_for(&self, partition: TopicPartition, folder: PathBuf) -> std::io::Result<Job> {
+        let offset_in = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
+        let recovery_point = offset_in(&self.recovery_points);
+        let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
+        let move_note = file::read_if_exists(&folder.join(REPLACED_BY))?;
+        let to_check = if self.clean { 0 } else { file::size_of_logs(&folder, recovery_point)? };
+
+        Ok(Job {
+            dir: folder,
+            to_check,
+            log_start: offset_in(&self.log_starts),
+            recovery_point,
+            high_watermark: noted.unwrap_or_else(|| offset_in(&self.high_watermarks)),
+            cleaned_to: self.cleaned.get(&partition).copied(),
+            sole_isr_epoch: self
+                .sole_isr_epochs
+                .get(&partition)
+                .map(|epoch| LeaderEpoch(*epoch as i32)),
+            clean: self.clean,
+            whole: self.whole,
+            replaced_by: move_note.map(|by| String::from_utf8(by).unwrap_or_default().into()),
+            partition,
+        })
+    }
+}
+
+/// Returns a job for each log in a directory. Schedules the removal of deleted logs, and adds unfinished moves to `interrupted`.
 fn jobs_for_dir(
     dir: &Path,
     events: &mpsc::Sender<Event>,
     interrupted: &mut Vec<InterruptedMove>,
 ) -> std::io::Result<Vec<Job>> {
+    let checkpoints = DirCheckpoints::take(dir)?;
+
     let mut jobs = Vec::new();
-    let clean = checkpoint::take_clean_shutdown(dir)?;
-    let whole = boot::is_same_boot(dir)?;
-    let recovery = read_checkpoint(
-        dir,
-        checkpoint::RECOVERY_POINT,
-        "all its logs are recovered from their start",
-    )?;
-
-    let starts = read_checkpoint(dir, checkpoint::LOG_START, "logs start at their first segment")?;
-    let marks = read_checkpoint(
-        dir,
-        checkpoint::HIGH_WATERMARK,
-        "high watermarks start at the logs' start",
-    )?;
-
-    let stamp = CheckpointStamp::read(dir).filter(|_| !clean);
-    let cleaned = read_checkpoint(dir, checkpoint::CLEANED, "all logs are compacted again")?;
-    let alone = read_checkpoint(
-        dir,
-        checkpoint::ALONE,
-        "after a power cut, brokers that were in sync before this one was alone may lead",
-    )?;
-
     for name in file::list(dir, true)? {
         let folder = dir.join(&name);
         match parse_dir(&name) {
@@ -214,30 +276,7 @@ fn jobs_for_dir(
                 folder.display()
             ),
             Some(DirKind::Partition(partition)) => {
-                let of = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
-                let log_start = of(&starts);
-                let recovery_point = of(&recovery);
-                let noted = stamp.and_then(|stamp| stamp.noted_in(&folder));
-                let high_watermark = noted.unwrap_or_else(|| of(&marks));
-                let cleaned_to = cleaned.get(&partition).copied();
-                let sole_isr_epoch = alone.get(&partition).map(|epoch| LeaderEpoch(*epoch as i32));
-                let note = file::read_if_exists(&folder.join(REPLACED_BY))?;
-                let replaced_by = note.map(|by| String::from_utf8(by).unwrap_or_default().into());
-                let to_check = if clean { 0 } else { file::size_of_logs(&folder, recovery_point)? };
-
-                jobs.push(Job {
-                    partition,
-                    dir: folder,
-                    to_check,
-                    log_start,
-                    recovery_point,
-                    high_watermark,
-                    cleaned_to,
-                    sole_isr_epoch,
-                    clean,
-                    whole,
-                    replaced_by,
-                });
+                jobs.push(checkpoints.job_for(partition, folder)?);
             }
             Some(DirKind::Deleted) => {
                 let _ = events.send(Event::RemoveDir(folder));
@@ -259,14 +298,14 @@ fn jobs_for_dir(
 
     let found = jobs.len();
     let at = dir.display();
-    match (found, clean) {
-        (0, _) => tracing::info!("No logs found to be loaded in {at}"),
-        (_, true) => tracing::info!(
+    if found == 0 {
+        tracing::info!("No logs found to be loaded in {at}");
+    } else if checkpoints.clean {
+        tracing::info!(
             "Skipping recovery of {found} logs from {at} since clean shutdown file was found"
-        ),
-        (_, false) => tracing::info!(
-            "Recovering {found} logs from {at} since no clean shutdown file was found"
-        ),
+        );
+    } else {
+        tracing::info!("Recovering {found} logs from {at} since no clean shutdown file was found");
     }
     Ok(jobs)
 }
@@ -289,14 +328,14 @@ impl Progress {
 
     fn should_log(&self, took: Duration, done: usize) -> bool {
         let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let tells = self.total <= Self::REPORTED_LOG_COUNT
+        let is_due = self.total <= Self::REPORTED_LOG_COUNT
             || took >= Self::REPORTED_LOAD_TIME
             || logged_at.elapsed() >= Self::REPORTED_LOAD_TIME
             || done == self.total;
-        if tells {
+        if is_due {
             *logged_at = Instant::now();
         }
-        tells
+        is_due
     }
 }
 
@@ -381,8 +420,7 @@ fn split_deferred(mut jobs: Vec<Job>, limit: u64) -> (Vec<Job>, Vec<Job>) {
     let mut later = Vec::new();
     while let Some(first) = jobs.first() {
         let log_dir = first.log_dir();
-        let count = jobs.iter().take_while(|job| job.log_dir() == log_dir);
-        let count = count.count();
+        let count = jobs.iter().take_while(|job| job.log_dir() == log_dir).count();
         let mut of_dir: Vec<Job> = jobs.drain(..count).collect();
         of_dir.sort_by_key(|job| job.to_check);
         let before = count_before(of_dir.iter().map(|job| job.to_check), limit);
@@ -401,6 +439,7 @@ pub(super) fn describe(job: &Job, error: &LogError) -> (String, bool) {
     }
 }
 
+/// Opens and recovers one log, and hands it to its shard. Returns a description for the broker's log.
 pub(super) fn load_one(
     job: &Job,
     dirs: &Dirs,
@@ -424,6 +463,7 @@ pub(super) fn load_one(
     if log.log_end() < job.recovery_point.max(committed) {
         super::inventory::note_shrunk_log(job.log_dir(), &job.partition);
     }
+
     log.set_sole_isr_epoch(job.sole_isr_epoch);
     let description = format!(
         "{} with {} segments, log-start-offset {} and log-end-offset {}",
@@ -432,10 +472,12 @@ pub(super) fn load_one(
         log.log_start(),
         log.log_end()
     );
+
     // a fault in the file is reported when the log gets its role
     if let Ok(topic_id) = checkpoint::read_partition_metadata(&job.dir)? {
         dirs.loaded().insert(job.partition.clone(), topic_id);
     }
+
     shards.routes().add(&job.partition, &job.dir);
     // any later command to the shard finds the log there
     let command = Command::Host {

@@ -182,7 +182,7 @@ impl LogManager {
             let removals = Removals::start()?;
             let space = SpaceWatch::new(settings.min_free_bytes, full);
             thread.spawn(move || {
-                run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
+                run_control_loop(&inbox, &dirs, &shards, &settings, removals, space)
             })?
         };
 
@@ -223,8 +223,8 @@ impl LogManager {
         run_blocking(move || dirs.describe(&collect_checkpoints(&shards), &moves)).await
     }
 
-    /// Moves a partition's log to the directory that an operator names, while it serves. `exists`: where there is no
-    /// log yet it may come, and begins there.
+    /// Moves a partition's log to the directory that an operator names, while it serves. If the partition `exists` but has no
+    /// log here, the move is refused, and a later log is created in that directory.
     pub async fn move_to(
         &self,
         partition: &TopicPartition,
@@ -265,7 +265,7 @@ impl LogManager {
         }
     }
 
-    /// Moves that were begun or called off are not forgotten by a power cut from now on.
+    /// Syncs the log directories, so that started and cancelled moves survive a power cut.
     pub async fn sync_moves(&self) {
         let dirs = self.dirs.clone();
         if let Ok(Err(error)) = run_blocking(move || dirs.sync()).await {
@@ -279,7 +279,8 @@ impl LogManager {
     }
 
     /// Makes a partition's log, in the directory that has the fewest, if it is not there. The topic
-    /// id goes into `partition.metadata`. One that is not new may lie in a directory that has failed.
+    /// id goes into `partition.metadata`. While a directory has failed, only a new partition gets a new
+    /// log, because any other may have one there.
     pub async fn create(
         &self,
         partition: TopicPartition,
@@ -287,7 +288,7 @@ impl LogManager {
         is_new: bool,
         config: LogConfig,
     ) -> Result<Result<(), LogError>, ShardGone> {
-        // two would write to its folder
+        // A recovery thread may still be writing to the partition's folder.
         self.shards.recovery().wait_for(&partition).await;
         let prepared = {
             let dirs = self.dirs.clone();
@@ -373,25 +374,16 @@ impl LogManager {
             let _ = flusher.join();
         }
 
-        let alive = |dir: &&Path| !self.dirs.has_failed(dir);
-        for dir in self.dirs.log_dirs.paths().filter(alive) {
-            let sound = logs.iter().filter(|l| l.dir.parent() == Some(dir)).all(|l| l.sound);
-            let sound = sound && !unsettled.iter().any(|one| one == dir);
-            let written = write_checkpoints(
-                dir,
-                &logs,
-                &[
-                    checkpoint::RECOVERY_POINT,
-                    checkpoint::LOG_START,
-                    checkpoint::HIGH_WATERMARK,
-                    checkpoint::CLEANED,
-                    checkpoint::ALONE,
-                ],
-                &mut Written::default(),
-            );
+        for dir in self.dirs.usable() {
+            let are_all_closed =
+                logs.iter().filter(|log| log.dir.parent() == Some(dir)).all(|log| log.sound);
+            let is_clean = are_all_closed && !unsettled.iter().any(|one| one == dir);
 
+            // The marker makes the next start skip recovery, so it is written last.
+            let written =
+                write_checkpoints(dir, &logs, &checkpoint::ALL_FILES, &mut Written::default());
             let marked = written.and_then(|_| {
-                if sound { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
+                if is_clean { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
             });
             if let Err(e) = marked {
                 tracing::error!(
@@ -432,7 +424,7 @@ impl Dirs {
         };
 
         let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
-            // A power cut may leave it empty. The records are more than their topic's id, which is known.
+            // A power cut may leave it empty. That is no reason to refuse the records, because the controller sends the id.
             tracing::warn!("{what}; it is written again");
             None
         });
@@ -488,7 +480,7 @@ impl Dirs {
         dirs.collect()
     }
 
-    /// A log that is to be made will be made there. Beyond this number it comes where there are the fewest.
+    /// Remembers the directory in which a partition's log is to be created, for a limited number of partitions.
     fn set_preferred_dir(&self, partition: String, dir: &Path) {
         const MAX_LISTED_PARTITIONS: usize = 10_000;
         let mut preferred = self.preferred();
@@ -610,12 +602,12 @@ impl Dirs {
         Ok(None)
     }
 
-    /// Makes names that were given and taken durable.
+    /// Makes the creations and renames of partitions' folders durable.
     pub(super) fn sync(&self) -> std::io::Result<()> {
         self.usable().try_for_each(file::sync_dir)
     }
 
-    /// A directory has failed; whether that is new.
+    /// Marks a directory as failed. Returns false if it was marked already.
     pub(super) fn mark_failed(&self, dir: &Path) -> bool {
         let fails = |failed: &mut BTreeSet<PathBuf>| failed.insert(dir.to_owned());
         let is_new = self.failed.send_if_modified(fails);
@@ -633,7 +625,7 @@ impl Dirs {
         !self.failed.borrow().is_empty()
     }
 
-    /// Where the next partition goes. It is counted there at once, for others are made at the same time.
+    /// Returns the usable directory with the fewest partitions, and prefers one that is not full. Counts the new partition there.
     fn pick_emptiest_dir(&self) -> Option<PathBuf> {
         let mut counts = self.counts();
         let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
@@ -642,7 +634,7 @@ impl Dirs {
         Some(dir.clone())
     }
 
-    /// Nothing new is made there.
+    /// Excludes a directory from the placement of new partitions.
     fn exclude_dir(&self, dir: &Path) {
         self.counts().remove(dir);
     }
@@ -651,7 +643,7 @@ impl Dirs {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A partition's directory came or went.
+    /// Adds `change` to the number of partitions in the log directory that contains the folder `dir`.
     pub(super) fn count(&self, dir: &Path, change: isize) {
         let mut counts = self.counts();
         if let Some(n) = dir.parent().and_then(|p| counts.get_mut(p)) {

@@ -16,7 +16,8 @@
 //! the fsyncs, `throttle` limits on replication, `dirs` locks and `meta.properties`, `each_partition` the same for many
 //! partitions, `moves` logs on their way to another directory, `manager` start and stop, `settings` what it takes from
 //! the configuration, `load` what start reads, `recovery` what it does not wait for, `boot` whether a power cut may have
-//! taken some of it, `control` timers and checkpoints, `removal` files that are no longer visible, `space` disks that are
+//! taken some of it, `control` timers, `checkpoints` the files of offsets, `list_offsets` offsets by time,
+//! `removal` files that are no longer visible, `space` disks that are
 //! full, `room` a partition on one, `cleaner` compaction, `retention` which logs may delete records, `clock_watch` the time by
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
 //! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,

@@ -64,7 +64,7 @@ struct Shared {
     shards: Shards,
     dirs: Arc<Dirs>,
     /// `num.replica.alter.log.dirs.threads`
-    most_threads: usize,
+    max_threads: usize,
     state: Mutex<State>,
     /// a move was called off, or this broker ends
     changed: Condvar,
@@ -77,7 +77,7 @@ struct State {
     /// threads that look for work
     copying: usize,
     threads: Vec<JoinHandle<()>>,
-    is_over: bool,
+    is_stopping: bool,
 }
 
 struct Entry {
@@ -94,9 +94,9 @@ struct Entry {
 #[derive(Debug, thiserror::Error)]
 enum MoveError {
     #[error("it was called off")]
-    CalledOff,
+    Cancelled,
     #[error("this broker stops")]
-    Over,
+    Stopping,
     /// the log that is copied cannot be read
     #[error(transparent)]
     Source(LogError),
@@ -111,11 +111,11 @@ impl From<io::Error> for MoveError {
 }
 
 impl Moves {
-    pub(super) fn new(shards: Shards, dirs: Arc<Dirs>, most_threads: usize) -> Self {
+    pub(super) fn new(shards: Shards, dirs: Arc<Dirs>, max_threads: usize) -> Self {
         Self(Arc::new(Shared {
             shards,
             dirs,
-            most_threads: most_threads.max(1),
+            max_threads: max_threads.max(1),
             state: Mutex::default(),
             changed: Condvar::new(),
         }))
@@ -126,12 +126,12 @@ impl Moves {
     pub(super) fn begin(&self, partition: &TopicPartition, to: &Path) -> io::Result<()> {
         let mut state = self.0.lock();
         let known = state.moves.get(partition);
-        if state.is_over || known.is_some_and(|entry| entry.moving.to == to) {
+        if state.is_stopping || known.is_some_and(|entry| entry.moving.to == to) {
             return Ok(());
         }
         let folder = to.join(future_name(partition));
         file::create_dir(&folder)?;
-        self.enqueue(&mut state, partition, (to, folder), false)
+        self.enqueue(&mut state, partition, to, folder, false)
     }
 
     /// Begins a move again whose copy the start has found.
@@ -141,7 +141,7 @@ impl Moves {
             return Ok(());
         };
         match dirs.usable_dir_of(partition).filter(|source| source.parent() != Some(to)) {
-            Some(_) => self.enqueue(&mut self.0.lock(), partition, (to, copy.clone()), true),
+            Some(_) => self.enqueue(&mut self.0.lock(), partition, to, copy.clone(), true),
             None => {
                 self.0.discard_copy(partition, &copy, false);
                 Ok(())
@@ -153,7 +153,8 @@ impl Moves {
         &self,
         state: &mut State,
         partition: &TopicPartition,
-        (to, folder): (&Path, PathBuf),
+        to: &Path,
+        folder: PathBuf,
         is_inherited: bool,
     ) -> io::Result<()> {
         state.next_id += 1;
@@ -176,7 +177,7 @@ impl Moves {
 
         self.0.changed.notify_all();
         state.threads.retain(|thread| !thread.is_finished());
-        if state.copying < self.0.most_threads {
+        if state.copying < self.0.max_threads {
             let shared = self.0.clone();
             let thread = std::thread::Builder::new().name("log-move".into());
             state.threads.push(thread.spawn(move || shared.run_moves())?);
@@ -185,7 +186,7 @@ impl Moves {
         Ok(())
     }
 
-    /// The partition stays where it is, or goes altogether.
+    /// Cancels the move of a partition, if it has one, and gives up its copy.
     pub(super) fn cancel(&self, partition: &TopicPartition) {
         let removed = self.0.lock().moves.remove(partition);
         if let Some(entry) = removed {
@@ -203,7 +204,7 @@ impl Moves {
     pub(super) fn close(&self) {
         let threads = {
             let mut state = self.0.lock();
-            state.is_over = true;
+            state.is_stopping = true;
             std::mem::take(&mut state.threads)
         };
         self.0.changed.notify_all();
@@ -293,7 +294,7 @@ impl Shared {
         let found = {
             let mut state = self.lock();
             let entry =
-                state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
+                state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::Cancelled)?;
             if !entry.is_inherited {
                 return Ok(entry.folder.clone());
             }
@@ -302,7 +303,7 @@ impl Shared {
 
         let is_in_source = folders::has_records_of(source, &found).unwrap_or(false);
         let mut state = self.lock();
-        let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::CalledOff)?;
+        let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::Cancelled)?;
         let folder = found.with_file_name(future_name(partition));
         file::create_dir(&folder)?;
         entry.folder = folder.clone();
@@ -314,7 +315,7 @@ impl Shared {
     fn next_move(&self) -> Option<(u64, MoveProgress)> {
         let mut state = self.lock();
         let waits = |entry: &&mut Entry| !entry.is_begun;
-        let next = if state.is_over { None } else { state.moves.values_mut().find(waits) };
+        let next = if state.is_stopping { None } else { state.moves.values_mut().find(waits) };
         let next = next.map(|entry| {
             entry.is_begun = true;
             (entry.id, entry.moving.clone())
@@ -331,11 +332,11 @@ impl Shared {
         id: u64,
         partition: &TopicPartition,
     ) -> Result<(), MoveError> {
-        if state.is_over {
-            return Err(MoveError::Over);
+        if state.is_stopping {
+            return Err(MoveError::Stopping);
         }
         let entry = state.moves.get(partition).filter(|entry| entry.id == id);
-        entry.map(|_| ()).ok_or(MoveError::CalledOff)
+        entry.map(|_| ()).ok_or(MoveError::Cancelled)
     }
 
     /// Waits a moment, unless the move is not wanted any more.
@@ -362,6 +363,7 @@ impl Shared {
         Ok(())
     }
 
+    /// Carries one move out. Removes the old log after a success, and gives up the copy after a failure.
     fn run_move(&self, id: u64, partition: &TopicPartition, to: &Path) -> Result<(), MoveError> {
         let mut why = match self.copy_and_replace(id, partition, to) {
             Ok(old) => {
@@ -373,11 +375,12 @@ impl Shared {
             Err(why) => why,
         };
 
-        if matches!(why, MoveError::Over) {
+        if matches!(why, MoveError::Stopping) {
             // the next start finds the folder, and starts the move over
             return Err(why);
         }
 
+        // If the source has failed, the copy may have the only readable records, and must stay.
         let is_readable = !matches!(why, MoveError::Source(_))
             && self.shards.blocking_run_on(partition, |hosted| hosted.log.check_usable()).is_ok();
         {
@@ -388,7 +391,7 @@ impl Shared {
                 }
             } else {
                 // its partition may have gone, which is no fault
-                why = MoveError::CalledOff;
+                why = MoveError::Cancelled;
             }
         }
 
@@ -398,7 +401,7 @@ impl Shared {
         Err(why)
     }
 
-    /// Gives the log that was replaced.
+    /// Copies a log until the copy has caught up, and switches the partition to it. Returns the replaced log.
     fn copy_and_replace(
         &self,
         id: u64,
@@ -440,7 +443,7 @@ impl Shared {
         }
     }
 
-    /// An empty log that begins where the partition's does, and up to where that one is compacted.
+    /// Creates an empty copy that starts where the partition's log starts. Also returns the offset up to which that log is compacted.
     fn begin_copy(
         &self,
         id: u64,
@@ -482,7 +485,7 @@ impl Shared {
             max_bytes: COPY_CHUNK_BYTES,
             isolation: Isolation::LogEnd,
             leader_epoch: None,
-            last_fetched_epoch: copy.latest_epoch().filter(|_| !is_empty),
+            last_fetched_epoch: if is_empty { None } else { copy.latest_epoch() },
             follower: None,
             any_replica: true,
             near: None,
@@ -496,6 +499,7 @@ impl Shared {
         answers.pop().unwrap_or_else(|| Err(not_here_error(partition)))
     }
 
+    /// Makes the copy durable, names it in the source's folder, and asks the shard to switch to it.
     fn swap_in_copy(
         &self,
         partition: &TopicPartition,
@@ -520,7 +524,7 @@ impl Shared {
         Ok(replaced)
     }
 
-    /// The old log is of no use any more.
+    /// Waits for new checkpoints, and then schedules the removal of the log that a move has replaced.
     fn remove(&self, partition: &TopicPartition, old: &Log) -> io::Result<()> {
         // after a crash the new place has to know where the log starts, and what of it is on the disk
         let (done, written) = oneshot::channel();
@@ -553,7 +557,7 @@ fn read_planned(plan: &ReadPlan) -> Result<Bytes, LogError> {
     Ok(valid_batch_prefix(&Bytes::from(bytes))?)
 }
 
-/// Does to a copy what its log has had: more records, or a cut. Gives the bytes that were copied.
+/// Appends the records to the copy, or truncates it if it has diverged from its source. Returns the number of copied bytes.
 fn apply_to_copy(copy: &mut Log, plan: &ReadPlan, records: &Bytes) -> Result<usize, LogError> {
     if let Some(end) = plan.diverging {
         let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);

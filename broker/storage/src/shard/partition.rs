@@ -16,7 +16,7 @@ use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::damage::Handover;
 use super::fetch_wait::StandingReads;
-use super::room::ReplicaRoom;
+use super::room::ReplicaSpace;
 use super::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
@@ -68,9 +68,9 @@ pub struct Partition {
     pub(super) is_syncing: bool,
     /// the control thread knows that its directory has failed
     pub(super) failure_reported: bool,
-    /// the same of its directory's lack of room
-    pub(super) lack_reported: bool,
-    pub(super) room: ReplicaRoom,
+    /// the control thread knows that a write has found the disk full
+    pub(super) full_disk_reported: bool,
+    pub(super) room: ReplicaSpace,
     pub(super) handover: Option<Box<Handover>>,
     /// since its last role, the controller has assigned another topic of this name
     pub(super) is_of_former_topic: bool,
@@ -93,8 +93,8 @@ impl Partition {
             grown: false,
             is_syncing: false,
             failure_reported: false,
-            lack_reported: false,
-            room: ReplicaRoom::default(),
+            full_disk_reported: false,
+            room: ReplicaSpace::default(),
             handover: None,
             is_of_former_topic: false,
             shortage_logged_ms: None,
@@ -166,7 +166,7 @@ impl Partition {
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
-    /// The log moves out.
+    /// Drops the role of a partition that leaves its shard.
     pub(super) fn clear_role(&mut self) {
         self.role = Role::Unknown;
         self.mark_changed();
@@ -201,7 +201,7 @@ impl Partition {
         self.raise_high_watermark();
     }
 
-    /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
+    /// Commits the records that all possible members of the ISR have, unless it is smaller than min.insync.replicas. So no consumer
     /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
         let mut to = self.local_end_offset();
@@ -318,7 +318,7 @@ impl Partition {
         })
     }
 
-    /// Where the logs of all replicas that live have started.
+    /// Returns the lowest log start of all live replicas.
     pub fn low_watermark(&self) -> Result<i64, LogError> {
         let live = self.context.live.load();
         Ok(self.leader()?.low_watermark(self.log.log_start(), &live))
@@ -345,10 +345,12 @@ impl Partition {
         }
     }
 
-    /// Whether a request waits for what has changed.
+    /// Returns whether a request waits for the latest changes. If none does, the changes are forgotten.
     pub(super) fn should_wake_waiters(&mut self) -> bool {
-        let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
-            || self.grown && self.reads.has_followers();
+        let has_waiters = self.reads.len() + self.uncommitted.len() > 0;
+        // Only followers see uncommitted records.
+        let has_records_for_followers = self.grown && self.reads.has_followers();
+        let waits = (self.newly_committed && has_waiters) || has_records_for_followers;
         if !waits {
             self.newly_committed = false;
             self.grown = false;
@@ -406,6 +408,7 @@ impl Partition {
         if first < end {
             self.log.note_stored(self.context.now_ms());
         }
+        // Records that were committed before they arrived show that this replica is catching up.
         if first < end.min(high_watermark) {
             self.log.note_catch_up(first);
         }
@@ -502,7 +505,8 @@ impl Partition {
         }
 
         let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
-        if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
+        let last_fetched_epoch = if forgets { None } else { item.last_fetched_epoch };
+        if let Some(epoch) = last_fetched_epoch {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
             // A follower that ends where this log began has missed nothing, and may have the only copy of its records.
             let diverging = diverging.map(|end| self.find_uncompared(item, epoch).unwrap_or(end));
@@ -523,8 +527,10 @@ impl Partition {
         let ReadItem { offset, max_bytes, isolation, .. } = *item;
         let limits = ReadLimits { offset, max_bytes, isolation, disk, budget };
         let mut plan = self.log.read_within(limits, item.min_one_batch)?;
-        if let Some(last_write) = self.last_write.as_ref().filter(|_| !is_consumer) {
-            plan.copy = last_write.bytes_of(&plan);
+        if !is_consumer {
+            if let Some(last_write) = &self.last_write {
+                plan.copy = last_write.bytes_of(&plan);
+            }
         }
         Ok(plan)
     }
@@ -541,7 +547,7 @@ impl Partition {
             && throttle.is_exceeded()
     }
 
-    /// A follower's fetch counts once, when it comes.
+    /// Records a follower's position, which may change the ISR and the high watermark. A waiting fetch counts only once.
     fn record_follower(&mut self, item: &mut ReadItem) -> Result<(), LogError> {
         let Some(fetch) = item.follower.as_mut().filter(|fetch| !fetch.is_recorded) else {
             return Ok(());
@@ -561,12 +567,12 @@ impl Partition {
 
         let live = self.context.live.load();
         let inputs = lag_inputs(&self.context, &live);
-        if let Err(stranger) = leader.record_fetch(&position, end, inputs.now_ms) {
+        if let Err(rejection) = leader.record_fetch(&position, end, inputs.now_ms) {
             return Err(LogError::NotAReplica {
                 partition: self.name.to_string(),
                 broker: position.replica,
                 // with an epoch the follower knows more than this leader, and asks again
-                is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
+                is_ahead: rejection == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
             });
         }
 
@@ -579,8 +585,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
-    /// are followers at all.
+    /// Proposes to remove lagging followers, or those with full disks, from the ISR. `pause_ms` is the time for which this shard
+    /// has stalled, and does not count as lag. Returns whether this broker leads any followers.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
         // The followers cannot fetch, and have to stay in the ISR to take over.
         if !self.is_served() {
@@ -602,7 +608,7 @@ impl Partition {
         let leave = leave.or_else(|| leader.propose_full_shrink(&room, inputs.now_ms));
         self.context.send_isr_change(&self.name, leave);
 
-        // one that was about to join may have held it back
+        // A follower that was about to join the ISR may have held the high watermark back until now.
         self.raise_high_watermark();
         true
     }

@@ -37,7 +37,7 @@ struct State {
     logs: BTreeMap<TopicPartition, PendingLog>,
     threads: Vec<JoinHandle<()>>,
     logged_at: Instant,
-    is_over: bool,
+    is_stopping: bool,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Default for Recovery {
             logs: BTreeMap::new(),
             threads: Vec::new(),
             logged_at: Instant::now(),
-            is_over: false,
+            is_stopping: false,
         };
         Self { state: Mutex::new(state), left: watch::Sender::new(0) }
     }
@@ -118,7 +118,7 @@ impl Recovery {
     /// Whether this log is to be recovered. If so, only the caller may touch its folder until it is [`Self::remove`]d.
     fn begin(&self, partition: &TopicPartition) -> bool {
         let mut state = self.lock();
-        if state.is_over {
+        if state.is_stopping {
             return false;
         }
         let log = state.logs.get_mut(partition);
@@ -145,10 +145,10 @@ impl Recovery {
                 megabytes(state.logs.values())
             );
         }
-        goes_on && !state.is_over
+        goes_on && !state.is_stopping
     }
 
-    /// The shard has the log, or it is of no use.
+    /// Forgets a log whose recovery has finished, has failed or was cancelled.
     fn remove(&self, partition: &TopicPartition) {
         if self.lock().logs.remove(partition).is_some() {
             // without the lock, which the notified tasks may take
@@ -156,8 +156,8 @@ impl Recovery {
         }
     }
 
-    fn is_over(&self) -> bool {
-        self.lock().is_over
+    fn is_stopping(&self) -> bool {
+        self.lock().is_stopping
     }
 
     /// Cancels the recovery of a partition that is to be deleted. Returns when no thread touches its folder any longer.
@@ -174,7 +174,7 @@ impl Recovery {
     pub(super) fn close(&self) {
         let threads = {
             let mut state = self.lock();
-            state.is_over = true;
+            state.is_stopping = true;
             std::mem::take(&mut state.threads)
         };
         for thread in threads {
@@ -247,7 +247,7 @@ fn run_queue(queue: &Queue, dirs: &Dirs, shards: &Shards) {
     }
 }
 
-/// Whether that is settled: what the end of this broker interrupts stays in the checkpoints.
+/// Recovers one log. Returns false if the broker's stop has interrupted that, so that the log stays in the checkpoints.
 fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bool {
     let recovery = shards.recovery();
     let log_dir = job.log_dir();
@@ -266,7 +266,8 @@ fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bo
                 let _ = shard.blocking_send(Command::FailDir(log_dir.to_owned()));
             }
         }
-        Err(_) if recovery.is_over() => return false,
+        Err(_) if recovery.is_stopping() => return false,
+        // The recovery was cancelled, because the partition is being deleted.
         Err(_) if !recovery.record_progress(&job.partition, 0) => {}
         Err(error) => {
             tracing::error!("Error while loading log dir {}", describe(job, &error).0);

@@ -33,8 +33,10 @@ impl Partition {
             Role::Follower { leader, .. } if *leader == BrokerId::NONE => Some(Paused::Stopped),
             Role::Follower { .. } | Role::Leader(_) => None,
         };
-        let unknown = self.log.config().unknown.as_deref();
-        let unknown = unknown.filter(|_| !mutants::is_active(Mutant::UnreadableMeansDefault));
+        let unknown = match self.log.config().unknown.as_deref() {
+            Some(_) if mutants::is_active(Mutant::UnreadableMeansDefault) => None,
+            unknown => unknown,
+        };
         let unserved = self.log.config().unserved_key.map(Paused::Unserved);
         without_role.or(unserved).or(unknown.map(Paused::UnknownSettings))
     }

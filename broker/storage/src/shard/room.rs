@@ -14,7 +14,7 @@ const MAX_PEER_SILENCE_MS: i64 = 2500;
 
 /// State of one replica that concerns a full disk.
 #[derive(Debug, Default)]
-pub(super) struct ReplicaRoom {
+pub(super) struct ReplicaSpace {
     /// a write has found no room since the directory last had some
     has_failed_write: bool,
     /// as leader: ZooKeeper may name a successor already, and that one would not get further records
@@ -25,7 +25,7 @@ pub(super) struct ReplicaRoom {
     behind_at_ms: Option<i64>,
 }
 
-impl ReplicaRoom {
+impl ReplicaSpace {
     pub(super) fn on_new_epoch(&mut self) {
         self.is_handing_over = false;
         self.behind_at_ms = None;
@@ -67,7 +67,7 @@ impl Partition {
         let was_stopped = self.log.is_disk_full();
         if was_stopped {
             self.log.try_room();
-            self.lack_reported = false;
+            self.full_disk_reported = false;
         }
         was_stopped
     }
@@ -111,6 +111,8 @@ impl Partition {
                 let min_isr = self.min_isr();
                 let heard_ms = self.context.now_ms() - MAX_PEER_SILENCE_MS;
                 let mut successors = leader.successors(self.log.log_end(), heard_ms);
+
+                // A leader with free space hands over only for damage. A full one needs enough successors to accept writes.
                 if has_room {
                     successors.retain(|replica| self.wants_to_hand_over_to(*replica));
                 } else if successors.len() < min_isr {
@@ -128,8 +130,9 @@ impl Partition {
                     Withdrawal::Leader { epoch: leader.epoch(), successors, min_isr }
                 }
             }
+            Role::Follower { .. } if has_room => return None,
             Role::Follower { epoch, .. } => {
-                let behind_at_ms = self.room.behind_at_ms.filter(|_| !has_room)?;
+                let behind_at_ms = self.room.behind_at_ms?;
                 let is_led = self.context.now_ms() - behind_at_ms <= MAX_PEER_SILENCE_MS;
                 let leaves = is_led && !mutants::is_active(Mutant::FullFollowerStaysInIsr);
                 return leaves.then_some(Withdrawal::Follower { epoch: *epoch });

@@ -39,7 +39,6 @@ pub struct SimShard {
     flushes: std_mpsc::Receiver<DiskTask>,
     events: std_mpsc::Receiver<Event>,
     was_cut: bool,
-    found_no_room: bool,
 }
 
 impl SimShard {
@@ -53,15 +52,7 @@ impl SimShard {
         let times = Arc::default();
         let mut worker = Worker::new(flusher, own.downgrade(), control, times, context.clone());
         worker.first_try = Tries::LAST;
-        Self {
-            worker,
-            isr_events: context.take_events(),
-            context,
-            flushes,
-            events,
-            was_cut: false,
-            found_no_room: false,
-        }
+        Self { worker, isr_events: context.take_events(), context, flushes, events, was_cut: false }
     }
 
     /// The brokers that live, in order.
@@ -110,17 +101,11 @@ impl SimShard {
 
     /// Takes a check of the free space, for all logs. To be called at each change, and each second while the disk is full.
     pub fn check_room(&mut self, is_full: bool) {
-        let logs = self.worker.partitions.values().filter(|_| is_full);
-        let dirs = logs.filter_map(|hosted| hosted.log.dir().parent());
+        let dirs = self.worker.partitions.values().filter_map(|hosted| hosted.log.dir().parent());
         let full = dirs.map(|dir| (dir.to_owned(), Shortage::Bytes(1)));
-        self.context.full.set(full.collect());
+        self.context.full.set(if is_full { full.collect() } else { BTreeMap::new() });
         self.handle(Command::TryRoom);
         self.context.full.next_generation();
-    }
-
-    /// Whether a write has found no room since this was last asked.
-    pub fn take_found_no_room(&mut self) -> bool {
-        std::mem::take(&mut self.found_no_room)
     }
 
     /// The partitions that need a repair.
@@ -265,7 +250,6 @@ impl SimShard {
                     files.iter().for_each(crate::log::FileToDelete::remove)
                 }
                 Event::CheckpointRecoveryPoints => self.was_cut = true,
-                Event::NoRoom(_) => self.found_no_room = true,
                 _ => {}
             }
         }

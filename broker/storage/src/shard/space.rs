@@ -39,7 +39,7 @@ impl FullDirs {
         let _ = self.broker.set(broker);
     }
 
-    /// Log directories whose disks may be full.
+    /// Returns this broker's id, or `None` if a full disk counts as a failed disk.
     pub(super) fn broker(&self) -> Option<BrokerId> {
         self.broker.get().copied()
     }

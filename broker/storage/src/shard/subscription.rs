@@ -97,7 +97,7 @@ impl OpenRound {
 
 impl State {
     fn round(&mut self, number: u64) -> Option<&mut OpenRound> {
-        self.round.as_mut().filter(|_| self.last_round == number)
+        if self.last_round == number { self.round.as_mut() } else { None }
     }
 
     /// Whether a request waits for the result of this read. Between two requests the slot is marked as changed instead.
@@ -275,7 +275,7 @@ impl Drop for Round {
     }
 }
 
-/// The debt of one shard to a round. If it is dropped unpaid, the shard has ended.
+/// A shard that has yet to read its part of a round. A drop without [`Self::finish`] reports that the shard has ended.
 #[derive(Debug)]
 pub(super) struct PendingShard {
     subscription: Weak<Subscription>,

@@ -46,7 +46,7 @@ impl Shards {
         self.context().syncs_first
     }
 
-    /// Has all that these logs hold on the disk.
+    /// Flushes these logs concurrently, and returns a result for each.
     pub async fn sync(
         &self,
         partitions: Vec<TopicPartition>,
@@ -63,15 +63,23 @@ impl Shards {
         });
 
         let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
+
+        // Each flush is reported to its log. That log's answer then replaces the preliminary `Ok`.
         let mut synced = Vec::new();
-        let mut reports = Vec::new();
+        let mut places = Vec::new();
+        let mut items = Vec::new();
         for (at, (partition, run)) in partitions.into_iter().zip(runs).enumerate() {
-            synced.push(run.map(|run| {
-                reports.extend(run.map(|run| (at, (partition, run))));
-            }));
+            match run {
+                Ok(Some(flush)) => {
+                    places.push(at);
+                    items.push((partition, flush));
+                    synced.push(Ok(()));
+                }
+                Ok(None) => synced.push(Ok(())),
+                Err(error) => synced.push(Err(error)),
+            }
         }
 
-        let (places, items): (Vec<usize>, Vec<_>) = reports.into_iter().unzip();
         let reported = self.run_on_each(items, |partition, (ticket, result)| {
             partition.log.on_flush_done(ticket, result, now_ms())
         });

@@ -99,7 +99,7 @@ impl Throttled {
         let pairs = text.split(',').filter_map(|pair| pair.split_once(':'));
         let here = pairs.filter_map(|(partition, of)| {
             let of: BrokerId = of.trim().parse().ok()?;
-            partition.trim().parse().ok().filter(|_| of == broker)
+            if of == broker { partition.trim().parse().ok() } else { None }
         });
         let partitions: BTreeSet<i32> = here.collect();
         (!partitions.is_empty()).then_some(Self::Some(partitions))

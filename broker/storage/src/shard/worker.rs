@@ -22,7 +22,7 @@ use super::control::Event;
 use super::flusher::{DiskTask, FlushTask};
 use super::partition::{Partition, Role};
 use super::subscription::StandingRead;
-use crate::log::{Disk, LoadOptions, Log, LogError, NotCached, RetentionReport};
+use crate::log::{Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport};
 use crate::threads::ThreadSlot;
 
 /// A larger decompression buffer is given back after use.
@@ -118,75 +118,18 @@ impl Worker {
             Command::Open { partition, dir, options, reply } => {
                 let _ = reply.send(self.open(partition, &dir, *options));
             }
-            Command::Evict { partition, reply } => {
-                self.context.damage.remove(&partition);
-                let evicted = self.partitions.remove(&partition);
-                let log = evicted.map(|mut evicted| {
-                    evicted.clear_role();
-                    self.waiting_appends
-                        .resolve_committed(&mut evicted, &mut self.finished_appends);
-                    let mut reads = Vec::new();
-                    evicted.take_concerned_reads(&mut reads);
-                    self.repeat_reads(&mut reads);
-                    Box::new(evicted.log)
-                });
-
-                let _ = reply.send(log);
-                // the room of thousands that were deleted together is given back
-                if self.partitions.len() < self.partitions.capacity() / 8 {
-                    self.partitions.shrink_to(self.partitions.len() * 2);
-                }
-            }
+            Command::Evict { partition, reply } => self.evict(partition, reply),
             Command::Flushed { partition, ticket, result } => {
-                if let Some(h) = self.partitions.get_mut(&partition) {
-                    let sole_isr_epoch = h.log.sole_isr_epoch();
-                    // The log itself remembers a failure and reports it.
-                    let _ = h.log.on_flush_done(ticket, result, now_ms());
-                    if h.log.sole_isr_epoch() != sole_isr_epoch {
-                        let _ = self.events.send(Event::StandsAlone);
-                    }
-                    h.on_sync_ended();
-                    finish_operation(h, &self.flusher, &self.own, &self.events, &mut self.to_wake);
-                }
+                self.on_flushed(&partition, ticket, result)
             }
-            Command::FailDir(dir) => {
-                for hosted in
-                    self.partitions.values_mut().filter(|h| h.log.dir().parent() == Some(&dir))
-                {
-                    hosted.log.poison();
-                    hosted.failure_reported = true;
-                }
-            }
-            Command::TryRoom => {
-                for hosted in self.partitions.values_mut() {
-                    if !hosted.try_room() {
-                        continue;
-                    }
-                    finish_operation(
-                        hosted,
-                        &self.flusher,
-                        &self.own,
-                        &self.events,
-                        &mut self.to_wake,
-                    );
-                }
-            }
+            Command::FailDir(dir) => self.fail_dir(&dir),
+            Command::TryRoom => self.resume_after_full_disk(),
             Command::CheckFollowers => self.check_followers(),
             Command::Retain => self.retain(now_ms()),
             Command::FlushDue => {
                 self.for_each_partition("flush", |hosted| hosted.log.queue_due_flush(now_ms()));
             }
-            Command::ExpireProducers => {
-                let set_by = self.take_clock_jump_ms();
-                let now = now_ms();
-                self.for_each_partition("expiry of producers", |Partition { log, .. }| {
-                    if set_by != 0 {
-                        log.on_clock_jump(set_by, now);
-                    }
-                    log.expire_producers(now);
-                    Ok(())
-                });
-            }
+            Command::ExpireProducers => self.expire_producers(),
             Command::LogSummary { reply } => {
                 let compacted = self.partitions.values().filter(|hosted| hosted.may_compact());
                 let surveys = compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary()));
@@ -198,6 +141,79 @@ impl Worker {
             }
             Command::Close { .. } | Command::Move(_) => {}
         }
+    }
+
+    /// Removes a partition from this shard, fails the requests that wait for it, and replies with its log.
+    fn evict(&mut self, partition: TopicPartition, reply: oneshot::Sender<Option<Box<Log>>>) {
+        self.context.damage.remove(&partition);
+        let evicted = self.partitions.remove(&partition);
+        let log = evicted.map(|mut evicted| {
+            evicted.clear_role();
+            self.waiting_appends.resolve_committed(&mut evicted, &mut self.finished_appends);
+            let mut reads = Vec::new();
+            evicted.take_concerned_reads(&mut reads);
+            self.repeat_reads(&mut reads);
+            Box::new(evicted.log)
+        });
+
+        let _ = reply.send(log);
+
+        // The map returns its memory after thousands of partitions were deleted together.
+        if self.partitions.len() < self.partitions.capacity() / 8 {
+            self.partitions.shrink_to(self.partitions.len() * 2);
+        }
+    }
+
+    /// Applies the result of a background flush.
+    fn on_flushed(
+        &mut self,
+        partition: &TopicPartition,
+        ticket: FlushTicket,
+        result: std::io::Result<()>,
+    ) {
+        let Some(hosted) = self.partitions.get_mut(partition) else { return };
+
+        let sole_isr_epoch = hosted.log.sole_isr_epoch();
+        // The log itself remembers a failure and reports it.
+        let _ = hosted.log.on_flush_done(ticket, result, now_ms());
+        if hosted.log.sole_isr_epoch() != sole_isr_epoch {
+            let _ = self.events.send(Event::SoleIsrFlushed);
+        }
+        hosted.on_sync_ended();
+        finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+    }
+
+    /// Stops all appends to the logs of a failed directory.
+    fn fail_dir(&mut self, dir: &Path) {
+        for hosted in
+            self.partitions.values_mut().filter(|hosted| hosted.log.dir().parent() == Some(dir))
+        {
+            hosted.log.poison();
+            hosted.failure_reported = true;
+        }
+    }
+
+    /// Lets the logs that have found their disk full try to append again.
+    fn resume_after_full_disk(&mut self) {
+        for hosted in self.partitions.values_mut() {
+            if !hosted.try_room() {
+                continue;
+            }
+            finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+        }
+    }
+
+    /// Forgets inactive producers. A jump of the wall clock does not count as inactivity.
+    fn expire_producers(&mut self) {
+        let jump_ms = self.take_clock_jump_ms();
+        let now = now_ms();
+        self.for_each_partition("expiry of producers", |Partition { log, .. }| {
+            if jump_ms != 0 {
+                log.on_clock_jump(jump_ms, now);
+            }
+            log.expire_producers(now);
+            Ok(())
+        });
     }
 
     pub(super) fn trim_scratch(&mut self) {
@@ -218,7 +234,7 @@ impl Worker {
                 return Err(not_here_error(&item.partition));
             };
             let plan = partition.read(item, disk, &mut budget);
-            // its follower may have had what others wait for
+            // The follower's position may have committed records that other requests wait for.
             if item.follower.is_some() && partition.should_wake_waiters() {
                 self.to_wake.push(item.partition.clone());
             }
@@ -227,8 +243,8 @@ impl Worker {
         require_cached(items.iter_mut().map(read).collect())
     }
 
-    /// Comes each eighth of the time that a follower may be behind. One that is late shows that this shard stood
-    /// still.
+    /// Checks the followers of all partitions. The command arrives eight times in `replica.lag.time.max.ms`, so a late one shows
+    /// that this shard has stalled.
     fn check_followers(&mut self) {
         let now_ms = self.context.now_ms();
         let every_ms = self.context.max_lag_ms / 8;
@@ -274,7 +290,7 @@ impl Worker {
         let mut found = Vec::with_capacity(items.len());
         for (partition, query, epoch) in &items {
             found.push(match self.partitions.get_mut(partition) {
-                Some(h) => h.find_offsets(*query, *epoch, now, &mut self.scratch, disk),
+                Some(hosted) => hosted.find_offsets(*query, *epoch, now, &mut self.scratch, disk),
                 None => Err(not_here_error(partition)),
             });
         }
@@ -372,8 +388,8 @@ impl Worker {
     fn take_clock_jump_ms(&mut self) -> i64 {
         const DRIFT_MS: i64 = 60_000;
         let ahead = now_ms() - self.context.now_ms();
-        let set_by = ahead - std::mem::replace(&mut self.time_of_day_ahead_ms, ahead);
-        if set_by.abs() > DRIFT_MS { set_by } else { 0 }
+        let jump_ms = ahead - std::mem::replace(&mut self.time_of_day_ahead_ms, ahead);
+        if jump_ms.abs() > DRIFT_MS { jump_ms } else { 0 }
     }
 
     /// Applies retention to all logs at this time of day.
@@ -395,7 +411,7 @@ impl Worker {
             }
 
             let before = hosted.log.offsets();
-            // A bad partition is set aside, not the thread.
+            // An error of one partition must not stop the others.
             if let Err(e) = act(hosted) {
                 tracing::error!("[{}] {what} failed: {e}", hosted.name);
             }
@@ -409,7 +425,10 @@ impl Worker {
     }
 
     fn collect_checkpoints(&self) -> Vec<LogCheckpoint> {
-        self.partitions.values().map(|h| checkpoint_of(h, !h.log.is_poisoned())).collect()
+        self.partitions
+            .values()
+            .map(|hosted| checkpoint_of(hosted, !hosted.log.is_poisoned()))
+            .collect()
     }
 
     pub(super) fn close(&mut self) -> Vec<LogCheckpoint> {
@@ -451,8 +470,8 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
         }
     }
 
-    if hosted.log.is_disk_full() && !hosted.lack_reported {
-        hosted.lack_reported = true;
+    if hosted.log.is_disk_full() && !hosted.full_disk_reported {
+        hosted.full_disk_reported = true;
         hosted.room.on_failed_write();
         if let Some(dir) = hosted.log.dir().parent() {
             let _ = events.send(Event::NoRoom(dir.to_owned()));
@@ -469,7 +488,8 @@ fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
     }
 }
 
-/// After a partition was touched: its flushes go to the flusher, its waiters are looked at soon.
+/// Ends any operation on a partition: reports failures and damage, sends due flushes to the flusher, and adds the partition to
+/// `to_wake` if requests wait for the change.
 pub(super) fn finish_operation(
     hosted: &mut Partition,
     flusher: &std_mpsc::Sender<DiskTask>,

@@ -10,7 +10,7 @@ use broker_common::clock::AgeClock;
 use crate::log::config::LogConfig;
 use crate::log::partition_log::Lineage;
 
-/// Segments that become one at most: the log's owner renames them all, and appends wait meanwhile.
+/// Limit of the segments that are merged into one: the log's owner renames them all, and appends wait meanwhile.
 const MAX_MERGED_SEGMENTS: usize = 64;
 
 /// A segment that no longer accepts appends.
@@ -77,52 +77,40 @@ pub struct DirtyRange {
 }
 
 impl DirtyRange {
+    /// Finds the range from the first uncompacted offset up to the first segment that must not be compacted yet.
     pub fn from_summary(
-        survey: &LogSummary,
+        summary: &LogSummary,
         clock: &AgeClock,
         times: &mut impl Times,
     ) -> io::Result<Self> {
-        let first = survey.first_dirty;
-        let dirty = survey.segments_between(first, survey.active);
-        let mut bound = survey.last_stable.min(survey.active);
-        let least_lag = survey.config.min_compaction_lag_ms;
-        if least_lag > 0 {
-            for segment in &survey.segments[dirty.clone()] {
-                let newest = match segment.newest_timestamp {
-                    0.. => segment.newest_timestamp,
-                    _ => times.modified(segment)?,
-                };
-                if clock.age_ms(newest) < least_lag {
-                    bound = bound.min(segment.base_offset);
-                    break;
-                }
-            }
-        }
+        let first = summary.first_dirty;
+        let dirty = summary.segments_between(first, summary.active);
 
-        // a segment that lies on the bound stays as a whole
-        let bound = bound.max(first);
-        let end = if bound >= survey.active {
-            survey.active
+        // The segment that contains the bound is left out as a whole.
+        let bound = first_uncleanable_offset(summary, dirty.clone(), clock, times)?.max(first);
+        let end = if bound >= summary.active {
+            summary.active
         } else {
-            let holds = survey.segments[survey.segments_between(bound, bound + 1)].first();
+            let holds = summary.segments[summary.segments_between(bound, bound + 1)].first();
             holds.map_or(bound, |segment| segment.base_offset)
         };
 
-        let size = |range: Range<usize>| survey.segments[range].iter().map(|s| s.size).sum();
+        // The oldest dirty batch decides whether `max.compaction.lag.ms` is exceeded.
         let mut oldest = i64::MAX;
-        let most_lag = survey.config.max_compaction_lag_ms;
-        if most_lag < i64::MAX {
-            for segment in &survey.segments[dirty] {
+        let max_lag_ms = summary.config.max_compaction_lag_ms;
+        if max_lag_ms < i64::MAX {
+            for segment in &summary.segments[dirty] {
                 oldest = oldest.min(times.first(segment)?.filter(|t| *t > 0).unwrap_or(i64::MAX));
             }
         }
 
+        let size = |range: Range<usize>| summary.segments[range].iter().map(|s| s.size).sum();
         Ok(Self {
             first,
             end,
-            bytes: size(survey.segments_between(first.min(end), end)),
-            clean_bytes: size(0..survey.segments.partition_point(|s| s.base_offset < first)),
-            overdue_ms: clock.age_ms(oldest).saturating_sub(most_lag.max(0)).max(0),
+            bytes: size(summary.segments_between(first.min(end), end)),
+            clean_bytes: size(0..summary.segments.partition_point(|s| s.base_offset < first)),
+            overdue_ms: clock.age_ms(oldest).saturating_sub(max_lag_ms.max(0)).max(0),
         })
     }
 
@@ -134,35 +122,61 @@ impl DirtyRange {
         }
     }
 
-    pub fn is_due(&self, least_ratio: f64) -> bool {
-        self.bytes > 0 && (self.overdue_ms > 0 || self.ratio() > least_ratio)
+    pub fn is_due(&self, min_ratio: f64) -> bool {
+        self.bytes > 0 && (self.overdue_ms > 0 || self.ratio() > min_ratio)
     }
 }
 
-/// Neighbours that fit into one segment together, so that a log does not come to consist of small ones.
-pub(super) fn group_segments(survey: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
-    let most = survey.config.segment_bytes;
-    let most_index = survey.config.segment_index_bytes;
+/// Returns the first offset that is unstable, in the active segment, or in a dirty segment that is younger than
+/// `min.compaction.lag.ms`.
+fn first_uncleanable_offset(
+    summary: &LogSummary,
+    dirty: Range<usize>,
+    clock: &AgeClock,
+    times: &mut impl Times,
+) -> io::Result<i64> {
+    let bound = summary.last_stable.min(summary.active);
+    let min_lag_ms = summary.config.min_compaction_lag_ms;
+    if min_lag_ms <= 0 {
+        return Ok(bound);
+    }
+
+    for segment in &summary.segments[dirty] {
+        let newest = match segment.newest_timestamp {
+            0.. => segment.newest_timestamp,
+            _ => times.modified(segment)?,
+        };
+        if clock.age_ms(newest) < min_lag_ms {
+            return Ok(bound.min(segment.base_offset));
+        }
+    }
+    Ok(bound)
+}
+
+/// Groups adjacent segments that fit into one segment together, so that compaction does not leave many small ones.
+pub(super) fn group_segments(summary: &LogSummary, segments: Range<usize>) -> Vec<Range<usize>> {
+    let max_bytes = summary.config.segment_bytes;
+    let max_index_bytes = summary.config.segment_index_bytes;
     let mut groups: Vec<Range<usize>> = Vec::new();
     let mut size = 0;
     let mut index_size = 0;
     for at in segments {
-        let next = &survey.segments[at];
+        let next = &summary.segments[at];
         let fits = groups.last().is_some_and(|group| {
-            let last_offset = survey.end_of(at) - 1;
+            let last_offset = summary.end_of(at) - 1;
             group.len() < MAX_MERGED_SEGMENTS
-                && size + next.size <= most
-                && index_size + next.index_size <= most_index
-                && last_offset - survey.segments[group.start].base_offset <= i64::from(i32::MAX)
+                && size + next.size <= max_bytes
+                && index_size + next.index_size <= max_index_bytes
+                && last_offset - summary.segments[group.start].base_offset <= i64::from(i32::MAX)
         });
 
-        match groups.last_mut().filter(|_| fits) {
-            Some(group) => {
+        match groups.last_mut() {
+            Some(group) if fits => {
                 group.end = at + 1;
                 size += next.size;
                 index_size += next.index_size;
             }
-            None => {
+            _ => {
                 groups.push(at..at + 1);
                 size = next.size;
                 index_size = next.index_size;
@@ -178,7 +192,7 @@ mod tests {
 
     /// Ten segments of ten offsets and 100 bytes each, the times of which are their first offsets; the active one
     /// begins at 100.
-    fn survey(first_dirty: i64, last_stable: i64, config: LogConfig) -> LogSummary {
+    fn summary(first_dirty: i64, last_stable: i64, config: LogConfig) -> LogSummary {
         let segment = |n: i64| SealedSegment {
             base_offset: n * 10,
             size: 100,
@@ -208,19 +222,19 @@ mod tests {
         }
     }
 
-    fn dirt(survey: &LogSummary, now_ms: i64) -> DirtyRange {
-        DirtyRange::from_summary(survey, &AgeClock::trusted(now_ms), &mut ByOffset).unwrap()
+    fn dirty(summary: &LogSummary, now_ms: i64) -> DirtyRange {
+        DirtyRange::from_summary(summary, &AgeClock::trusted(now_ms), &mut ByOffset).unwrap()
     }
 
     #[test]
     fn whole_segments_below_the_last_stable_offset_may_be_compacted() {
-        let end = |first, stable| dirt(&survey(first, stable, LogConfig::default()), 0).end;
+        let end = |first, stable| dirty(&summary(first, stable, LogConfig::default()), 0).end;
         assert_eq!([end(0, 120), end(0, 100), end(0, 99)], [100, 100, 90]);
         assert_eq!([end(0, 5), end(35, 20), end(0, 40)], [0, 30, 40]);
-        let found = dirt(&survey(40, 100, LogConfig::default()), 0);
+        let found = dirty(&summary(40, 100, LogConfig::default()), 0);
         assert_eq!((found.bytes, found.clean_bytes), (600, 400));
         assert!(found.is_due(0.5) && !found.is_due(0.6));
-        let nothing = dirt(&survey(100, 100, LogConfig::default()), 0);
+        let nothing = dirty(&summary(100, 100, LogConfig::default()), 0);
         assert_eq!((nothing.bytes, nothing.is_due(0.0)), (0, false));
     }
 
@@ -231,9 +245,9 @@ mod tests {
             max_compaction_lag_ms: 100,
             ..LogConfig::default()
         };
-        let found = dirt(&survey(10, 100, config.clone()), 100);
+        let found = dirty(&summary(10, 100, config.clone()), 100);
         assert_eq!((found.end, found.overdue_ms), (80, 0));
-        let found = dirt(&survey(10, 100, config), 150);
+        let found = dirty(&summary(10, 100, config), 150);
         assert_eq!((found.end, found.overdue_ms), (100, 40));
         assert!(found.is_due(1.0));
     }
@@ -241,13 +255,13 @@ mod tests {
     #[test]
     fn small_segments_become_one_as_far_as_they_fit() {
         let config = LogConfig { segment_bytes: 350, ..LogConfig::default() };
-        let mut survey = survey(0, 100, config);
-        assert_eq!(group_segments(&survey, 0..8), [0..3, 3..6, 6..8]);
-        survey.segments[1].size = 1000;
-        assert_eq!(group_segments(&survey, 0..5), [0..1, 1..2, 2..5]);
-        for segment in &mut survey.segments[4..] {
+        let mut summary = summary(0, 100, config);
+        assert_eq!(group_segments(&summary, 0..8), [0..3, 3..6, 6..8]);
+        summary.segments[1].size = 1000;
+        assert_eq!(group_segments(&summary, 0..5), [0..1, 1..2, 2..5]);
+        for segment in &mut summary.segments[4..] {
             segment.base_offset += i64::from(i32::MAX);
         }
-        assert_eq!(group_segments(&survey, 0..6), [0..1, 1..2, 2..3, 3..4, 4..6]);
+        assert_eq!(group_segments(&summary, 0..6), [0..1, 1..2, 2..3, 3..4, 4..6]);
     }
 }

@@ -26,7 +26,7 @@ use crate::log::segment::{CLEANED, Segment};
 /// Keys that wait for their places in the map. They take memory in addition to the map.
 const MAX_STAGED_KEYS: usize = 4096;
 
-/// The last thing that an idempotent producer has left in a log: it stays, so that the producer can go on.
+/// The last batch of an idempotent producer in a log. Compaction keeps its header, which has the producer's epoch and sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LastOf {
     Data(i64),
@@ -37,8 +37,8 @@ pub enum LastOf {
 /// A log to be compacted.
 #[derive(Debug)]
 pub struct Job {
-    pub survey: LogSummary,
-    pub dirt: DirtyRange,
+    pub summary: LogSummary,
+    pub dirty: DirtyRange,
     pub producers: HashMap<i64, LastOf>,
     pub clock: AgeClock,
 }
@@ -55,7 +55,7 @@ pub struct CleanerBuffers {
     pub decompressed: usize,
 }
 
-/// Removes what a compaction that came to nothing has left.
+/// Removes the `.cleaned` files of a failed or cancelled compaction.
 pub fn remove_unfinished(dir: &Path) {
     let names = file::list(dir, false).unwrap_or_default();
     for name in names.iter().filter(|name| name.ends_with(CLEANED)) {
@@ -144,20 +144,20 @@ fn decoding_error(segment: &SealedSegment, position: u64, why: RecordsError) -> 
 }
 
 impl Job {
-    /// Compacts the log as far as the map of keys reaches. Gives the offset up to which that is.
+    /// Compacts the log as far as the map of keys reaches. Returns the offset up to which the log is then compacted.
     pub fn run(
         &self,
-        means: CleanerBuffers,
-        around: &mut impl CleanerHost,
+        buffers: CleanerBuffers,
+        host: &mut impl CleanerHost,
     ) -> Result<(i64, Stats), CleanError> {
-        if self.dirt.end <= self.dirt.first {
-            return Ok((self.dirt.first, Stats::default()));
+        if self.dirty.end <= self.dirty.first {
+            return Ok((self.dirty.first, Stats::default()));
         }
 
         let mut round = Round {
             job: self,
-            means,
-            around,
+            buffers,
+            host,
             scratch: Vec::new(),
             stats: Stats::default(),
             legacy_horizon: self.legacy_horizon()?,
@@ -171,11 +171,12 @@ impl Job {
         // the map may have keys of the next batch, which it had no room for as a whole
         self.sync_up_to(end + 1)?;
         let mut transactions = Transactions::new(aborted);
-        let mut newest = NewestRecords { part: self.dirt.first..end, of: NewestIndex::Keys(map) };
-        let whole = 0..self.survey.segments_between(0, end).end;
-        for group in group_segments(&self.survey, whole) {
+        let mut newest =
+            NewestRecords { part: self.dirty.first..end, index: NewestIndex::Keys(map) };
+        let whole = 0..self.summary.segments_between(0, end).end;
+        for group in group_segments(&self.summary, whole) {
             let cleaned = round.clean_segments(group, &mut newest, &mut transactions)?;
-            round.around.hand_over(cleaned)?;
+            round.host.hand_over(cleaned)?;
         }
         Ok((end, round.stats))
     }
@@ -183,10 +184,10 @@ impl Job {
     /// Syncs the records that replace older ones, before the older ones are deleted: a power cut leaves one of
     /// them.
     fn sync_up_to(&self, end: i64) -> io::Result<()> {
-        let survey = &self.survey;
-        for at in survey.segments_between(survey.recovery_point, end) {
-            let base = survey.segments[at].base_offset;
-            file::sync(&*Segment::to_read(&survey.dir, base)?.handle()?)?;
+        let summary = &self.summary;
+        for at in summary.segments_between(summary.recovery_point, end) {
+            let base = summary.segments[at].base_offset;
+            file::sync(&*Segment::to_read(&summary.dir, base)?.handle()?)?;
         }
         Ok(())
     }
@@ -194,11 +195,11 @@ impl Job {
     /// Tombstones of the old formats go from segments that were last written before this time: those formats have no
     /// place for a time of their own.
     fn legacy_horizon(&self) -> io::Result<i64> {
-        let survey = &self.survey;
-        let last = survey.segments.iter().take_while(|s| s.base_offset < self.dirt.first).last();
+        let summary = &self.summary;
+        let last = summary.segments.iter().take_while(|s| s.base_offset < self.dirty.first).last();
         last.map_or(Ok(0), |last| {
-            let modified = FromFiles(survey).modified(last)?.min(self.clock.earliest_ms());
-            Ok(modified.saturating_sub(survey.config.delete_retention_ms))
+            let modified = FromFiles(summary).modified(last)?.min(self.clock.earliest_ms());
+            Ok(modified.saturating_sub(summary.config.delete_retention_ms))
         })
     }
 }
@@ -206,7 +207,7 @@ impl Job {
 /// The newest record of each key that has one in the part of the log that was mapped.
 struct NewestRecords {
     part: Range<i64>,
-    of: NewestIndex,
+    index: NewestIndex,
 }
 
 enum NewestIndex {
@@ -217,6 +218,7 @@ enum NewestIndex {
 }
 
 impl NewestIndex {
+    /// Switches to lookups by offset. The keys are needed only for the records before the mapped part.
     fn forget_keys(&mut self) {
         if let Self::Keys(map) = self {
             let offsets = map.take_offsets();
@@ -235,8 +237,8 @@ impl NewestRecords {
             return false;
         }
 
-        self.of.forget_keys();
-        match &mut self.of {
+        self.index.forget_keys();
+        match &mut self.index {
             NewestIndex::Keys(_) => false,
             NewestIndex::Offsets(offsets) => {
                 offsets.first_from(first).is_none_or(|next| next > last)
@@ -257,9 +259,9 @@ impl NewestRecords {
     fn is_newest(&mut self, key: &[u8], offset: i64) -> bool {
         let is_mapped = offset >= self.part.start;
         if is_mapped {
-            self.of.forget_keys();
+            self.index.forget_keys();
         }
-        match &mut self.of {
+        match &mut self.index {
             NewestIndex::Keys(map) => map.get(key).is_none(),
             NewestIndex::Offsets(offsets) => !is_mapped || offsets.contains(offset),
         }
@@ -268,8 +270,8 @@ impl NewestRecords {
 
 struct Round<'a, A> {
     job: &'a Job,
-    means: CleanerBuffers,
-    around: &'a mut A,
+    buffers: CleanerBuffers,
+    host: &'a mut A,
     scratch: Vec<u8>,
     stats: Stats,
     legacy_horizon: i64,
@@ -280,13 +282,13 @@ struct Round<'a, A> {
 impl<A: CleanerHost> Round<'_, A> {
     /// Aborted transactions that have records here. The marker of one may lie in any later segment.
     fn aborted_txns(&self) -> io::Result<Vec<AbortedTxn>> {
-        let survey = &self.job.survey;
+        let summary = &self.job.summary;
         let from = 0;
-        let to = self.job.dirt.end;
+        let to = self.job.dirty.end;
         let mut found = Vec::new();
-        let bases = survey.segments.iter().map(|s| s.base_offset);
-        for base in bases.chain([survey.active]) {
-            let mut segment = Segment::to_read(&survey.dir, base)?;
+        let bases = summary.segments.iter().map(|s| s.base_offset);
+        for base in bases.chain([summary.active]) {
+            let mut segment = Segment::to_read(&summary.dir, base)?;
             if segment.collect_aborted(from, to, Disk::Wait, &mut found)? {
                 break;
             }
@@ -294,24 +296,24 @@ impl<A: CleanerHost> Round<'_, A> {
         Ok(found)
     }
 
-    /// The keys of the dirty part, as far as there is room for them, and where that ends.
+    /// Maps each key of the dirty part to its newest offset, until the map is full. Also returns the end of the mapped offsets.
     fn map_keys(&mut self, aborted: &[AbortedTxn]) -> Result<(OffsetMap, i64), CleanError> {
-        let survey = &self.job.survey;
-        let dirt = self.job.dirt;
-        let first = dirt.first;
-        let means = self.means;
-        let offsets = u64::try_from(dirt.end - first).unwrap_or(0);
-        let mut map = OffsetMap::new(means.map, means.load_factor, offsets);
+        let summary = &self.job.summary;
+        let dirty = self.job.dirty;
+        let first = dirty.first;
+        let buffers = self.buffers;
+        let offsets = u64::try_from(dirty.end - first).unwrap_or(0);
+        let mut map = OffsetMap::new(buffers.map, buffers.load_factor, offsets);
         let later = aborted.iter().filter(|txn| txn.last_offset >= first);
         let mut transactions = Transactions::new(later.copied().collect());
         let mut end = first;
 
-        for at in survey.segments_between(first, dirt.end) {
-            let sealed = &survey.segments[at];
-            let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
+        for at in summary.segments_between(first, dirty.end) {
+            let sealed = &summary.segments[at];
+            let mut segment = Segment::to_read(&summary.dir, sealed.base_offset)?;
             let scanner = segment.scan_from(first, Disk::Wait)?;
-            let mut batches = scanner.with_read_size(means.buffer);
-            let mut continuity = Continuity::new(sealed.base_offset, survey.end_of(at));
+            let mut batches = scanner.with_read_size(buffers.buffer);
+            let mut continuity = Continuity::new(sealed.base_offset, summary.end_of(at));
             loop {
                 let position = batches.position();
                 let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? else {
@@ -319,7 +321,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 };
 
                 let header = batch.header;
-                self.around.pace(header.size)?;
+                self.host.pace(header.size)?;
                 self.stats.map_bytes += header.size as u64;
                 let has_room = self.map_batch(&batch, first, &mut map, &mut transactions);
                 if !has_room.map_err(|why| decoding_error(sealed, position, why))? {
@@ -330,12 +332,12 @@ impl<A: CleanerHost> Round<'_, A> {
                 }
                 end = end.max(header.next_offset());
             }
-            end = end.max(survey.end_of(at));
+            end = end.max(summary.end_of(at));
         }
         Ok((map, end))
     }
 
-    /// False where there is no room for all its keys.
+    /// Adds the keys of a batch from the offset `first` on to the map. Returns false if they do not all fit.
     fn map_batch(
         &mut self,
         batch: &Batch<'_>,
@@ -349,18 +351,22 @@ impl<A: CleanerHost> Round<'_, A> {
             return Ok(true);
         }
 
-        if transactions.on_data(&batch.header) {
+        // An aborted record replaces no older value of its key.
+        let is_aborted = transactions.on_data(&batch.header);
+        if is_aborted {
             return Ok(true);
         }
 
         let offsets = batch.header.offset..=batch.header.last_offset();
-        for (count, record) in (1..).zip(batch.records(&mut self.scratch, self.means.decompressed)?)
+        for (count, record) in
+            (1..).zip(batch.records(&mut self.scratch, self.buffers.decompressed)?)
         {
             let record = record?;
             let is_outside = batch.header.magic >= 2 && !offsets.contains(&record.offset);
             self.must_decode_all |= is_outside || record.key.is_none();
-            if let Some(key) = record.key.filter(|_| record.offset >= first) {
-                map.stage(key, record.offset);
+            match record.key {
+                Some(key) if record.offset >= first => map.stage(key, record.offset),
+                _ => {}
             }
             if count % MAX_STAGED_KEYS == 0 && !map.insert_staged() {
                 return Ok(false);
@@ -376,19 +382,19 @@ impl<A: CleanerHost> Round<'_, A> {
         newest: &mut NewestRecords,
         transactions: &mut Transactions,
     ) -> Result<CleanedSegment, CleanError> {
-        let survey = &self.job.survey;
-        let end = survey.end_of(group.end - 1);
-        let replaces = &survey.segments[group];
+        let summary = &self.job.summary;
+        let end = summary.end_of(group.end - 1);
+        let replaces = &summary.segments[group];
         let first = replaces.first().map_or(0, |s| s.base_offset);
-        let segment = Segment::create_cleaned(&survey.dir, first, self.job.clock.wall_ms())?;
-        let mut output = Output::new(segment, survey.config.index_interval_bytes);
+        let segment = Segment::create_cleaned(&summary.dir, first, self.job.clock.wall_ms())?;
+        let mut output = Output::new(segment, summary.config.index_interval_bytes);
         let last = replaces.iter().rposition(|s| s.size > 0);
         let mut modified = 0;
         for (at, sealed) in replaces.iter().enumerate() {
-            let mut segment = Segment::to_read(&survey.dir, sealed.base_offset)?;
+            let mut segment = Segment::to_read(&summary.dir, sealed.base_offset)?;
             modified = segment.modified_ms();
             let keeps_tombstones = self.job.clock.correct(modified) > self.legacy_horizon;
-            let mut batches = segment.scan(0).with_read_size(self.means.buffer);
+            let mut batches = segment.scan(0).with_read_size(self.buffers.buffer);
             let segment_end = replaces.get(at + 1).map_or(end, |next| next.base_offset);
             let mut continuity = Continuity::new(sealed.base_offset, segment_end);
             loop {
@@ -399,7 +405,7 @@ impl<A: CleanerHost> Round<'_, A> {
                 };
 
                 let size = batch.header.size;
-                self.around.pace(size)?;
+                self.host.pace(size)?;
                 self.stats.read += size as u64;
                 let place = Place {
                     keeps_tombstones,
@@ -419,7 +425,7 @@ impl<A: CleanerHost> Round<'_, A> {
                     Filtered::Nothing => {}
                 }
 
-                if output.buffered_bytes() >= self.means.buffer {
+                if output.buffered_bytes() >= self.buffers.buffer {
                     self.write(&mut output)?;
                 }
             }
@@ -440,10 +446,10 @@ impl<A: CleanerHost> Round<'_, A> {
     fn write(&mut self, output: &mut Output) -> Result<(), CleanError> {
         let written = output.write()?;
         self.stats.written += written as u64;
-        self.around.pace(written)
+        self.host.pace(written)
     }
 
-    /// Filters the records of a batch.
+    /// Returns the part of a batch that compaction keeps. Adds an aborted transaction to `aborted` if its marker is still needed.
     fn filter_batch(
         &mut self,
         batch: &Batch<'_>,
@@ -454,51 +460,54 @@ impl<A: CleanerHost> Round<'_, A> {
     ) -> Result<Filtered, RecordsError> {
         let header = &batch.header;
         let clock = &self.job.clock;
-        let kept_ms = self.job.survey.config.delete_retention_ms;
+        let delete_retention_ms = self.job.summary.config.delete_retention_ms;
         let horizon = header.has_delete_horizon().then_some(header.base_timestamp);
 
         // Premise: readers have had delete.retention.ms to see a tombstone or a marker, by the earliest time that may be right.
-        let is_over = horizon.is_some_and(|at| clock.age_ms(at.saturating_sub(kept_ms)) >= kept_ms);
+        let is_horizon_past = horizon.is_some_and(|at| {
+            clock.age_ms(at.saturating_sub(delete_retention_ms)) >= delete_retention_ms
+        });
         let mut marker_may_go = false;
-        let goes = if header.is_control() {
+        let drops_all_records = if header.is_control() {
             let marker = marker_of(batch)?.map(|(marker, _)| marker);
             match transactions.on_control(header, marker) {
-                Marker::Needed(of) => {
-                    aborted.extend(of);
+                Marker::Needed(aborted_txn) => {
+                    aborted.extend(aborted_txn);
                     false
                 }
                 Marker::MayGo => {
                     marker_may_go = true;
-                    is_over
+                    is_horizon_past
                 }
             }
         } else {
-            transactions.on_data(header) || (!self.must_decode_all && newest.has_none_in(header))
+            let is_aborted = transactions.on_data(header);
+            is_aborted || (!self.must_decode_all && newest.has_none_in(header))
         };
 
         // The last batch tells where the segment ended: a start after a crash has to know what it replaces, and a reader
         // of the log's end would wait for ever in front of a gap.
         let keep_empty = place.is_last || self.is_last_of_producer(header);
-        if goes && !keep_empty {
+        if drops_all_records && !keep_empty {
             self.stats.records.read += header.count.max(0) as usize;
             return Ok(Filtered::Nothing);
         }
 
         let filter = Filter {
-            delete_horizon: clock.wall_ms().saturating_add(kept_ms),
+            delete_horizon: clock.wall_ms().saturating_add(delete_retention_ms),
             marker_may_go,
             keep_empty,
-            limit: self.means.decompressed,
+            limit: self.buffers.decompressed,
         };
 
         let keeps_tombstones = match header.magic {
-            2.. => !is_over,
+            2.. => !is_horizon_past,
             _ => place.keeps_tombstones,
         };
         let mut without_key = 0;
         let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
-            if goes || header.is_control() {
-                return !goes;
+            if drops_all_records || header.is_control() {
+                return !drops_all_records;
             }
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
             newest.should_keep(record, keeps_tombstones)

@@ -15,9 +15,9 @@ pub(super) struct OffsetMap {
     slots: Vec<Slot>,
     secret: RandomState,
     count: usize,
-    most: usize,
+    max_count: usize,
     /// keys that wait for their places
-    put: Vec<(Hash, i64)>,
+    staged: Vec<(Hash, i64)>,
 }
 
 impl OffsetMap {
@@ -32,8 +32,8 @@ impl OffsetMap {
             slots: vec![[0; 3]; slots],
             secret: RandomState::new(),
             count: 0,
-            most: ((slots as f64 * share) as usize).clamp(1, slots - 1),
-            put: Vec::new(),
+            max_count: ((slots as f64 * share) as usize).clamp(1, slots - 1),
+            staged: Vec::new(),
         }
     }
 
@@ -66,21 +66,20 @@ impl OffsetMap {
     /// Notes where a key is. It counts from the next `insert_staged` on.
     pub(super) fn stage(&mut self, key: &[u8], offset: i64) {
         let hash = self.hash(key);
-        self.put.push((hash, offset));
+        self.staged.push((hash, offset));
     }
 
-    /// Gives the keys that were put their places. All at once, since each has to wait for the memory, and they can wait
-    /// together. False where there is no room for all of them.
+    /// Inserts the staged keys together, so that their cache misses overlap. Returns false if they do not all fit.
     pub(super) fn insert_staged(&mut self) -> bool {
-        let mut put = std::mem::take(&mut self.put);
+        let mut staged = std::mem::take(&mut self.staged);
         // No branch depends on these loads, so the processor fetches many places into its cache at the same time.
-        let places = put.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
+        let places = staged.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
         std::hint::black_box(places.fold(0, |sum, slot| sum ^ slot[0] ^ slot[2]));
 
-        let have_room = put.drain(..).all(|([one, two], offset)| {
+        let have_room = staged.drain(..).all(|([one, two], offset)| {
             let at = self.find([one, two]);
             if self.slots[at][2] == 0 {
-                if self.count == self.most {
+                if self.count == self.max_count {
                     return false;
                 }
                 self.count += 1;
@@ -88,7 +87,7 @@ impl OffsetMap {
             self.slots[at] = [one, two, offset as u64 + 1];
             true
         });
-        self.put = put;
+        self.staged = staged;
         have_room
     }
 
@@ -147,7 +146,7 @@ impl Offsets {
 mod tests {
     use super::*;
 
-    fn put(map: &mut OffsetMap, key: &[u8], offset: i64) -> bool {
+    fn staged(map: &mut OffsetMap, key: &[u8], offset: i64) -> bool {
         map.stage(key, offset);
         map.insert_staged()
     }
@@ -158,11 +157,11 @@ mod tests {
         let key = |n: i64| n.to_be_bytes();
         for round in 0..2 {
             for n in 0..900 {
-                assert!(put(&mut map, &key(n), round * 900 + n));
+                assert!(staged(&mut map, &key(n), round * 900 + n));
             }
         }
-        assert!(!put(&mut map, &key(900), 1800), "it has 900 keys at most");
-        assert!(put(&mut map, &key(899), 1801), "a known key needs no room");
+        assert!(!staged(&mut map, &key(900), 1800), "it has 900 keys at most");
+        assert!(staged(&mut map, &key(899), 1801), "a known key needs no room");
         assert_eq!(map.get(&key(899)), Some(1801));
         assert!((0..899).all(|n| map.get(&key(n)) == Some(900 + n)));
         assert_eq!(map.get(&key(901)), None);
@@ -172,7 +171,7 @@ mod tests {
     #[test]
     fn key_differs_from_its_prefixes() {
         let mut map = OffsetMap::new(1 << 20, 0.9, 20);
-        assert!((0..20).all(|n| put(&mut map, &[0xff; 20][..n], n as i64)));
+        assert!((0..20).all(|n| staged(&mut map, &[0xff; 20][..n], n as i64)));
         assert!((0..20).all(|n| map.get(&[0xff; 20][..n]) == Some(n as i64)));
     }
 
@@ -180,7 +179,7 @@ mod tests {
     fn few_offsets_take_little_memory() {
         let mut map = OffsetMap::new(1 << 30, 0.9, 10);
         assert!(map.slots.len() < 20);
-        assert!((0..10u8).all(|n| put(&mut map, &[n], 0)));
+        assert!((0..10u8).all(|n| staged(&mut map, &[n], 0)));
         assert_eq!(map.get(&[0]), Some(0));
     }
 

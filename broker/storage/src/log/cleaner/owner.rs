@@ -72,24 +72,24 @@ impl Log {
         self.cleaned_to = offset.filter(|to| *to <= self.log_end);
     }
 
-    /// A compaction that began with this survey has come up to `offset`.
-    pub fn record_cleaned(&mut self, survey: &LogSummary, offset: i64) {
-        if survey.lineage == self.lineage {
+    /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
+    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64) {
+        if summary.lineage == self.lineage {
             self.cleaned_to = Some(offset);
         }
     }
 
-    /// Takes a segment in the place of those that it was made of. False if they are not there any more, or if another
-    /// log or another end is.
+    /// Replaces segments by their compacted version. Returns false if they have changed since the summary, or if the log was
+    /// truncated, replaced or found damaged.
     ///
     /// Premise: the log still has the segments that the compaction has read, with the newer records that replace the removed ones.
     pub fn install_cleaned(
         &mut self,
-        survey: &LogSummary,
+        summary: &LogSummary,
         cleaned: CleanedSegment,
     ) -> Result<bool, LogError> {
         self.check_usable()?;
-        let Some(replaced) = self.replaced_range(survey, &cleaned) else {
+        let Some(replaced) = self.replaced_range(summary, &cleaned) else {
             return Ok(false);
         };
         let done = self.swap_segments(replaced, cleaned.segment, None);
@@ -99,11 +99,11 @@ impl Log {
 
     fn replaced_range(
         &self,
-        survey: &LogSummary,
+        summary: &LogSummary,
         cleaned: &CleanedSegment,
     ) -> Option<Range<usize>> {
         // Damage that was found meanwhile must stay visible.
-        if survey.lineage != self.lineage || self.has_damage() {
+        if summary.lineage != self.lineage || self.has_damage() {
             return None;
         }
 
@@ -120,12 +120,12 @@ impl Log {
         pairs.all(|(is, was)| is_same_segment(is, was)).then_some(replaced)
     }
 
-    /// Whether everything that the survey names from this offset on is still there.
-    pub fn matches_summary(&self, survey: &LogSummary, from: i64) -> bool {
+    /// Whether everything that the summary names from this offset on is still there.
+    pub fn matches_summary(&self, summary: &LogSummary, from: i64) -> bool {
         let is_there =
             |was: &SealedSegment| self.segments.iter().any(|is| is_same_segment(is, was));
-        let mut named = survey.segments.iter().filter(|s| s.base_offset >= from);
-        survey.lineage == self.lineage && named.all(is_there)
+        let mut named = summary.segments.iter().filter(|s| s.base_offset >= from);
+        summary.lineage == self.lineage && named.all(is_there)
     }
 }
 

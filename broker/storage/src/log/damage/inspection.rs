@@ -68,7 +68,8 @@ impl Log {
         let segment = &self.segments[index];
         let is_closed = index + 1 < self.segments.len();
         // A batch that is staged is not in the file yet.
-        let end_offset = if is_closed { self.end_of_segment(index) } else { self.room.written_end };
+        let end_offset =
+            if is_closed { self.end_of_segment(index) } else { self.free_space.written_end };
         let offsets = segment.base_offset..end_offset.max(segment.base_offset);
         Inspection {
             dir: self.dir.clone(),

@@ -529,7 +529,7 @@ impl Log {
         let rolled = self.roll(end_offset, now_ms);
         if self.segments.len() - 1 > index {
             self.log_end = end_offset;
-            self.room.written_end = end_offset;
+            self.free_space.written_end = end_offset;
             self.damage.replayed_from = self.damage.replayed_from.min(offsets.start);
             self.add_gap(index, offsets);
         }

@@ -114,6 +114,18 @@ struct Attempts {
     peers: VecDeque<Vec<BrokerId>>,
 }
 
+impl Attempts {
+    /// Plans to ask each replica alone, and then all of them together.
+    fn new(blueprint: &Blueprint, offsets: &Range<i64>, peers: &[BrokerId]) -> Self {
+        let alone = peers.iter().map(|peer| vec![*peer]);
+        Self {
+            blueprint: blueprint.clone(),
+            offsets: offsets.clone(),
+            peers: alone.chain([peers.to_vec()]).collect(),
+        }
+    }
+}
+
 pub struct Repair {
     target: Target,
     attempts: Option<Attempts>,
@@ -275,36 +287,15 @@ impl Log {
             damaged: holes.iter().map(visible).filter(|offsets| !offsets.is_empty()).collect(),
             is_prefix: prefix.is_some(),
         };
-        let earlier = self.segments.range(..replaced.start);
-        let blueprint = Blueprint {
-            dir: self.dir.clone(),
-            base_offset: (!replaced.is_empty()).then_some(start_offset),
-            pieces,
-            first_offset,
-            epochs: self.epochs.entries_for(&target.offsets).to_vec(),
-            index_interval_bytes: self.config.index_interval_bytes,
-            earlier_segments: earlier.map(|segment| segment.base_offset).collect(),
-            aborted: self.trusted_aborted(replaced),
-        };
+        let blueprint = self.blueprint_for(&target, replaced, pieces);
 
         let is_compacted_here =
             shows_compaction || self.cleaned_to.is_some_and(|to| first_hole < to);
-        let widening = if !self.config.compact || target.is_prefix || self.segments.len() == 1 {
-            Widening::Never
-        } else if is_compacted_here {
-            Widening::IfPeerHasRecords
-        } else {
-            Widening::IfPeerHasCompacted
+        let widening = self.choose_widening(&target, is_compacted_here);
+        let attempts = match &prefix {
+            Some(offsets) if peers.len() > 1 => Some(Attempts::new(&blueprint, offsets, peers)),
+            _ => None,
         };
-
-        let attempts = prefix.clone().filter(|_| peers.len() > 1).map(|offsets| {
-            let alone = peers.iter().map(|peer| vec![*peer]);
-            Attempts {
-                blueprint: blueprint.clone(),
-                offsets,
-                peers: alone.chain([peers.to_vec()]).collect(),
-            }
-        });
 
         let mut repair = Repair {
             attempts,
@@ -326,6 +317,37 @@ impl Log {
         };
         repair.begin_next_attempt();
         Ok(repair)
+    }
+
+    /// Describes the new segment that takes the place of the segments with the indexes `replaced`.
+    fn blueprint_for(
+        &mut self,
+        target: &Target,
+        replaced: Range<usize>,
+        pieces: VecDeque<Piece>,
+    ) -> Blueprint {
+        let earlier = self.segments.range(..replaced.start);
+        Blueprint {
+            dir: self.dir.clone(),
+            base_offset: (!replaced.is_empty()).then_some(target.offsets.start),
+            pieces,
+            first_offset: self.first_offset(),
+            epochs: self.epochs.entries_for(&target.offsets).to_vec(),
+            index_interval_bytes: self.config.index_interval_bytes,
+            earlier_segments: earlier.map(|segment| segment.base_offset).collect(),
+            aborted: self.trusted_aborted(replaced),
+        }
+    }
+
+    /// Decides when this repair has to give way to a repair of the log's whole compacted part.
+    fn choose_widening(&self, target: &Target, is_compacted_here: bool) -> Widening {
+        if !self.config.compact || target.is_prefix || self.segments.len() == 1 {
+            Widening::Never
+        } else if is_compacted_here {
+            Widening::IfPeerHasRecords
+        } else {
+            Widening::IfPeerHasCompacted
+        }
     }
 
     fn successors_of(&mut self, holes: &[DamagedRange]) -> Vec<Successor> {

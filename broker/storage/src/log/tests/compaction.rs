@@ -24,7 +24,7 @@ fn compacted() -> LogConfig {
 }
 
 /// Buffers with room for `keys` keys.
-fn means(keys: usize) -> CleanerBuffers {
+fn buffers(keys: usize) -> CleanerBuffers {
     CleanerBuffers {
         map: 24 * (keys + 2) * 2,
         load_factor: 0.5,
@@ -35,7 +35,7 @@ fn means(keys: usize) -> CleanerBuffers {
 
 struct Here<'a> {
     log: &'a mut Log,
-    survey: LogSummary,
+    summary: LogSummary,
 }
 
 impl CleanerHost for Here<'_> {
@@ -44,7 +44,7 @@ impl CleanerHost for Here<'_> {
     }
 
     fn hand_over(&mut self, cleaned: CleanedSegment) -> Result<(), CleanError> {
-        match self.log.install_cleaned(&self.survey, cleaned) {
+        match self.log.install_cleaned(&self.summary, cleaned) {
             Ok(true) => Ok(()),
             _ => Err(CleanError::GivenUp),
         }
@@ -52,20 +52,20 @@ impl CleanerHost for Here<'_> {
 }
 
 fn job(log: &Log, now_ms: i64) -> Job {
-    let (survey, clock) = (log.summary(), AgeClock::trusted(now_ms));
+    let (summary, clock) = (log.summary(), AgeClock::trusted(now_ms));
     Job {
-        dirt: DirtyRange::from_summary(&survey, &clock, &mut FromFiles(&survey)).unwrap(),
-        survey,
+        dirty: DirtyRange::from_summary(&summary, &clock, &mut FromFiles(&summary)).unwrap(),
+        summary,
         producers: log.last_of_producers(),
         clock,
     }
 }
 
-fn compact(log: &mut Log, means: CleanerBuffers, now_ms: i64) -> Result<Stats, CleanError> {
+fn compact(log: &mut Log, buffers: CleanerBuffers, now_ms: i64) -> Result<Stats, CleanError> {
     let job = job(log, now_ms);
-    let survey = job.survey.clone();
-    let (end, stats) = job.run(means, &mut Here { log, survey })?;
-    log.record_cleaned(&job.survey, end);
+    let summary = job.summary.clone();
+    let (end, stats) = job.run(buffers, &mut Here { log, summary })?;
+    log.record_cleaned(&job.summary, end);
     Ok(stats)
 }
 
@@ -220,7 +220,7 @@ impl World {
             Op::Wait => self.wait(),
             Op::Compact(keys, crash_at) => {
                 crash::at_rename(*crash_at);
-                let done = compact(&mut self.log, means(*keys), self.now);
+                let done = compact(&mut self.log, buffers(*keys), self.now);
                 let crashed = crash::at_rename(None);
                 match done {
                     Ok(_) => self.check_compacted(),
@@ -456,10 +456,10 @@ fn many_segments_become_one() {
     let before = (log.size(), log.segment_count());
     assert!(before.1 > 10);
     let end = log.summary().active;
-    compact(&mut log, means(100), NOW).unwrap();
+    compact(&mut log, buffers(100), NOW).unwrap();
     // the new ones are small, and fit together the next time
     log.set_cleaned_to(None);
-    let stats = compact(&mut log, means(100), NOW).unwrap();
+    let stats = compact(&mut log, buffers(100), NOW).unwrap();
     assert_eq!((stats.records.read, stats.records.kept), (10, 10));
     assert_eq!(log.first_dirty(), end);
     assert!(log.segment_count() < 4);
@@ -487,7 +487,7 @@ fn times_are_found_though_the_newest_record_has_gone() {
     for n in 0..100 {
         put(&mut log, 50, Some(&[n; 50]), NOW + 10);
     }
-    compact(&mut log, means(100), NOW).unwrap();
+    compact(&mut log, buffers(100), NOW).unwrap();
     let mut scratch = Vec::new();
     let found = log.offset_for_timestamp(NOW + 5, &mut scratch, Disk::Wait);
     let found = found.unwrap().unwrap();
@@ -512,7 +512,7 @@ fn tombstones_go_when_their_time_is_over() {
     for (now, left) in [(0, 1), (RETENTION - 1, 1), (RETENTION, 0)] {
         // dirty again
         log.set_cleaned_to(None);
-        compact(&mut log, means(100), NOW + now).unwrap();
+        compact(&mut log, buffers(100), NOW + now).unwrap();
         assert_eq!(has(&mut log, 3), vec![false; left], "{now}");
         assert_eq!(has(&mut log, 4), [true]);
     }
@@ -526,18 +526,18 @@ fn jump_of_the_clock_expires_no_tombstone_and_no_compaction_lag() {
     while log.summary().active <= tombstone {
         put(&mut log, 200, Some(&[0; 100]), NOW);
     }
-    compact(&mut log, means(100), NOW).unwrap();
+    compact(&mut log, buffers(100), NOW).unwrap();
     log.set_cleaned_to(None);
     let mut guard = broker_common::clock::ClockGuard::default();
     guard.observe(0, NOW);
     guard.observe(0, 2 * NOW);
     let job = Job { clock: guard.age_clock(0, 2 * NOW), ..job(&log, NOW) };
-    let mut survey = job.survey.clone();
-    job.run(means(100), &mut Here { log: &mut log, survey: survey.clone() }).unwrap();
+    let mut summary = job.summary.clone();
+    job.run(buffers(100), &mut Here { log: &mut log, summary: summary.clone() }).unwrap();
     assert!(committed(&mut log).iter().any(|row| row.1 == Some(vec![3])));
-    survey.config.min_compaction_lag_ms = NOW / 2;
-    let dirt = DirtyRange::from_summary(&survey, &job.clock, &mut FromFiles(&survey)).unwrap();
-    assert_eq!(dirt.bytes, 0);
+    summary.config.min_compaction_lag_ms = NOW / 2;
+    let dirty = DirtyRange::from_summary(&summary, &job.clock, &mut FromFiles(&summary)).unwrap();
+    assert_eq!(dirty.bytes, 0);
 }
 
 #[test]
@@ -554,15 +554,15 @@ fn a_log_that_was_cut_or_deleted_meanwhile_takes_nothing() {
             _ => log = fresh(compacted()).1,
         }
         let before = committed(&mut log);
-        let survey = job.survey.clone();
-        let here = &mut Here { log: &mut log, survey };
-        job.run(means(100), here).unwrap_err();
+        let summary = job.summary.clone();
+        let here = &mut Here { log: &mut log, summary };
+        job.run(buffers(100), here).unwrap_err();
         remove_unfinished(dir.path());
         assert_eq!(committed(&mut log), before, "{what}");
         if what < 2 {
             let names = file::list(dir.path(), false).unwrap();
             assert!(!names.iter().any(|name| name.ends_with(".cleaned")));
-            compact(&mut log, means(100), NOW).unwrap();
+            compact(&mut log, buffers(100), NOW).unwrap();
         }
     }
 }
@@ -573,7 +573,7 @@ fn a_log_with_more_keys_than_there_is_room_for_is_compacted_in_rounds() {
     let mut rounds = 0;
     while log.first_dirty() < log.summary().active {
         let before = log.first_dirty();
-        compact(&mut log, means(5), NOW).unwrap();
+        compact(&mut log, buffers(5), NOW).unwrap();
         assert!(log.first_dirty() > before);
         rounds += 1;
     }
@@ -592,7 +592,7 @@ fn damaged_batch_is_reported_and_kept() {
     bytes[300] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
     let before = log.segment_count();
-    let why = compact(&mut log, means(100), NOW).unwrap_err().to_string();
+    let why = compact(&mut log, buffers(100), NOW).unwrap_err().to_string();
     assert!(why.starts_with("segment 0, byte "), "{why}");
     assert_eq!(std::fs::read(&path).unwrap(), bytes);
     assert_eq!(log.segment_count(), before);
@@ -619,7 +619,7 @@ fn idempotent_producer_continues_after_a_start_without_snapshots() {
     for n in 0..100 {
         put(&mut log, b'k', Some(&[n; 50]), NOW);
     }
-    compact(&mut log, means(100), NOW).unwrap();
+    compact(&mut log, buffers(100), NOW).unwrap();
     assert!(committed(&mut log).iter().all(|row| row.0 >= 3));
     for name in file::list(dir.path(), false).unwrap() {
         if name.ends_with(".snapshot") {

@@ -42,6 +42,10 @@ impl Growth {
     fn new(bytes: u64, span_ms: i64, config: &LogConfig, min_age_ms: Option<i64>) -> Self {
         let bytes = bytes as f64;
         let bytes_per_ms = bytes / span_ms.max(MIN_SPAN_MS) as f64;
+        if !config.delete {
+            return Self { bytes, bytes_per_ms, max_bytes: f64::INFINITY };
+        }
+
         let written_in = |ms: i64| bytes_per_ms * ms as f64;
         let segment = written_in(config.segment_ms).min(config.segment_bytes as f64);
         let limits = [
@@ -49,8 +53,8 @@ impl Growth {
             (config.retention_bytes >= 0).then_some(config.retention_bytes as f64 + segment),
             min_age_ms.map(written_in),
         ];
-        let limits = limits.into_iter().flatten().filter(|_| config.delete);
-        Self { bytes, bytes_per_ms, max_bytes: limits.fold(f64::INFINITY, f64::min) }
+        let max_bytes = limits.into_iter().flatten().fold(f64::INFINITY, f64::min);
+        Self { bytes, bytes_per_ms, max_bytes }
     }
 }
 
@@ -65,7 +69,11 @@ fn time_until_full(logs: &[Growth], spare: f64) -> Option<u64> {
     let mut high = MAX_FORECAST_MS;
     while low < high {
         let middle = (low + high) / 2;
-        (low, high) = if is_full(middle) { (low, middle) } else { (middle + 1, high) };
+        if is_full(middle) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
     }
     (low < MAX_FORECAST_MS).then_some(low)
 }

@@ -158,13 +158,45 @@ fn run_pass(
     watched: &mut HashMap<PathBuf, WatchedDir>,
 ) -> Option<u64> {
     let rules = limiter.rules.load_full();
-    let (dirs, min_free) = limiter.disks().filter(|_| rules.is_on())?;
-    let all = shards.survey(|hosted| {
-        (hosted.log.dir().to_owned(), (hosted.name.clone(), hosted.usage(now_ms())))
+    let (dirs, min_free) = limiter.disks()?;
+    if !rules.is_on() {
+        return None;
+    }
+
+    let logs = shards.survey(|hosted| SurveyedLog {
+        folder: hosted.log.dir().to_owned(),
+        name: hosted.name.clone(),
+        usage: hosted.usage(now_ms()),
     });
+    let pass = Pass { shards, dirs: &dirs, rules: &rules, min_free, logs };
+
     let limit_dir = |dir: &Path| {
         let volume = Volume::read(dir).ok()?;
-        let watched = watched.entry(dir.to_owned()).or_default();
+        pass.limit_dir(dir, &volume, watched.entry(dir.to_owned()).or_default())
+    };
+    dirs.usable().filter_map(limit_dir).min()
+}
+
+struct SurveyedLog {
+    folder: PathBuf,
+    name: TopicPartition,
+    usage: plan::LogUsage,
+}
+
+/// The inputs that all directories share in one pass.
+struct Pass<'a> {
+    shards: &'a Shards,
+    dirs: &'a Dirs,
+    rules: &'a DiskLimit,
+    /// `log.dir.min.free.bytes`
+    min_free: Option<u64>,
+    logs: Vec<SurveyedLog>,
+}
+
+impl Pass<'_> {
+    /// Applies the limit to one directory. Returns the appended bytes after which it needs the next pass.
+    fn limit_dir(&self, dir: &Path, volume: &Volume, watched: &mut WatchedDir) -> Option<u64> {
+        let Self { shards, dirs, rules, min_free, .. } = *self;
         let now = Instant::now();
         let Some(limit) = rules.size.bytes_of(volume.total_bytes) else {
             if watched.warned_at.replace(now).is_none() {
@@ -176,10 +208,13 @@ fn run_pass(
             return None;
         };
 
-        watched.announce(dir, limit, &rules);
-        let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
-        let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
+        watched.announce(dir, limit, rules);
+        let here = self.logs.iter().filter(|log| log.folder.parent() == Some(dir));
+        let (names, logs): (Vec<_>, Vec<_>) =
+            here.map(|log| (log.name.clone(), log.usage.clone())).unzip();
         let used: u64 = logs.iter().map(|log| log.bytes).sum();
+
+        // On a disk that is close to full, the files that are deleted already must not wait for their delay.
         let headroom = MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART);
         let reserve = volume.min_free_bytes(min_free) + headroom;
         if volume.free_bytes < reserve + headroom {
@@ -191,6 +226,7 @@ fn run_pass(
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
         let allowed = budget.allowed(&logs);
         let (actions, left) = plan::plan(budget, &logs);
+
         let bound =
             if allowed == budget.room { "the disk has room for" } else { "log.dir.limit allows" };
         let cause = format!(
@@ -200,6 +236,8 @@ fn run_pass(
             format_size(allowed)
         );
         let deleted = apply(shards, names.into_iter().zip(actions), &cause);
+
+        // A second reading shows how much of the deleted space the file system has yet to report as free.
         if deleted > 0 {
             let free = Volume::read(dir).map_or(volume.free_bytes, |after| after.free_bytes);
             watched.capacity.observe(Reading { used: used.saturating_sub(deleted), free }, now);
@@ -215,8 +253,7 @@ fn run_pass(
             history::record(history::Event::new(Kind::Disk, &sentence));
         }
         Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
-    };
-    dirs.usable().filter_map(limit_dir).min()
+    }
 }
 
 /// Returns the reasons why these logs still have `left` bytes after a pass.

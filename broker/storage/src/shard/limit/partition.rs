@@ -88,12 +88,18 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Option<EpochEnd> {
         let end = self.log.find_uncompared(epoch)?;
-        (!self.leader().ok()?.isr().committed().contains(&item.follower?.broker)).then_some(end)
+        let leader = self.leader().ok()?;
+        let is_in_isr = leader.isr().committed().contains(&item.follower?.broker);
+        if is_in_isr { None } else { Some(end) }
     }
 
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.
     pub(super) fn longer_replica(&self) -> Option<(BrokerId, i64)> {
-        let leader = self.leader().ok().filter(|_| self.log.is_shortened())?;
+        let leader = self.leader().ok()?;
+        if !self.log.is_shortened() {
+            return None;
+        }
+
         let start = self.log.log_start();
         let can_continue =
             |(id, _): &(BrokerId, i64)| !leader.followers_ending_before(start).contains(id);

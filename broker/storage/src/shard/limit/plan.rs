@@ -58,6 +58,18 @@ pub(super) struct Action {
     pub(super) should_roll: bool,
 }
 
+/// The priority of a segment for deletion. The fields are compared in their order, and the greatest rank is deleted first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// The segment was not written within [`FRESH_MS`].
+    is_settled: bool,
+    age_ms: i64,
+    log_bytes: u64,
+    log: Reverse<usize>,
+    /// The index of the segment among its log's candidates.
+    at: usize,
+}
+
 /// Without a guaranteed age the clock does not matter, even if it is behind the records.
 pub(super) fn is_old_enough(age_ms: i64, min_age_ms: i64) -> bool {
     min_age_ms == 0 || age_ms > min_age_ms
@@ -70,6 +82,8 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
         logs.iter().filter(|log| log.candidates.is_some()).map(|log| log.bytes).sum();
     let allowed = budget.allowed(logs);
     let room = allowed.saturating_sub(used - limited).max(limited);
+
+    // Only whole segments are deleted, so each log rolls at a fraction of its share of the space.
     let should_roll = |log: &LogUsage| {
         let share = log.bytes as f64 / limited.max(1) as f64;
         let segment_bytes = (share * room as f64) as u64 / SEGMENTS_PER_LOG;
@@ -84,20 +98,22 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
 
     let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
     let stable: u64 = (0..logs.len()).flat_map(candidates).map(|one| one.bytes).sum();
+    // The floor is the bytes that cannot be deleted, plus the part that the limited topics always keep.
     let floor = used - stable + budget.limit / KEPT_PART;
     let target = (allowed - allowed / SLACK_PART).max(floor);
 
-    // of equally old segments, that of the largest log is first
+    // The heap has the first remaining segment of each log, if that segment is old enough to be deleted.
     let entry = |log: usize, at: usize, log_bytes: u64| {
         let Candidate { age_ms, stored_ms, .. } = *candidates(log).get(at)?;
-        let rank = (stored_ms >= FRESH_MS, age_ms);
-        is_old_enough(stored_ms, budget.min_age_ms).then_some((rank, log_bytes, Reverse(log), at))
+        let rank =
+            Rank { is_settled: stored_ms >= FRESH_MS, age_ms, log_bytes, log: Reverse(log), at };
+        is_old_enough(stored_ms, budget.min_age_ms).then_some(rank)
     };
     let mut oldest: BinaryHeap<_> =
         (0..logs.len()).filter_map(|log| entry(log, 0, logs[log].bytes)).collect();
 
     while used > target {
-        let Some((_, log_bytes, Reverse(log), at)) = oldest.pop() else { break };
+        let Some(Rank { log_bytes, log: Reverse(log), at, .. }) = oldest.pop() else { break };
         let deleted = candidates(log)[at];
         // a large segment from before the limit waits for enough newer records, while the disk has room
         if used - deleted.bytes < floor && used <= budget.room {

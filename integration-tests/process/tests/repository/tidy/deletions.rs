@@ -100,12 +100,13 @@ fn has_premise(text: &str) -> bool {
 /// Returns the first line that removes, truncates or replaces a file.
 fn find_removal<'a>(path: &str, text: &'a str) -> Option<&'a str> {
     let mut code = text.lines().map(str::trim).filter(|line| !is_comment(line));
-    match path.ends_with(".rs") {
-        true => code.find(|line| RUST_CALLS.iter().any(|call| line.contains(call))),
-        false => code.find(|line| {
+    if path.ends_with(".rs") {
+        code.find(|line| RUST_CALLS.iter().any(|call| line.contains(call)))
+    } else {
+        code.find(|line| {
             let mut words = line.split([' ', '\'', '"', '(', ';']);
             words.any(|word| SHELL_WORDS.contains(&word))
-        }),
+        })
     }
 }
 
@@ -149,8 +150,8 @@ fn deletions_name_tests_that_exist() {
 
 #[test]
 fn code_that_removes_files_states_its_premise() {
-    let (mut complaints, mut unused) =
-        (Vec::new(), BTreeSet::from_iter(WITHOUT_USER_DATA.iter().copied()));
+    let mut complaints = Vec::new();
+    let mut unused = BTreeSet::from_iter(WITHOUT_USER_DATA.iter().copied());
     for (path, text) in shipped_files() {
         let Some(line) = find_removal(&path, &text) else { continue };
         if !unused.remove(path.as_str()) && !has_premise(&text) {

@@ -41,7 +41,7 @@ fn single_survivor_stays_at_each_place_of_a_batch() {
         append_keys(&mut log, &keys.map(Some), 3);
     }
     seal(&mut log);
-    let stats = compact(&mut log, means(100), NOW).unwrap();
+    let stats = compact(&mut log, buffers(100), NOW).unwrap();
     assert_eq!(offsets_below(&mut log, 15), [0, 7, 11, 14]);
     assert_eq!((stats.records.read as i64, stats.records.kept), (log.first_dirty(), 5));
 }
@@ -51,7 +51,7 @@ fn records_without_keys_are_counted_in_a_batch_without_survivors() {
     let (_dir, mut log) = fresh(compacted());
     append_keys(&mut log, &[None, None], 2);
     seal(&mut log);
-    assert_eq!(compact(&mut log, means(100), NOW).unwrap().without_key, 2);
+    assert_eq!(compact(&mut log, buffers(100), NOW).unwrap().without_key, 2);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn record_outside_the_offsets_of_its_batch_stays() {
     let (_dir, mut log) = fresh(compacted());
     append_keys(&mut log, &[Some("a"), Some("a")], 1);
     seal(&mut log);
-    compact(&mut log, means(100), NOW).unwrap();
+    compact(&mut log, buffers(100), NOW).unwrap();
     assert!(committed(&mut log).iter().any(|row| row.1 == Some(b"a".to_vec())));
 }
 
@@ -88,7 +88,7 @@ fn damage_between_the_passes_gets_no_new_checksum() {
     append_keys(&mut log, &[Some("a"), Some("a")], 2);
     seal(&mut log);
     let path = dir.path().join(segment::file_name(0, ".log"));
-    let error = job(&log, NOW).run(means(100), &mut Decay(Some(path))).unwrap_err();
+    let error = job(&log, NOW).run(buffers(100), &mut Decay(Some(path))).unwrap_err();
     assert!(matches!(error, CleanError::Damaged { segment: 0, position: 0, .. }), "{error}");
 }
 
@@ -106,12 +106,12 @@ fn batch_beyond_the_memory_stops_either_pass_and_loses_nothing() {
     for _ in 0..2 {
         seal(&mut log);
         let before = committed(&mut log);
-        let small = CleanerBuffers { decompressed: 500, ..means(100) };
+        let small = CleanerBuffers { decompressed: 500, ..buffers(100) };
         let error = compact(&mut log, small, NOW).unwrap_err();
         assert!(matches!(error, CleanError::TooLarge { segment: 0, limit: 500, .. }), "{error}");
         crate::log::remove_unfinished(dir.path());
         assert_eq!(committed(&mut log), before);
-        compact(&mut log, means(100), NOW).unwrap();
+        compact(&mut log, buffers(100), NOW).unwrap();
         assert_eq!(offsets_below(&mut log, 2), [1]);
     }
 }
@@ -129,7 +129,7 @@ fn batch_whose_keys_fit_only_in_part_loses_nothing() {
     }
     seal(&mut log);
     for room in [5000, 20_000] {
-        compact(&mut log, means(room), NOW).unwrap();
+        compact(&mut log, buffers(room), NOW).unwrap();
         assert_eq!(offsets_below(&mut log, 10_002), Vec::from_iter(2..10_002));
     }
 }

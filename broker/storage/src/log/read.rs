@@ -139,7 +139,7 @@ impl Log {
         }
     }
 
-    /// Returns the point at which another log diverges from this one, if it does. That log ends at `offset` with a record of `epoch`.
+    /// Returns where another log diverges from this one, if it does. That log ends at `offset` with a record of `epoch`.
     pub fn find_divergence(
         &self,
         epoch: LeaderEpoch,

@@ -111,8 +111,8 @@ fn remove_leftovers(dir: &Path, names: &[String]) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the segments that the `.swap` segments with these base offsets replace. If one of those is damaged, the old data
-/// files are kept as `.damaged`.
+/// Removes the segments that the `.swap` segments with these base offsets replace. If a `.swap` file is damaged, the old
+/// data files are kept as `.damaged`.
 fn remove_replaced_segments(dir: &Path, names: &[String], swap_bases: &[i64]) -> io::Result<()> {
     let (Some(first), Some(last)) = (swap_bases.iter().min(), swap_bases.iter().max()) else {
         return Ok(());

@@ -273,7 +273,7 @@ pub(super) fn run_control_loop(
         }
         control.expire_producers_if_due(now);
 
-        // A deletion is confirmed only after the checkpoints have dropped its log.
+        // The checkpoints are written before deletions are confirmed, because they know logs only by name.
         control.add_due_checkpoints(&mut work.checkpoints, now);
         if !work.checkpoints.is_empty() {
             control.checkpoint_all_dirs(&Vec::from_iter(work.checkpoints), now);

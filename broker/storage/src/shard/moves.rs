@@ -443,7 +443,7 @@ impl Shared {
         }
     }
 
-    /// Creates an empty copy that starts where the partition's log starts. Also returns the offset up to which that log is compacted.
+    /// Creates an empty copy at the start of the partition's log. Also returns the offset up to which that log is compacted.
     fn begin_copy(
         &self,
         id: u64,

@@ -146,7 +146,7 @@ impl Offsets {
 mod tests {
     use super::*;
 
-    fn staged(map: &mut OffsetMap, key: &[u8], offset: i64) -> bool {
+    fn put(map: &mut OffsetMap, key: &[u8], offset: i64) -> bool {
         map.stage(key, offset);
         map.insert_staged()
     }
@@ -157,11 +157,11 @@ mod tests {
         let key = |n: i64| n.to_be_bytes();
         for round in 0..2 {
             for n in 0..900 {
-                assert!(staged(&mut map, &key(n), round * 900 + n));
+                assert!(put(&mut map, &key(n), round * 900 + n));
             }
         }
-        assert!(!staged(&mut map, &key(900), 1800), "it has 900 keys at most");
-        assert!(staged(&mut map, &key(899), 1801), "a known key needs no room");
+        assert!(!put(&mut map, &key(900), 1800), "it has 900 keys at most");
+        assert!(put(&mut map, &key(899), 1801), "a known key needs no room");
         assert_eq!(map.get(&key(899)), Some(1801));
         assert!((0..899).all(|n| map.get(&key(n)) == Some(900 + n)));
         assert_eq!(map.get(&key(901)), None);
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn key_differs_from_its_prefixes() {
         let mut map = OffsetMap::new(1 << 20, 0.9, 20);
-        assert!((0..20).all(|n| staged(&mut map, &[0xff; 20][..n], n as i64)));
+        assert!((0..20).all(|n| put(&mut map, &[0xff; 20][..n], n as i64)));
         assert!((0..20).all(|n| map.get(&[0xff; 20][..n]) == Some(n as i64)));
     }
 
@@ -179,7 +179,7 @@ mod tests {
     fn few_offsets_take_little_memory() {
         let mut map = OffsetMap::new(1 << 30, 0.9, 10);
         assert!(map.slots.len() < 20);
-        assert!((0..10u8).all(|n| staged(&mut map, &[n], 0)));
+        assert!((0..10u8).all(|n| put(&mut map, &[n], 0)));
         assert_eq!(map.get(&[0]), Some(0));
     }
 

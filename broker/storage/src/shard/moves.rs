@@ -588,16 +588,9 @@ fn swap_on_shard(
 ) -> Result<Replaced, LogError> {
     let log = &mut hosted.log;
     log.check_usable()?;
-    if copy.log_end() < log.log_end() {
-        match log.read(copy.log_end(), COPY_CHUNK_BYTES, Isolation::LogEnd, true, Disk::Never) {
-            Ok(plan) => apply_to_copy(&mut copy, &plan, &read_planned(&plan)?)?,
-            Err(_) => return Ok(Replaced::NotYet(copy)),
-        };
-        copy.flush(now_ms())?;
-    }
 
     // Premise: the copy has every record of the log on its disk, so the log's folder can be removed.
-    if copy.log_end() != log.log_end() || has_diverged(log, &copy)? {
+    if !complete_copy(log, &mut copy)? {
         return Ok(Replaced::NotYet(copy));
     }
 
@@ -610,12 +603,64 @@ fn swap_on_shard(
     Ok(Replaced::Done(Box::new(old)))
 }
 
-/// Whether a log that ends where its copy does was cut and written again meanwhile.
+/// Appends the log's last records to the copy. Returns whether the two are then equal.
+fn complete_copy(log: &mut Log, copy: &mut Log) -> Result<bool, LogError> {
+    let is_in_range = (log.log_start()..=log.log_end()).contains(&copy.log_end());
+    // The epochs are compared first. Records of a later epoch would hide that the copy has truncated ones.
+    if !is_in_range || has_diverged(log, copy)? {
+        return Ok(false);
+    }
+
+    if copy.log_end() < log.log_end() {
+        let read = log.read(copy.log_end(), COPY_CHUNK_BYTES, Isolation::LogEnd, true, Disk::Never);
+        let Ok(plan) = read else {
+            return Ok(false);
+        };
+        apply_to_copy(copy, &plan, &read_planned(&plan)?)?;
+        copy.flush(now_ms())?;
+    }
+    Ok(copy.log_end() == log.log_end())
+}
+
+/// Whether the log was truncated below the end of its copy.
 fn has_diverged(log: &Log, copy: &Log) -> Result<bool, LogError> {
     match copy.latest_epoch() {
         Some(epoch) if copy.log_start() < copy.log_end() => {
             Ok(log.find_divergence(epoch, copy.log_end())?.is_some())
         }
         _ => Ok(false),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::records::{BatchBuilder, BatchOptions, set_leader_epoch};
+
+    use super::*;
+
+    /// Returns a log with one record for each of these leader epochs.
+    fn log_with(dir: &Path, epochs: &[i32]) -> Log {
+        let options = empty_log_options(&TopicPartition::new("t", 0), LogConfig::default());
+        let mut log = Log::load(dir, options).unwrap();
+        for (base_offset, epoch) in (0..).zip(epochs) {
+            let mut builder = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
+            builder.append(1, None, Some(b"value"), std::iter::empty());
+            let mut bytes = builder.build().unwrap();
+            set_leader_epoch(&mut bytes, *epoch);
+            log.append_as_follower(&bytes.into(), 1).unwrap();
+        }
+        log
+    }
+
+    #[test]
+    fn copy_with_truncated_records_does_not_replace_its_log() {
+        for (epochs, is_equal) in [(&[1, 1][..], true), (&[1, 2], false), (&[1, 2, 2], false)] {
+            let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let mut log = log_with(dirs[0].path(), epochs);
+            let mut copy = log_with(dirs[1].path(), &[1, 1]);
+
+            assert_eq!(complete_copy(&mut log, &mut copy).unwrap(), is_equal, "{epochs:?}");
+            assert_eq!(copy.log_end(), 2);
+        }
     }
 }

@@ -144,11 +144,12 @@ impl Expiry {
             return Ok(());
         }
 
-        let max_bytes = match self.limits.max_bytes {
-            Some(0) => u64::MAX,
+        let limit = match self.limits.max_bytes {
             Some(bytes) => bytes,
             None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
         };
+        // Zero means no limit, also if it stems from a file system that reports no size.
+        let max_bytes = if limit == 0 { u64::MAX } else { limit };
         let chosen = choose(candidates, self.limits.max_age_ms, max_bytes, is_full);
         chosen.iter().try_for_each(|(one, why)| remove(one, why))
     }

@@ -15,9 +15,9 @@ pub(super) struct OffsetMap {
     slots: Vec<Slot>,
     secret: RandomState,
     count: usize,
-    most: usize,
+    max_count: usize,
     /// keys that wait for their places
-    put: Vec<(Hash, i64)>,
+    staged: Vec<(Hash, i64)>,
 }
 
 impl OffsetMap {
@@ -32,8 +32,8 @@ impl OffsetMap {
             slots: vec![[0; 3]; slots],
             secret: RandomState::new(),
             count: 0,
-            most: ((slots as f64 * share) as usize).clamp(1, slots - 1),
-            put: Vec::new(),
+            max_count: ((slots as f64 * share) as usize).clamp(1, slots - 1),
+            staged: Vec::new(),
         }
     }
 
@@ -66,21 +66,20 @@ impl OffsetMap {
     /// Notes where a key is. It counts from the next `insert_staged` on.
     pub(super) fn stage(&mut self, key: &[u8], offset: i64) {
         let hash = self.hash(key);
-        self.put.push((hash, offset));
+        self.staged.push((hash, offset));
     }
 
-    /// Gives the keys that were put their places. All at once, since each has to wait for the memory, and they can wait
-    /// together. False where there is no room for all of them.
+    /// Inserts the staged keys together, so that their cache misses overlap. Returns false if they do not all fit.
     pub(super) fn insert_staged(&mut self) -> bool {
-        let mut put = std::mem::take(&mut self.put);
+        let mut staged = std::mem::take(&mut self.staged);
         // No branch depends on these loads, so the processor fetches many places into its cache at the same time.
-        let places = put.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
+        let places = staged.iter().map(|(hash, _)| &self.slots[self.first_place(*hash)]);
         std::hint::black_box(places.fold(0, |sum, slot| sum ^ slot[0] ^ slot[2]));
 
-        let have_room = put.drain(..).all(|([one, two], offset)| {
+        let have_room = staged.drain(..).all(|([one, two], offset)| {
             let at = self.find([one, two]);
             if self.slots[at][2] == 0 {
-                if self.count == self.most {
+                if self.count == self.max_count {
                     return false;
                 }
                 self.count += 1;
@@ -88,7 +87,7 @@ impl OffsetMap {
             self.slots[at] = [one, two, offset as u64 + 1];
             true
         });
-        self.put = put;
+        self.staged = staged;
         have_room
     }
 

@@ -11,7 +11,7 @@ use proto_status::history::{Entry, Event, Kind, Partitions};
 
 use super::LeaderAndIsr;
 use super::context::Partition;
-use super::election::NO_LEADER;
+use super::leader_choice::NO_LEADER;
 use super::machine::Controller;
 
 /// Reason why a broker's replica can neither lead nor be in sync.

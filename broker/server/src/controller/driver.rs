@@ -18,10 +18,10 @@ use proto_runtime::join_bounded::try_join_bounded;
 use proto_status::history;
 use tracing::{info, warn};
 
+use super::fenced_writer::Writer;
 use super::machine::Rules;
 use super::request::{ControllerMetrics, IsrAnswer, ShutdownAnswer};
 use super::transport::BrokerTransport;
-use super::writer::Writer;
 use super::znodes::{
     load, read_brokers, read_preferred, read_reassignments, read_states, read_topic, read_topics,
 };

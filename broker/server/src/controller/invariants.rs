@@ -6,8 +6,8 @@ use broker_storage::mutants::{self, Mutant};
 
 use super::LeaderAndIsr;
 use super::context::Partition;
-use super::election::{NO_LEADER, RECOVERING};
 use super::event::Write;
+use super::leader_choice::{NO_LEADER, RECOVERING};
 use super::machine::Controller;
 use crate::coordinator::MAX_CHECKED_ITEMS;
 

@@ -8,8 +8,8 @@ use tracing::info;
 
 use super::LeaderAndIsr;
 use super::context::Leadership;
-use super::election::RECOVERING;
 use super::event::{Effect, SubmittedIsrChange, Write};
+use super::leader_choice::RECOVERING;
 use super::machine::Controller;
 
 /// Whether a proposal is refused before anything is written.

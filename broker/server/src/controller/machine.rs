@@ -16,10 +16,10 @@ use super::batch::{Batch, Sender};
 use super::changes::{Changes, DeletionStep};
 use super::context::{ClusterState, Leadership, Partition};
 use super::deletion::Deletions;
-use super::election::{self, NO_LEADER, RECOVERING};
-use super::elections::{Election, to_topic_partitions};
 use super::event::{Effect, Event, Loaded, Write, WriteResult};
+use super::leader_choice::{self, NO_LEADER, RECOVERING};
 use super::reassignment::PendingPlan;
+use super::requested_elections::{Election, to_topic_partitions};
 use super::{Assignment, LeaderAndIsr, TopicAssignment};
 
 /// Gives a topic of this name and assignment an id. The last argument says whether the topic has logs already.
@@ -317,7 +317,7 @@ impl Controller {
         let write = match &partition.leadership {
             None => {
                 let live = |id| self.context.is_online(id, partition);
-                let first = election::initial_leader_and_isr(
+                let first = leader_choice::initial_leader_and_isr(
                     &partition.assignment.replicas,
                     self.rules.epoch,
                     live,
@@ -422,16 +422,18 @@ impl Controller {
             // a leader that no replica in sync can succeed may still serve its clients
             let stays = self.context.replaced.contains(&state.leader)
                 && !mutants::is_active(Mutant::DropLeaderEarly);
-            return election::elect_for_offline(replicas, state, live, unclean).or_else(|| {
-                // every ISR member had all committed records: the first one that returns may lead (Java keeps one)
-                (state.leader != NO_LEADER && !stays).then(|| (NO_LEADER, state.isr.clone()))
-            });
+            return leader_choice::elect_for_offline(replicas, state, live, unclean).or_else(
+                || {
+                    // every ISR member had all committed records: the first one that returns may lead (Java keeps one)
+                    (state.leader != NO_LEADER && !stays).then(|| (NO_LEADER, state.isr.clone()))
+                },
+            );
         }
 
         let leaves = !replicas.contains(&state.leader);
         // The leader is reachable, but shuts down or has lost its replica in a reassignment.
         if !live(state.leader) && (leaves || replicas.len() > 1) {
-            let moved = election::elect_for_shutdown(replicas, state, live);
+            let moved = leader_choice::elect_for_shutdown(replicas, state, live);
             // one that has no replica any more leads on until another one is in sync
             if moved.is_some() || leaves {
                 return moved;

@@ -26,12 +26,11 @@
 //! | files | content |
 //! | --- | --- |
 //! | `context`, `event`, `request` | the state, the events and effects, and requests to the controller |
-//! | `machine`, `brokers`, `isr`, `elections`, `deletion`, `reassignment` | the handling of events |
-//! | `election`, `batch`, `changes` | the choice of a leader, the requests of one event, the causes for the history |
+//! | `machine`, `brokers`, `isr`, `requested_elections`, `deletion`, `reassignment` | the handling of events |
+//! | `leader_choice`, `batch`, `changes` | the choice of a leader, the requests of one event, the causes for the history |
 //! | `invariants` | the checks of debug builds |
-//! | `driver`, `znodes`, `writes`, `writer` | effects, and reads and writes in ZooKeeper |
+//! | `driver`, `znodes`, `multi_ops`, `fenced_writer` | effects, and reads and writes in ZooKeeper |
 //! | `transport`, `channel`, `remote` | requests to all brokers, to one, and to one on another machine |
-//! | `log_election`, `full_disk`, `own_writes` | a broker changes states itself because of its logs, under any controller |
 //!
 //! # Differences from Apache's controller
 //!
@@ -51,24 +50,21 @@ pub(crate) mod channel;
 mod context;
 mod deletion;
 pub mod driver;
-mod election;
-mod elections;
 mod event;
-pub mod full_disk;
+mod fenced_writer;
 mod invariants;
 mod isr;
-pub mod log_election;
+pub(crate) mod leader_choice;
 mod machine;
-mod own_writes;
+pub(crate) mod multi_ops;
 mod reassignment;
 mod remote;
 pub(crate) mod request;
+mod requested_elections;
 #[cfg(test)]
 mod tests;
 mod transport;
-mod writer;
-mod writes;
-mod znodes;
+pub(crate) mod znodes;
 
 use broker_common::ids::BrokerId;
 use broker_common::zk::json;
@@ -76,12 +72,12 @@ use broker_common::zk::json;
 pub(crate) use changes::lost_broker;
 pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
-pub use elections::Election;
 pub use event::{
     ControlRequest, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write, WriteResult,
 };
 pub use machine::{Controller, Rules};
 pub use proto::kafka::Refusal;
+pub use requested_elections::Election;
 pub use transport::BrokerTransport;
 
 // The values of znodes, with typed ids. `znodes.rs` converts them when it reads.

@@ -91,7 +91,7 @@ pub(super) fn decode_state(data: &[u8]) -> Result<LeaderAndIsr, json::JsonError>
     json::LeaderAndIsr::decode(data).map(json::LeaderAndIsr::into_typed)
 }
 
-pub(super) async fn read_states(
+pub(crate) async fn read_states(
     client: &ZkClient,
     partitions: Vec<(String, i32)>,
 ) -> Result<Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>, Error> {

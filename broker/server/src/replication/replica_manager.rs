@@ -532,7 +532,7 @@ pub struct TakenRole {
     /// The partition was led here before, without a break if it is led on.
     pub has_led: bool,
     /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
-    /// leading would erase that sign of an older ZooKeeper. `controller/log_election` raises the epoch.
+    /// leading would erase that sign of an older ZooKeeper. `log_recovery` raises the epoch.
     pub is_withheld: bool,
 }
 

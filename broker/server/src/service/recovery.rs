@@ -17,8 +17,8 @@ use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::warn;
 
 use super::Broker;
-use crate::controller::log_election::LogSummary;
-use crate::controller::log_election::decisions::{self, Decision, DecisionError};
+use crate::log_recovery::LogSummary;
+use crate::log_recovery::decisions::{self, Decision, DecisionError};
 use crate::replication::recovery::{Assigned, FolderError};
 
 /// Time for the controller to send a topic's new id to this broker.

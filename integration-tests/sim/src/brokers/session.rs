@@ -10,10 +10,10 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use broker::controller::driver::{ActiveController, ControlLoss};
-use broker::controller::log_election::{LocalLog, LogElections, Outcome, Settings};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
 };
+use broker::log_recovery::{LocalLog, LogElections, Outcome, Settings};
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};

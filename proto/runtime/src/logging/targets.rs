@@ -4,7 +4,11 @@
 use std::borrow::Cow;
 
 /// The beginning of a module's path, and its published name. The first match applies.
-const PUBLISHED: [(&str, &str); 15] = [
+const PUBLISHED: [(&str, &str); 19] = [
+    ("broker::controller::fenced_writer", "broker::controller::writer"),
+    ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
+    ("broker::log_recovery::startup", "broker::controller::log_election::driver"),
+    ("broker::log_recovery", "broker::controller::log_election"),
     ("broker_storage", "broker"),
     ("kafka_tools::shared", "kafka_tools"),
     ("proto_client", "service_common"),
@@ -39,6 +43,8 @@ mod tests {
     fn modules_keep_their_released_names() {
         for (target, name) in [
             ("broker_storage::log::load", "broker::log::load"),
+            ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
+            ("broker::log_recovery::notices", "broker::controller::log_election::notices"),
             ("broker::net", "broker::net"),
             ("proto_client::zk_client::task", "service_common::zk_client::task"),
             ("proto_runtime::net::port_holder", "service_common::port_holder"),

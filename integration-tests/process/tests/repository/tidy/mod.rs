@@ -251,7 +251,7 @@ const BROKER_STORAGE_LAYERS: [&str; 8] =
     ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 19] = [
+const BROKER_LAYERS: [&str; 20] = [
     "latch",
     "loggers",
     "start_error",
@@ -263,6 +263,7 @@ const BROKER_LAYERS: [&str; 19] = [
     "txn",
     "lease",
     "controller",
+    "log_recovery",
     "service",
     "membership",
     "handlers",

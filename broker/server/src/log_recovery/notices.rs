@@ -9,7 +9,7 @@ use proto_runtime::format::text::format_list;
 use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::{info, warn};
 
-use super::rules::News;
+use super::elect::News;
 
 /// Interval at which an unchanged wait is logged again.
 const REPEAT_INTERVAL_MS: u64 = 300_000;

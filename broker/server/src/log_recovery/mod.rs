@@ -27,15 +27,16 @@
 
 pub(crate) mod decisions;
 mod driver;
+mod elect;
+pub mod full_disk;
 mod image;
 mod local_logs;
 mod notices;
-mod rules;
-#[cfg(test)]
-mod tests;
+mod startup;
+mod writes;
 mod znodes;
 
-pub use driver::{LogElections, Outcome, Settings};
+pub use driver::{LogElections, Settings};
+pub use elect::LogSummary;
 pub use local_logs::{LocalLog, LocalLogs};
-pub use rules::LogSummary;
-pub(super) use rules::by_completeness;
+pub use startup::Outcome;

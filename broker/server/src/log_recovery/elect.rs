@@ -10,7 +10,7 @@ use broker_storage::mutants::{self, Mutant};
 use broker_storage::shard::{Partition, Role};
 
 use crate::controller::LeaderAndIsr;
-use crate::controller::election::NO_LEADER;
+use crate::controller::leader_choice::{NO_LEADER, ranking};
 
 /// An older ZooKeeper gives out leader epochs a second time, so the epoch continues this far above all that are known. Replicas
 /// that are away may have later epochs than this broker, and so may clients.
@@ -174,47 +174,6 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
     }
     debug_assert!(next.leader == NO_LEADER || next.reports.is_empty() || next == *now, "{next:?}");
     Step { state: next, news, has_jumped }
-}
-
-/// Orders replicas by their reports, the most complete log first. A replica without a report may have anything, so it comes
-/// before the logs that are older or empty. Those with a missing log are left out, and so are all while the partition is held.
-pub(in crate::controller) fn by_completeness(
-    replicas: &[BrokerId],
-    reports: &LogReports,
-) -> Vec<BrokerId> {
-    if reports.is_held {
-        return Vec::new();
-    }
-
-    let rank = ranking(replicas, reports);
-    let mut ordered: Vec<BrokerId> =
-        replicas.iter().copied().filter(|id| rank(*id).is_some()).collect();
-    ordered.sort_by_key(|id| std::cmp::Reverse(rank(*id)));
-    let is_recent = |id: &&BrokerId| {
-        matches!(reports.of(**id), Some(Report::Present(condition, position))
-            if condition < Condition::Older && position.end > 0)
-    };
-    let at = ordered.iter().take_while(is_recent).count();
-    ordered.splice(at..at, replicas.iter().copied().filter(|id| reports.of(*id).is_none()));
-    ordered
-}
-
-/// Returns the key by which reported logs are compared: the epoch, then the end. A log in an old format has records and no
-/// epochs, so only the ends count if there is one.
-fn ranking<'a>(
-    replicas: &[BrokerId],
-    reports: &'a LogReports,
-) -> impl Fn(BrokerId) -> Option<Position> + use<'a> {
-    let position = |id| match reports.of(id)? {
-        Report::Present(_, position) => Some(position),
-        Report::Missing { .. } => None,
-    };
-    let mut positions = replicas.iter().filter_map(|id| position(*id));
-    let has_epochs = positions.all(|one| one.end == 0 || one.epoch.known().is_some());
-    move |id| {
-        position(id)
-            .map(|one| if has_epochs { one } else { Position { end: one.end, ..Position::EMPTY } })
-    }
 }
 
 impl View<'_> {
@@ -479,3 +438,6 @@ impl View<'_> {
         awaited.iter().copied().find(is_heir).filter(|_| is_due)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,9 +13,9 @@ use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::pause::pause;
 
-use super::LeaderAndIsr;
-use super::event::Write;
-use super::writes::{ops_of, split_into_batches};
+use crate::controller::LeaderAndIsr;
+use crate::controller::Write;
+use crate::controller::multi_ops::{ops_of, split_into_batches};
 
 /// Between two checks whether the controller has read the notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

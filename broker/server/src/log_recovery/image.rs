@@ -7,7 +7,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::{ClusterImage, PartitionImage};
 
-use crate::controller::election::NO_LEADER;
+use crate::controller::leader_choice::NO_LEADER;
 
 /// The partitions of which broker `id` has one of several replicas.
 fn replicated(image: &ClusterImage, id: BrokerId) -> impl Iterator<Item = (&str, &PartitionImage)> {

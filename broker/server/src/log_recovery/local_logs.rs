@@ -7,7 +7,7 @@ use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
 use proto::kafka::Uuid;
 
-use super::rules::LogSummary;
+use super::elect::LogSummary;
 
 /// The log of a partition on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

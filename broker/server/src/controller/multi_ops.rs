@@ -18,7 +18,7 @@ const MAX_BYTES: usize = MAX_REQUEST_BYTES / 4;
 const OPERATION_OVERHEAD_BYTES: usize = 64;
 
 /// The operations of a write that is nothing but operations; none for those that have to read first.
-pub(super) fn ops_of(write: &Write) -> Vec<Op> {
+pub(crate) fn ops_of(write: &Write) -> Vec<Op> {
     match write {
         Write::CreateState(tp, state) => {
             let above = Op::Create {
@@ -52,7 +52,7 @@ pub(super) fn ops_of(write: &Write) -> Vec<Op> {
 }
 
 /// Writes of partition states, as many together as a multi may have.
-pub(super) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
+pub(crate) fn split_into_batches(writes: Vec<Write>) -> Vec<Vec<Write>> {
     let mut batches: Vec<Vec<Write>> = Vec::new();
     let mut ops = MAX_OPS;
     let mut bytes = 0;

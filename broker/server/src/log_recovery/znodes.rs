@@ -11,7 +11,7 @@ use bytes::Bytes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 
-use super::rules::Brokers;
+use super::elect::Brokers;
 
 /// The assignments of some topics.
 pub(super) type Topics = BTreeMap<String, TopicAssignment>;

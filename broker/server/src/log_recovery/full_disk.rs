@@ -17,10 +17,10 @@ use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, warn};
 
-use super::LeaderAndIsr;
-use super::event::Write;
-use super::own_writes::{request_assignments, write_each_state};
-use super::znodes::read_states;
+use super::writes::{request_assignments, write_each_state};
+use crate::controller::LeaderAndIsr;
+use crate::controller::Write;
+use crate::controller::znodes::read_states;
 
 /// Time for the controller's requests to arrive. An earlier offer would ask for them again.
 const DELIVERY_TIME: Duration = Duration::from_millis(250);
@@ -72,7 +72,7 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
     };
 
     let leader_epoch = now.leader_epoch.next();
-    // The last member may have lost power already. This replica then has more (`log_election`).
+    // The last member may have lost power already. This replica then has more (`elect.rs`).
     let has_log = !matches!(offer, Withdrawal::WithoutLog { .. });
     let before = (isr.len() == 1 && has_log).then(|| IsrBefore { leader_epoch, isr: vec![id] });
     Decision::Write(LeaderAndIsr { leader, leader_epoch, isr, before, ..now.clone() })

@@ -9,12 +9,12 @@ use broker_common::zk::paths;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 
-use super::rules::jump_epoch;
+use super::elect::jump_epoch;
+use super::writes::{request_assignments, write_each_state};
 use super::znodes::read_brokers;
 use crate::controller::LeaderAndIsr;
-use crate::controller::election::NO_LEADER;
-use crate::controller::event::Write;
-use crate::controller::own_writes::{request_assignments, write_each_state};
+use crate::controller::Write;
+use crate::controller::leader_choice::NO_LEADER;
 use crate::controller::znodes::read_states;
 
 /// Number of attempts to write a state. Each replica may report its log in between.

@@ -2,13 +2,13 @@
 //! kafka.controller.Election and PartitionLeaderElectionAlgorithms.
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
+use broker_common::zk::log_reports::{Condition, LogReports, Position, Report};
 use broker_storage::mutants::{self, Mutant};
 
 use super::LeaderAndIsr;
-use super::log_election::by_completeness;
 
 /// Leader of a partition that has none.
-pub(super) const NO_LEADER: BrokerId = BrokerId::NONE;
+pub(crate) const NO_LEADER: BrokerId = BrokerId::NONE;
 
 /// Of a leader that was elected outside the ISR, until it has recovered (LeaderRecoveryState).
 pub(super) const RECOVERING: i8 = 1;
@@ -34,7 +34,7 @@ pub(super) fn initial_leader_and_isr(
 
 /// A new leader for a partition whose leader is gone: the first assigned live replica in the ISR,
 /// or, where the topic allows losing data, the live one with the most complete log.
-pub(super) fn elect_for_offline(
+pub(crate) fn elect_for_offline(
     replicas: &[BrokerId],
     state: &LeaderAndIsr,
     live: impl Fn(BrokerId) -> bool,
@@ -50,6 +50,44 @@ pub(super) fn elect_for_offline(
     let candidates = unclean.then(|| by_completeness(replicas, &state.reports))?;
     let leader = candidates.into_iter().find(|id| live(*id))?;
     Some((leader, vec![leader]))
+}
+
+/// Orders replicas by their reports, the most complete log first. A replica without a report may have anything, so it comes
+/// before the logs that are older or empty. Those with a missing log are left out, and so are all while the partition is held.
+fn by_completeness(replicas: &[BrokerId], reports: &LogReports) -> Vec<BrokerId> {
+    if reports.is_held {
+        return Vec::new();
+    }
+
+    let rank = ranking(replicas, reports);
+    let mut ordered: Vec<BrokerId> =
+        replicas.iter().copied().filter(|id| rank(*id).is_some()).collect();
+    ordered.sort_by_key(|id| std::cmp::Reverse(rank(*id)));
+    let is_recent = |id: &&BrokerId| {
+        matches!(reports.of(**id), Some(Report::Present(condition, position))
+            if condition < Condition::Older && position.end > 0)
+    };
+    let at = ordered.iter().take_while(is_recent).count();
+    ordered.splice(at..at, replicas.iter().copied().filter(|id| reports.of(*id).is_none()));
+    ordered
+}
+
+/// Returns the key by which reported logs are compared: the epoch, then the end. A log in an old format has records and no
+/// epochs, so only the ends count if there is one.
+pub(crate) fn ranking<'a>(
+    replicas: &[BrokerId],
+    reports: &'a LogReports,
+) -> impl Fn(BrokerId) -> Option<Position> + use<'a> {
+    let position = |id| match reports.of(id)? {
+        Report::Present(_, position) => Some(position),
+        Report::Missing { .. } => None,
+    };
+    let mut positions = replicas.iter().filter_map(|id| position(*id));
+    let has_epochs = positions.all(|one| one.end == 0 || one.epoch.known().is_some());
+    move |id| {
+        position(id)
+            .map(|one| if has_epochs { one } else { Position { end: one.end, ..Position::EMPTY } })
+    }
 }
 
 /// The preferred replica, if it is live and in sync.

@@ -16,7 +16,7 @@ use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 
 use super::driver::ControlLoss;
-use super::writes::{MAX_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
+use super::multi_ops::{MAX_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
 use super::znodes::{decode_state, read_topic};
 use super::{LeaderAndIsr, Write, WriteResult};
 

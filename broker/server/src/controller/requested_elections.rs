@@ -8,8 +8,8 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::{ErrorCode, Refusal};
 
-use super::election;
 use super::event::Effect;
+use super::leader_choice;
 use super::machine::Controller;
 
 /// Which leader is wanted.
@@ -73,10 +73,10 @@ impl Controller {
 
         let live = |id| self.context.is_online(id, partition);
         let chosen = now.filter(|_| !partition.writing).and_then(|now| match kind {
-            Election::Preferred => election::elect_preferred(replicas, now, live),
+            Election::Preferred => leader_choice::elect_preferred(replicas, now, live),
             Election::Unclean => {
                 let unclean = !self.context.awaits_isr_member(&now.isr);
-                election::elect_for_offline(replicas, now, live, unclean)
+                leader_choice::elect_for_offline(replicas, now, live, unclean)
             }
         });
 

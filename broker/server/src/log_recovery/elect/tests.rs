@@ -5,9 +5,9 @@ use broker_common::zk::json::IsrBefore;
 use broker_common::zk::log_reports::Condition::{self, Older, Unsynced, Whole};
 use broker_common::zk::log_reports::{LogReports, Position, Report};
 
-use super::rules::{Brokers, LogSummary, News, OwnLog, View, Waited, step};
+use super::{Brokers, LogSummary, News, OwnLog, View, Waited, step};
 use crate::controller::LeaderAndIsr;
-use crate::controller::election::elect_for_offline;
+use crate::controller::leader_choice::elect_for_offline;
 
 const MISSING: OwnLog = OwnLog::Missing { run: 3 };
 

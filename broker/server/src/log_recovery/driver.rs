@@ -8,7 +8,7 @@ use std::time::Duration;
 use broker_common::ids::{BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::retry;
-use broker_common::zk::log_reports::{Condition, Position};
+use broker_common::zk::log_reports::Position;
 use broker_common::zk::paths;
 use broker_storage::shard::{Inventory, Mark};
 use proto::zk::ErrorCode;
@@ -16,10 +16,10 @@ use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{debug, warn};
 
-use super::elect::{self, Brokers, LogSummary, News, OwnLog, View, Waited};
+use super::elect::{self, Brokers, LogSummary, Outcome, Step, View, Waited};
 use super::image::{hash_roles, leaderless};
-use super::local_logs::{LocalLog, LocalLogs, look_at_folders};
-use super::notices::{self, ByNews, Notices};
+use super::local_logs::{LocalLog, LocalLogs, describe_logs};
+use super::notices::{self, ByOutcome, Notices};
 use super::writes::{request_assignments, write_each_state};
 use super::znodes::{Topics, read_brokers, read_record, read_topics, write_record};
 use crate::controller::LeaderAndIsr;
@@ -50,8 +50,7 @@ pub struct Settings {
 
 /// The findings of a start about a log that is not whole.
 #[derive(Debug)]
-pub(super) struct Doubt {
-    /// [`Mark::Begun`] also stands for a log that is still missing.
+pub(super) struct SuspectLog {
     pub(super) mark: Mark,
     /// See [`View::witnessed_isr`].
     pub(super) witnessed_isr: Vec<BrokerId>,
@@ -60,9 +59,10 @@ pub(super) struct Doubt {
 }
 
 /// One partition of this broker, as ZooKeeper and the disks have it.
-pub(super) struct Case {
+pub(super) struct Replica {
     pub(super) partition: TopicPartition,
-    pub(super) replicas: Vec<BrokerId>,
+    pub(super) assigned: Vec<BrokerId>,
+    /// See [`View::moving`].
     moving: Vec<BrokerId>,
     pub(super) state: LeaderAndIsr,
     version: PartitionEpoch,
@@ -72,16 +72,23 @@ pub(super) struct Case {
     may_be_former_topic: bool,
 }
 
+/// The last comparison of the disks with ZooKeeper.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct LastSurvey {
+    /// ZooKeeper's run number at that time.
+    pub(super) run: u64,
+    pub(super) at_ms: u64,
+}
+
 /// One broker's part in the elections by logs, for as long as its process runs.
 #[derive(Debug)]
 pub struct LogElections {
     pub(super) settings: Settings,
-    /// ZooKeeper's run number at the last survey, and the time of that survey.
-    pub(super) surveyed: Option<(u64, u64)>,
+    pub(super) last_survey: Option<LastSurvey>,
     /// See [`broker_storage::shard::Survey::may_be_ahead`].
     pub(super) may_be_ahead: bool,
     /// An entry stays until this broker is in the partition's ISR again.
-    pub(super) doubts: BTreeMap<TopicPartition, Doubt>,
+    pub(super) suspects: BTreeMap<TopicPartition, SuspectLog>,
     /// Since when this broker has seen each partition without a leader.
     leaderless_since_ms: BTreeMap<TopicPartition, u64>,
     notices: Notices,
@@ -91,9 +98,9 @@ impl LogElections {
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
-            surveyed: None,
+            last_survey: None,
             may_be_ahead: false,
-            doubts: BTreeMap::new(),
+            suspects: BTreeMap::new(),
             leaderless_since_ms: BTreeMap::new(),
             notices: Notices::default(),
         }
@@ -102,7 +109,7 @@ impl LogElections {
     /// Takes part in the elections while this broker is registered.
     pub async fn keep(&mut self, client: &ZkClient, logs: &impl LocalLogs) -> Infallible {
         let mut recorded_roles = None;
-        let mut run_due_ms = 0;
+        let mut run_due_ms: u64 = 0;
         loop {
             let mut wait = self.look(client, logs).await.unwrap_or_else(|error| {
                 // The session's owner logs its end.
@@ -115,13 +122,13 @@ impl LogElections {
             // A copy of the disks or of ZooKeeper from before a change of the roles must differ in its run number.
             let roles = hash_roles(&logs.image(), self.settings.id);
             if roles != recorded_roles {
-                match run_due_ms - logs.now_ms().min(run_due_ms) {
-                    0 => {
-                        self.advance_run(client, logs).await;
-                        recorded_roles = roles;
-                        run_due_ms = logs.now_ms() + RUN_INTERVAL_MS;
-                    }
-                    ms => wait = Some(wait.unwrap_or(Duration::MAX).min(Duration::from_millis(ms))),
+                let until_due = Duration::from_millis(run_due_ms.saturating_sub(logs.now_ms()));
+                if until_due.is_zero() {
+                    self.advance_run(client, logs).await;
+                    recorded_roles = roles;
+                    run_due_ms = logs.now_ms() + RUN_INTERVAL_MS;
+                } else {
+                    wait = Some(wait.map_or(until_due, |wait| wait.min(until_due)));
                 }
             }
 
@@ -137,15 +144,15 @@ impl LogElections {
         }
     }
 
-    /// Looks at the partitions that have no leader or a doubtful log. Returns the time until the next look, if one is needed.
+    /// Looks at the partitions that have no leader or a suspect log. Returns the time until the next look, if one is needed.
     async fn look(
         &mut self,
         client: &ZkClient,
         logs: &impl LocalLogs,
     ) -> Result<Option<Duration>, Error> {
-        let Settings { id, session_timeout_ms, timeout_ms, .. } = self.settings;
+        let Settings { id, session_timeout_ms, .. } = self.settings;
         let mut wanted = leaderless(&logs.image(), id);
-        wanted.extend(logs.withheld().into_iter().chain(self.doubts.keys().cloned()));
+        wanted.extend(logs.withheld().into_iter().chain(self.suspects.keys().cloned()));
         if wanted.is_empty() {
             self.leaderless_since_ms.clear();
             return Ok(None);
@@ -154,134 +161,148 @@ impl LogElections {
         let names: BTreeSet<String> =
             wanted.iter().map(|partition| partition.topic.to_string()).collect();
         let topics = read_topics(client, names.into_iter().collect()).await?;
-        let cases =
-            self.read_cases(client, logs, &topics, |partition| wanted.contains(partition)).await?;
+        let replicas = self
+            .read_replicas(client, logs, &topics, |partition| wanted.contains(partition))
+            .await?;
         let brokers = read_brokers(client).await?;
         if !brokers.registered.contains(&id) {
             return Ok(None);
         }
 
-        let (run, surveyed_ms) = self.surveyed.unwrap_or_default();
+        let LastSurvey { run, at_ms } = self.last_survey.unwrap_or_default();
         let now_ms = logs.now_ms();
-        // By then the sessions of machines that are off have ended, so a leader in the state lives.
-        let is_witness = now_ms < surveyed_ms + 2 * session_timeout_ms;
-        let whole = self.update_doubts(&cases, is_witness, logs.inventory());
+        // After two session timeouts the sessions of machines that are off have ended, so a leader in the state lives.
+        let is_witness = now_ms < at_ms + 2 * session_timeout_ms;
+        let whole = self.update_suspects(&replicas, is_witness, logs.inventory());
         if !whole.is_empty() {
             logs.on_disk(move |inventory| inventory.unmark(&whole)).await;
         }
 
-        let mut since_ms = BTreeMap::new();
+        let mut leaderless_since_ms = BTreeMap::new();
         let mut steps = Vec::new();
-        let mut is_timed = false;
-        for case in cases {
-            let log = self.own_log(&case, logs.inventory().is_missing(&case.partition), run);
-            let mut view = self.view(&case, &brokers, log);
-            if case.state.leader == NO_LEADER && !case.state.reports.is_empty() {
-                let since =
-                    self.leaderless_since_ms.get(&case.partition).copied().unwrap_or(now_ms);
-                since_ms.insert(case.partition.clone(), since);
-                let timeout = timeout_ms.is_some_and(|timeout_ms| now_ms - since >= timeout_ms);
-                view.waited =
-                    Waited { grace: timeout || now_ms - since >= session_timeout_ms, timeout };
+        let mut is_urgent = false;
+        for replica in replicas {
+            let Replica { partition, state, .. } = &replica;
+            let is_missing = logs.inventory().is_missing(partition);
+            let mut view = self.view(&replica, &brokers, is_missing, run);
+
+            let is_election_open = state.leader == NO_LEADER && !state.reports.is_empty();
+            if is_election_open {
+                let since_ms = self.leaderless_since_ms.get(partition).copied().unwrap_or(now_ms);
+                leaderless_since_ms.insert(partition.clone(), since_ms);
+                view.waited = self.waited_after(now_ms - since_ms);
             }
 
-            let step = elect::step(&view, &case.state);
-            let is_limited =
-                matches!(step.news, News::Waits { is_limited: true, .. }) && timeout_ms.is_some();
-            is_timed |= step.state != case.state
-                || !step.state.reports.is_empty() && (is_limited || !view.waited.grace);
-            steps.push((case, step));
+            let step = elect::step(&view, state);
+            is_urgent |= step.state != *state || self.awaits_timer(&step, view.waited);
+            steps.push((replica, step));
         }
 
         let count = u32::try_from(steps.len()).unwrap_or(u32::MAX);
-        let is_open = !since_ms.is_empty();
-        self.leaderless_since_ms = since_ms;
-        self.write(client, steps, &brokers, now_ms).await?;
+        self.leaderless_since_ms = leaderless_since_ms;
+        self.write_steps(client, steps, &brokers, now_ms).await?;
+
+        if !is_urgent && self.leaderless_since_ms.is_empty() {
+            return Ok(None);
+        }
 
         // Thousands of partitions that wait must not keep ZooKeeper busy.
-        let least = Duration::from_millis(1) * count;
-        Ok(if is_timed {
-            Some(SHORT_POLL_INTERVAL.max(least))
-        } else {
-            is_open.then(|| LONG_POLL_INTERVAL.max(least))
-        })
+        let min_interval = Duration::from_millis(1) * count;
+        let interval = if is_urgent { SHORT_POLL_INTERVAL } else { LONG_POLL_INTERVAL };
+        Ok(Some(interval.max(min_interval)))
     }
 
-    /// Drops the doubts about logs that are in sync again or gone, and stops witnessing where a leader has lived. Returns the
-    /// partitions that are in sync again.
-    fn update_doubts(
+    /// Returns the waits that have passed when an election has been open for `elapsed_ms`.
+    fn waited_after(&self, elapsed_ms: u64) -> Waited {
+        let timeout = self.settings.timeout_ms.is_some_and(|timeout_ms| elapsed_ms >= timeout_ms);
+        let grace = timeout || elapsed_ms >= self.settings.session_timeout_ms;
+        Waited { grace, timeout }
+    }
+
+    /// Whether an election is open after this step, and time alone may decide it.
+    fn awaits_timer(&self, step: &Step, waited: Waited) -> bool {
+        let can_time_out = matches!(step.outcome, Outcome::Waits { is_limited: true, .. })
+            && self.settings.timeout_ms.is_some();
+        !step.state.reports.is_empty() && (can_time_out || !waited.grace)
+    }
+
+    /// Forgets the suspects that are in sync again or no longer assigned, and returns those in sync. The others keep their
+    /// [`View::witnessed_isr`] only while `is_witness` holds and their log has not moved.
+    fn update_suspects(
         &mut self,
-        cases: &[Case],
+        replicas: &[Replica],
         is_witness: bool,
         inventory: &Inventory,
     ) -> Vec<TopicPartition> {
-        let mut doubts = std::mem::take(&mut self.doubts);
+        let mut suspects = std::mem::take(&mut self.suspects);
         let mut whole = Vec::new();
-        for case in cases {
-            let Some(mut doubt) = doubts.remove(&case.partition) else { continue };
-            if case.state.isr.contains(&self.settings.id) && !inventory.is_missing(&case.partition)
+        for replica in replicas {
+            let Some(mut suspect) = suspects.remove(&replica.partition) else { continue };
+            if replica.state.isr.contains(&self.settings.id)
+                && !inventory.is_missing(&replica.partition)
             {
-                whole.push(case.partition.clone());
+                whole.push(replica.partition.clone());
                 continue;
             }
 
-            let has_moved = match case.log {
-                LocalLog::Ready(log) => *doubt.position.get_or_insert(log.position) != log.position,
+            // A log moves only under a live leader, whose ISR replaces the witnessed one.
+            let has_moved = match replica.log {
+                LocalLog::Ready(log) => {
+                    *suspect.position.get_or_insert(log.position) != log.position
+                }
                 _ => false,
             };
             if has_moved || !is_witness {
-                doubt.witnessed_isr.clear();
+                suspect.witnessed_isr.clear();
             }
-            self.doubts.insert(case.partition.clone(), doubt);
+            self.suspects.insert(replica.partition.clone(), suspect);
         }
         whole
     }
 
-    pub(super) fn own_log(&self, case: &Case, is_missing: bool, run: u64) -> OwnLog {
-        let mark = self.doubts.get(&case.partition).map(|doubt| doubt.mark);
-        let condition = mark.map_or(Condition::Whole, Mark::condition);
-        match case.log {
-            // A log that has not caught up does not speak for the absent disk.
-            _ if is_missing || mark == Some(Mark::Begun) => OwnLog::Missing { run },
-            LocalLog::Ready(log) => OwnLog::Present(condition, Some(log)),
-            LocalLog::Absent => OwnLog::Present(condition, Some(LogSummary::EMPTY)),
+    /// Collects the input of the election rules for one partition.
+    pub(super) fn view<'a>(
+        &'a self,
+        replica: &'a Replica,
+        brokers: &'a Brokers,
+        is_missing: bool,
+        run: u64,
+    ) -> View<'a> {
+        let suspect = self.suspects.get(&replica.partition);
+        let mark =
+            if is_missing { Some(Mark::Recreated) } else { suspect.map(|suspect| suspect.mark) };
+        let log = match replica.log {
+            LocalLog::Ready(log) => Some(log),
+            LocalLog::Absent => Some(LogSummary::EMPTY),
             LocalLog::OtherTopic
             | LocalLog::WithoutId(_)
             | LocalLog::Recovering
-            | LocalLog::Failed => OwnLog::Present(condition, None),
-        }
-    }
+            | LocalLog::Failed => None,
+        };
 
-    pub(super) fn view<'a>(
-        &'a self,
-        case: &'a Case,
-        brokers: &'a Brokers,
-        log: OwnLog,
-    ) -> View<'a> {
         View {
             id: self.settings.id,
-            replicas: &case.replicas,
-            moving: &case.moving,
+            replicas: &replica.assigned,
+            moving: &replica.moving,
             brokers,
             log,
+            mark,
+            run,
             is_zookeeper_older: false,
-            may_be_former_topic: case.may_be_former_topic,
-            witnessed_isr: self
-                .doubts
-                .get(&case.partition)
-                .map_or(&[], |doubt| &doubt.witnessed_isr),
+            may_be_former_topic: replica.may_be_former_topic,
+            witnessed_isr: suspect.map_or(&[], |suspect| &suspect.witnessed_isr),
             waited: Waited::default(),
         }
     }
 
     /// Reads the `wanted` partitions of these topics that have a replica here and a state.
-    pub(super) async fn read_cases(
+    pub(super) async fn read_replicas(
         &self,
         client: &ZkClient,
         logs: &impl LocalLogs,
         topics: &Topics,
         wanted: impl Fn(&TopicPartition) -> bool,
-    ) -> Result<Vec<Case>, Error> {
+    ) -> Result<Vec<Replica>, Error> {
         let mut own = Vec::new();
         for (name, topic) in topics {
             let here = topic
@@ -297,26 +318,17 @@ impl LogElections {
         }
 
         let names = own.iter().map(|(tp, _)| (tp.topic.to_string(), tp.partition)).collect();
-        let partitions: Vec<TopicPartition> =
-            own.iter().map(|(partition, _)| partition.clone()).collect();
-        let mut described: BTreeMap<_, _> =
-            partitions.into_iter().zip(logs.describe(own).await).collect();
-        let unclear = described.iter().map(|(partition, log)| (partition.clone(), *log));
-        let unclear: Vec<_> = unclear
-            .filter(|(_, log)| matches!(log, LocalLog::Absent | LocalLog::OtherTopic))
-            .collect();
-        if !unclear.is_empty() {
-            described.extend(logs.on_disk(|inventory| look_at_folders(unclear, inventory)).await);
-        }
+        let described = describe_logs(logs, own).await;
 
         // The states are read after the logs, so a log is ahead of its state only if ZooKeeper has lost something.
         retry(|| client.sync(paths::TOPICS)).await?;
-        let states = read_states(client, names).await?.into_iter();
-        let cases = states.filter_map(|(partition, state, version)| {
+        let states = read_states(client, names).await?;
+        let replicas = states.into_iter().filter_map(|(partition, state, version)| {
             let topic = topics.get(&*partition.topic)?;
-            let assigned = topic.partitions.get(&partition.partition)?;
-            let replicas = BrokerId::list(&assigned.replicas);
-            let moving = BrokerId::list(&[&assigned.adding[..], &assigned.removing].concat());
+            let assignment = topic.partitions.get(&partition.partition)?;
+            let assigned = BrokerId::list(&assignment.replicas);
+            let moving = BrokerId::list(&[&assignment.adding[..], &assignment.removing].concat());
+
             let log = match *described.get(&partition)? {
                 // A later epoch alone does not show that ZooKeeper is older: a former topic of this name may have had it.
                 LocalLog::WithoutId(log)
@@ -328,47 +340,51 @@ impl LogElections {
                 log => log,
             };
             let may_be_former_topic = topic.id.is_none() && !self.may_be_ahead;
-            Some(Case { partition, replicas, moving, state, version, log, may_be_former_topic })
+            Some(Replica { partition, assigned, moving, state, version, log, may_be_former_topic })
         });
-        Ok(cases.collect())
+        Ok(replicas.collect())
     }
 
-    /// Writes the states that have changed, and logs the news. Returns the partitions whose states this broker may not write.
-    pub(super) async fn write(
+    /// Writes the states that have changed, and logs the outcome. Returns the partitions whose states this broker may not write.
+    pub(super) async fn write_steps(
         &mut self,
         client: &ZkClient,
-        steps: Vec<(Case, elect::Step)>,
+        steps: Vec<(Replica, Step)>,
         brokers: &Brokers,
         now_ms: u64,
     ) -> Result<Vec<TopicPartition>, Error> {
-        let changed = steps.iter().filter(|(case, step)| step.state != case.state);
-        let writes = changed.map(|(case, step)| {
-            Write::SetState(case.partition.clone(), step.state.clone(), case.version)
+        let changed = steps.iter().filter(|(replica, step)| step.state != replica.state);
+        let writes = changed.map(|(replica, step)| {
+            Write::SetState(replica.partition.clone(), step.state.clone(), replica.version)
         });
         let failures = write_each_state(client, writes.collect(), &brokers.registered).await?;
-        let mut news = ByNews::new();
+
+        let mut outcomes = ByOutcome::new();
         let mut jumped = Vec::new();
         let mut to_announce = Vec::new();
 
-        for (case, step) in
-            steps.into_iter().filter(|(case, _)| !failures.contains_key(&case.partition))
+        for (replica, step) in
+            steps.into_iter().filter(|(replica, _)| !failures.contains_key(&replica.partition))
         {
-            let has_leader = [&case.state, &step.state]
+            // A live broker that gains, keeps or loses the leadership has to learn the new epoch from the controller.
+            let has_leader = [&replica.state, &step.state]
                 .iter()
                 .any(|state| brokers.registered.contains(&state.leader));
-            if has_leader && step.state.leader_epoch != case.state.leader_epoch {
-                to_announce.push(case.partition.clone());
+            if has_leader && step.state.leader_epoch != replica.state.leader_epoch {
+                to_announce.push(replica.partition.clone());
             }
-            jumped.extend(step.has_jumped.then(|| case.partition.clone()));
-            news.entry(step.news).or_default().push(case.partition);
+            if step.has_jumped {
+                jumped.push(replica.partition.clone());
+            }
+            outcomes.entry(step.outcome).or_default().push(replica.partition);
         }
 
         if !jumped.is_empty() {
             notices::warn_of_older_zookeeper(&jumped);
         }
 
-        let silent = Vec::from_iter(brokers.silent.iter().copied());
-        self.notices.publish(&news, &silent, self.settings.timeout_ms, now_ms);
+        let non_reporting = Vec::from_iter(brokers.non_reporting.iter().copied());
+        self.notices.publish(&outcomes, &non_reporting, self.settings.timeout_ms, now_ms);
         if !to_announce.is_empty() {
             request_assignments(client, &to_announce).await?;
         }
@@ -392,7 +408,7 @@ impl LogElections {
     ) {
         // Until the cluster knows which logs are not whole, a disk must not look current. A directory that has failed cannot
         // get the number, and would return as an older copy.
-        if self.surveyed.is_none() || logs.has_failed_dir() {
+        if self.last_survey.is_none() || logs.has_failed_dir() {
             return;
         }
 

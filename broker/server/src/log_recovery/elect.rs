@@ -7,7 +7,7 @@ use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::zk::json::IsrBefore;
 use broker_common::zk::log_reports::{Condition, LogReports, Position, Report};
 use broker_storage::mutants::{self, Mutant};
-use broker_storage::shard::{Partition, Role};
+use broker_storage::shard::{Mark, Partition, Role};
 
 use crate::controller::LeaderAndIsr;
 use crate::controller::leader_choice::{NO_LEADER, ranking};
@@ -45,11 +45,15 @@ impl LogSummary {
     pub fn of(partition: &Partition) -> Self {
         let log = &partition.log;
         // Retention may have deleted all records, and an empty log that never had any has no epoch to show.
-        let epoch = log.last_record_epoch().or(log.latest_epoch()).filter(|_| log.log_end() > 0);
+        let has_had_records = log.log_end() > 0;
+        let mut epoch =
+            if has_had_records { log.last_record_epoch().or(log.latest_epoch()) } else { None };
 
         // A log that begins at its leader's start has no epoch yet. It must not pass for one in an old format.
-        let is_begun = log.log_end() > 0 && log.log_start() == log.log_end();
-        let epoch = epoch.or(is_begun.then_some(LeaderEpoch(0)));
+        if epoch.is_none() && has_had_records && log.log_start() == log.log_end() {
+            epoch = Some(LeaderEpoch(0));
+        }
+
         let mut ends = log
             .leader_epochs()
             .windows(2)
@@ -65,21 +69,12 @@ impl LogSummary {
     }
 }
 
-/// The log of the partition on this broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OwnLog {
-    /// A disk that has reached this run number would have the log whole.
-    Missing { run: u64 },
-    /// The summary is absent while the log is being recovered, and when its directory has failed.
-    Present(Condition, Option<LogSummary>),
-}
-
 /// The registered brokers.
 #[derive(Debug, Default)]
 pub(super) struct Brokers {
     pub(super) registered: BTreeSet<BrokerId>,
     /// Brokers that never report their logs: Apache's, and earlier versions of this one.
-    pub(super) silent: BTreeSet<BrokerId>,
+    pub(super) non_reporting: BTreeSet<BrokerId>,
 }
 
 /// Which of the waits for absent replicas have passed.
@@ -99,7 +94,12 @@ pub(super) struct View<'a> {
     /// The replicas that a reassignment adds or removes.
     pub(super) moving: &'a [BrokerId],
     pub(super) brokers: &'a Brokers,
-    pub(super) log: OwnLog,
+    /// Absent while the log is being recovered, when its directory has failed, and when the folder is another topic's.
+    pub(super) log: Option<LogSummary>,
+    /// The reason why the log may have lost records. `None`: it is whole.
+    pub(super) mark: Option<Mark>,
+    /// If the log is missing, a disk that has reached this run number would have it whole.
+    pub(super) run: u64,
     /// The disks of this broker have a later run number than ZooKeeper. This is set only before the registration.
     pub(super) is_zookeeper_older: bool,
     /// The topic has no id, and the disks do not show that ZooKeeper is older. So a log with a later epoch than the state may be
@@ -116,14 +116,14 @@ pub(super) struct View<'a> {
 pub(super) struct Step {
     /// The state to write. It equals the present one if nothing is due.
     pub(super) state: LeaderAndIsr,
-    pub(super) news: News,
+    pub(super) outcome: Outcome,
     /// The leader epoch was raised because ZooKeeper is older than this log.
     pub(super) has_jumped: bool,
 }
 
 /// The outcome of a step, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum News {
+pub(super) enum Outcome {
     Nothing,
     /// The partition waits for these brokers. `is_limited`: it continues without them after a while.
     Waits {
@@ -136,6 +136,13 @@ pub(super) enum News {
     },
 }
 
+/// The replicas that an election waits for.
+struct Awaited {
+    brokers: Vec<BrokerId>,
+    /// The election continues without them after a while.
+    is_limited: bool,
+}
+
 /// Returns an epoch far above the latest one that is known.
 pub(super) fn jump_epoch(latest: LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch(latest.get().saturating_add(EPOCH_JUMP).min(i32::MAX - 1))
@@ -145,7 +152,7 @@ pub(super) fn jump_epoch(latest: LeaderEpoch) -> LeaderEpoch {
 pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
     let mut next = now.clone();
     if now.reports.is_held {
-        return Step { state: next, news: News::Nothing, has_jumped: false };
+        return Step { state: next, outcome: Outcome::Nothing, has_jumped: false };
     }
 
     let has_jumped = view.is_ahead_of(now);
@@ -153,9 +160,10 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
         let latest = view.summary().map_or(LeaderEpoch::NONE, |log| log.latest_epoch);
         next.leader_epoch = jump_epoch(now.leader_epoch.max(latest));
     }
-    let news = if view.replicas == [view.id] {
+
+    let outcome = if view.replicas == [view.id] {
         view.renew_only_replica(&mut next, has_jumped);
-        News::Nothing
+        Outcome::Nothing
     } else {
         if has_jumped {
             // Any replica may have led since that state was current.
@@ -169,19 +177,22 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
         view.report(&mut next);
         view.elect(&mut next)
     };
+
     if (next.leader, &next.isr) != (now.leader, &now.isr) {
         next.leader_epoch = next.leader_epoch.next();
     }
     debug_assert!(next.leader == NO_LEADER || next.reports.is_empty() || next == *now, "{next:?}");
-    Step { state: next, news, has_jumped }
+    Step { state: next, outcome, has_jumped }
 }
 
 impl View<'_> {
+    /// Whether the original log is on no disk. A recreated log that has not caught up does not count in its place.
+    fn is_missing(&self) -> bool {
+        self.mark == Some(Mark::Recreated)
+    }
+
     fn summary(&self) -> Option<LogSummary> {
-        match self.log {
-            OwnLog::Present(_, summary) => summary,
-            OwnLog::Missing { .. } => None,
-        }
+        if self.is_missing() { None } else { self.log }
     }
 
     fn is_registered(&self) -> bool {
@@ -189,29 +200,37 @@ impl View<'_> {
     }
 
     /// Whether a broker that is in the ISR has to leave it. Once it is registered, it is there because it has caught up.
-    fn is_doubtful(&self) -> bool {
-        match self.log {
-            OwnLog::Missing { .. } => true,
-            OwnLog::Present(condition, _) => condition != Condition::Whole && !self.is_registered(),
-        }
+    fn must_leave_isr(&self) -> bool {
+        if self.is_registered() { self.is_missing() } else { self.mark.is_some() }
     }
 
-    /// Whether the state is from a time before this log's.
+    /// Whether the state is from a time before this log's, so that its ISR has to be discarded.
     fn is_ahead_of(&self, now: &LeaderAndIsr) -> bool {
         let Some(log) = self.summary() else { return false };
-        // A state that is far ahead has been repaired by another replica. Apache's leader could not take part in the repair.
-        let is_unrepaired = now.leader_epoch.get()
-            < log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2)
-            && !self.brokers.silent.contains(&now.leader);
+        if mutants::is_active(Mutant::TrustOlderZooKeeper) {
+            return false;
+        }
+
+        // A log cannot know an epoch that ZooKeeper has not issued, so ZooKeeper was restored. Without a topic id, the log may
+        // instead be left over from a deleted topic of this name, and must not depose a live leader.
         let is_led = now.leader != self.id && self.brokers.registered.contains(&now.leader);
-        let is_ahead = log.latest_epoch > now.leader_epoch && !(self.may_be_former_topic && is_led)
-            || self.is_zookeeper_older && is_unrepaired;
-        is_ahead && !mutants::is_active(Mutant::TrustOlderZooKeeper)
+        let may_be_leftover = self.may_be_former_topic && is_led;
+        if log.latest_epoch > now.leader_epoch && !may_be_leftover {
+            return true;
+        }
+
+        // The run numbers show a restore too. If the state is far ahead, another replica has already raised the epoch.
+        let is_repaired =
+            now.leader_epoch.get() >= log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2);
+        // A leader that never reports could not take part in the election.
+        let has_non_reporting_leader = self.brokers.non_reporting.contains(&now.leader);
+        self.is_zookeeper_older && !is_repaired && !has_non_reporting_leader
     }
 
     /// The only replica has no rival. It leads again, but in a new epoch, since it may give out offsets a second time.
     fn renew_only_replica(&self, next: &mut LeaderAndIsr, has_jumped: bool) {
-        if !self.is_registered() && next.leader == self.id && (has_jumped || self.is_doubtful()) {
+        if !self.is_registered() && next.leader == self.id && (has_jumped || self.must_leave_isr())
+        {
             next.leader = NO_LEADER;
         }
         // The other replicas may have been reassigned away while the partition waited for them.
@@ -222,12 +241,12 @@ impl View<'_> {
         }
     }
 
-    /// Takes a doubtful log out of the ISR, and puts back a whole one that was missing at an earlier start.
+    /// Takes a suspect log out of the ISR, and puts back a whole one that was missing at an earlier start.
     fn leave_or_return(&self, next: &mut LeaderAndIsr) {
         let reported = next.reports.of(self.id);
-        if let (Some(Report::Missing { run: Some(_) }), OwnLog::Present(Condition::Whole, _)) =
-            (reported, self.log)
-        {
+        let has_left_as_missing = matches!(reported, Some(Report::Missing { run: Some(_) }));
+        if has_left_as_missing && self.mark.is_none() {
+            // The report still stands, so no leader has committed anything since this broker left.
             if !self.is_registered() && !next.isr.contains(&self.id) {
                 next.isr.push(self.id);
                 next.reports.set(self.id, None);
@@ -238,7 +257,7 @@ impl View<'_> {
         // A member whose report is current has been elected for that log.
         let is_elected =
             matches!(reported, Some(Report::Present(..))) && reported == self.own_report(reported);
-        if !next.isr.contains(&self.id) || !self.is_doubtful() || is_elected {
+        if !next.isr.contains(&self.id) || !self.must_leave_isr() || is_elected {
             return;
         }
 
@@ -250,8 +269,8 @@ impl View<'_> {
 
         if next.leader == NO_LEADER {
             next.reports.extend_last_isr(&isr);
-            if let OwnLog::Missing { run } = self.log {
-                next.reports.set(self.id, Some(Report::Missing { run: Some(run) }));
+            if self.is_missing() {
+                next.reports.set(self.id, Some(Report::Missing { run: Some(self.run) }));
             }
         } else if next.isr.len() == 1 {
             // The leader may have lost power too. This broker may then have more, on this disk or on one that is absent.
@@ -262,23 +281,25 @@ impl View<'_> {
 
     /// The report on this log, which never claims more than an earlier one. `None`: the log's end is not known, or still moves.
     fn own_report(&self, earlier: Option<Report>) -> Option<Report> {
-        match (self.log, earlier) {
-            (OwnLog::Missing { .. }, _) if mutants::is_active(Mutant::MissingLogHandsOn) => {
-                Some(Report::Present(Condition::Older, Position::EMPTY))
+        if self.is_missing() {
+            if mutants::is_active(Mutant::MissingLogHandsOn) {
+                return Some(Report::Present(Condition::Older, Position::EMPTY));
             }
-            (OwnLog::Missing { .. }, Some(Report::Missing { .. })) => earlier,
-            (OwnLog::Missing { .. }, _) => Some(Report::Missing { run: None }),
-            (OwnLog::Present(condition, summary), _) => {
-                let position = summary.filter(|log| !log.is_leader)?.position;
-                let condition = match earlier {
-                    Some(Report::Present(was, _)) => was.max(condition),
-                    _ => condition,
-                };
-                Some(Report::Present(condition, position))
-            }
+            return match earlier {
+                Some(Report::Missing { .. }) => earlier,
+                _ => Some(Report::Missing { run: None }),
+            };
         }
+
+        let position = self.summary().filter(|log| !log.is_leader)?.position;
+        let mut condition = self.mark.map_or(Condition::Whole, Mark::condition);
+        if let Some(Report::Present(earlier_condition, _)) = earlier {
+            condition = condition.max(earlier_condition);
+        }
+        Some(Report::Present(condition, position))
     }
 
+    /// Adds the report on this log to a state without a leader, unless this broker is in the ISR.
     fn report(&self, next: &mut LeaderAndIsr) {
         if next.leader != NO_LEADER || next.isr.contains(&self.id) {
             return;
@@ -286,10 +307,10 @@ impl View<'_> {
 
         next.reports.extend_last_isr(self.witnessed_isr);
         // A partition that only waits for a whole replica needs no reports.
-        let is_missing = matches!(self.log, OwnLog::Missing { .. });
-        if next.reports.is_empty() && !next.isr.is_empty() && !is_missing {
+        if next.reports.is_empty() && !next.isr.is_empty() && !self.is_missing() {
             return;
         }
+
         let Some(mut report) = self.own_report(next.reports.of(self.id)) else { return };
         if let Report::Present(_, position) = &mut report {
             *position = self.point_of_divergence(&next.reports).unwrap_or(*position);
@@ -308,135 +329,187 @@ impl View<'_> {
     /// Returns the point at which the log of a replica outside the last ISR parts from the recent log of a member. Its later
     /// records come from a leader that was replaced, so their epoch does not make it more complete.
     fn point_of_divergence(&self, reports: &LogReports) -> Option<Position> {
-        let log = self.summary().filter(|_| !reports.last_isr.contains(&self.id))?;
+        let log = self.summary()?;
+        if reports.last_isr.contains(&self.id) {
+            return None;
+        }
+
         let recent = |id: &BrokerId| match reports.of(*id)? {
             Report::Present(condition, position) if condition < Condition::Older => Some(position),
             _ => None,
         };
         let member = reports.last_isr.iter().filter_map(recent).max()?;
+
+        // The logs differ if this one went on to a later epoch before it had all of the member's records.
         let common =
             log.earlier_ends.into_iter().flatten().find(|end| end.epoch <= member.epoch)?;
         (member.epoch < log.position.epoch && common < member).then_some(common)
     }
 
-    fn elect(&self, next: &mut LeaderAndIsr) -> News {
+    /// Elects this broker if no replica is awaited and its log is the most complete one.
+    fn elect(&self, next: &mut LeaderAndIsr) -> Outcome {
         if next.leader != NO_LEADER || next.reports.is_empty() || next.isr.contains(&self.id) {
-            return News::Nothing;
+            return Outcome::Nothing;
         }
 
-        let (awaited, is_limited) = self.awaited(next);
-        if let Some(heir) = self.silent_heir(next, &awaited) {
-            next.leader = heir;
-            next.isr = vec![heir];
+        let Awaited { brokers: awaited, is_limited } = self.awaited(next);
+        if let Some(successor) = self.non_reporting_successor(next, &awaited) {
+            next.leader = successor;
+            next.isr = vec![successor];
             next.before = None;
             next.reports = LogReports::default();
-            return News::Nothing;
+            return Outcome::Nothing;
         }
 
         if !awaited.is_empty() {
-            return News::Waits { brokers: awaited, is_limited };
+            return Outcome::Waits { brokers: awaited, is_limited };
         }
 
-        let (best, others, without) = {
-            let rank = ranking(self.replicas, &next.reports);
-            let most = self.replicas.iter().filter_map(|id| rank(*id)).max();
-            let any_leads = mutants::is_active(Mutant::LastReporterLeads);
-            let is_best = |id: &BrokerId| {
-                rank(*id).is_some() && (rank(*id) == most || any_leads && *id == self.id)
-            };
-            let others = self.replicas.iter().copied().filter(|id| *id != self.id);
-            let (others, without): (Vec<_>, Vec<_>) = others.partition(|id| rank(*id).is_some());
-            (self.replicas.iter().copied().filter(is_best).collect::<Vec<_>>(), others, without)
-        };
-
         // Of equal logs, the first one in the assignment that runs is elected. Each broker elects only itself.
+        let best = self.most_complete(&next.reports);
         let runs = |id: &&BrokerId| **id == self.id || self.brokers.registered.contains(id);
-        let is_current = self.own_report(next.reports.of(self.id)).is_some();
+        let is_end_known = self.own_report(next.reports.of(self.id)).is_some();
         match best.iter().find(runs) {
-            None if !best.is_empty() => return News::Waits { brokers: best, is_limited: false },
-            Some(id) if *id == self.id && is_current => {}
-            _ => return News::Nothing,
+            None if !best.is_empty() => return Outcome::Waits { brokers: best, is_limited: false },
+            Some(id) if *id == self.id && is_end_known => {}
+            _ => return Outcome::Nothing,
         }
 
         // Starting brokers with equal logs would take the election from each other, and none would get to register.
         if !self.is_registered() && next.isr.iter().any(|id| best.contains(id)) {
-            return News::Nothing;
+            return Outcome::Nothing;
         }
+
+        self.take_lead(next)
+    }
+
+    /// Returns the replicas that share the most complete reported log, in the order of the assignment.
+    fn most_complete(&self, reports: &LogReports) -> Vec<BrokerId> {
+        let rank = ranking(self.replicas, reports);
+        let highest = self.replicas.iter().filter_map(|id| rank(*id)).max();
+        let any_leads = mutants::is_active(Mutant::LastReporterLeads);
+        let is_best = |id: &BrokerId| {
+            rank(*id).is_some() && (rank(*id) == highest || any_leads && *id == self.id)
+        };
+        self.replicas.iter().copied().filter(is_best).collect()
+    }
+
+    /// Makes this broker the only member of the ISR, and the leader if it is registered.
+    fn take_lead(&self, next: &mut LeaderAndIsr) -> Outcome {
+        let (compared, without): (Vec<_>, Vec<_>) = self
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| *id != self.id)
+            .partition(|id| reported_condition(&next.reports, *id).is_some());
 
         next.isr = vec![self.id];
         // This machine may lose power again before the others have caught up.
         let leader_epoch = next.leader_epoch.next();
-        next.before = (!others.is_empty()).then_some(IsrBefore { leader_epoch, isr: others });
+        next.before = (!compared.is_empty()).then_some(IsrBefore { leader_epoch, isr: compared });
 
         // Apache's controller holds an election only when a broker registers.
         if self.is_registered() {
             next.leader = self.id;
             next.reports = LogReports::default();
         }
-        News::Elected { without }
+        Outcome::Elected { without }
     }
 
-    /// Returns the replicas that may have committed records that no reported log has, and whether the wait for them ends by
-    /// itself.
-    fn awaited(&self, state: &LeaderAndIsr) -> (Vec<BrokerId>, bool) {
+    /// Returns the replicas that may have committed records that no reported log has.
+    fn awaited(&self, state: &LeaderAndIsr) -> Awaited {
         let reports = &state.reports;
-        let condition = |id: &BrokerId| match reports.of(*id)? {
-            Report::Present(condition, _) => Some(condition),
-            Report::Missing { .. } => None,
+        let is_awaited = |id: &BrokerId| {
+            let is_log_unknown = reported_condition(reports, *id).is_none();
+            state.isr.contains(id) || (is_log_unknown && may_have_more(state, *id))
         };
-        let before: &[BrokerId] = state.before.as_ref().map_or(&[], |before| &before.isr);
-        // Each of these had all that was committed when they left, so one whole log speaks for all of them.
-        let is_before_covered = before.iter().any(|id| condition(id) == Some(Condition::Whole));
-        // Without a recent log of a member, even a replica that was out of sync may have more.
-        let is_recent = |id| condition(id).is_some_and(|condition| condition < Condition::Older);
-        let has_recent_log = reports.last_isr.iter().chain(before).any(is_recent);
-        let may_have_more = |id: &BrokerId| {
-            reports.last_isr.contains(id)
-                || before.contains(id) && !is_before_covered
-                || !has_recent_log
-        };
-        let replicas = || self.replicas.iter().copied();
-        let is_awaited =
-            |id: &BrokerId| state.isr.contains(id) || condition(id).is_none() && may_have_more(id);
-        let mut awaited: Vec<BrokerId> = replicas().filter(is_awaited).collect();
+        let mut brokers: Vec<BrokerId> = self.replicas.iter().copied().filter(is_awaited).collect();
 
         // When most machines lose power together, records that were not synced are not promised. They continue without one
         // that has not survived. A member of the ISR that is registered is the controller's to elect.
-        let lost_power = |id: &BrokerId| {
-            reports.last_isr.contains(id) && condition(id) == Some(Condition::Unsynced)
+        let has_live_member = state.isr.iter().any(|id| self.brokers.registered.contains(id));
+        let is_limited = self.has_majority_lost_power(state) && !has_live_member;
+        if is_limited {
+            brokers.retain(|id| reports.of(*id).is_none() && !self.waited.timeout);
+        }
+        if !brokers.is_empty() || self.waited.grace {
+            return Awaited { brokers, is_limited };
+        }
+
+        // A replica that left the ISR just before a power cut may have records that the members had not synced.
+        let may_still_report =
+            |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.non_reporting.contains(id);
+        let brokers = self.replicas.iter().copied().filter(may_still_report).collect();
+        Awaited { brokers, is_limited: true }
+    }
+
+    /// Whether most replicas were in the last ISR and have reported an unsynced log.
+    fn has_majority_lost_power(&self, state: &LeaderAndIsr) -> bool {
+        let has_lost_power = |id: &BrokerId| {
+            state.reports.last_isr.contains(id)
+                && reported_condition(&state.reports, *id) == Some(Condition::Unsynced)
         };
+        let unsynced = self.replicas.iter().copied().filter(has_lost_power).count();
+
         // A replica that is out of sync because of a reassignment must not turn two of three into two of four.
         let counts = |id: &BrokerId| {
-            !self.moving.contains(id) || state.isr.contains(id) || may_have_more(id)
+            !self.moving.contains(id) || state.isr.contains(id) || may_have_more(state, *id)
         };
-        let has_majority = replicas().filter(lost_power).count() * 2
-            > replicas().filter(counts).count()
-            && !state.isr.iter().any(|id| self.brokers.registered.contains(id));
-        if has_majority {
-            awaited.retain(|id| reports.of(*id).is_none() && !self.waited.timeout);
-        }
-        if !awaited.is_empty() || self.waited.grace {
-            return (awaited, has_majority);
-        }
-        // A replica that left the ISR just before a power cut may have records that the members had not synced.
-        let is_silent =
-            |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.silent.contains(id);
-        (replicas().filter(is_silent).collect(), true)
+        let total = self.replicas.iter().copied().filter(counts).count();
+
+        unsynced * 2 > total
     }
 
     /// Returns a previous member of the ISR that cannot report, if the last member lost power before it had anything that the
     /// previous members lack.
-    fn silent_heir(&self, state: &LeaderAndIsr, awaited: &[BrokerId]) -> Option<BrokerId> {
+    fn non_reporting_successor(
+        &self,
+        state: &LeaderAndIsr,
+        awaited: &[BrokerId],
+    ) -> Option<BrokerId> {
         let before = &state.before.as_ref()?.isr;
         let has_lost_power =
             matches!(state.reports.of(self.id), Some(Report::Present(Condition::Unsynced, _)));
-        let is_due = has_lost_power
-            && state.reports.last_isr == [self.id]
-            && state.isr.is_empty()
-            && self.waited.grace;
-        let is_heir = |id: &BrokerId| before.contains(id) && self.brokers.silent.contains(id);
-        awaited.iter().copied().find(is_heir).filter(|_| is_due)
+        let was_last_member = state.reports.last_isr == [self.id] && state.isr.is_empty();
+        if !has_lost_power || !was_last_member || !self.waited.grace {
+            return None;
+        }
+
+        awaited
+            .iter()
+            .copied()
+            .find(|id| before.contains(id) && self.brokers.non_reporting.contains(id))
     }
+}
+
+/// Returns `None` if broker `id` has not reported, or has reported a missing log.
+fn reported_condition(reports: &LogReports, id: BrokerId) -> Option<Condition> {
+    match reports.of(id)? {
+        Report::Present(condition, _) => Some(condition),
+        Report::Missing { .. } => None,
+    }
+}
+
+/// Whether the past ISRs allow that replica `id` has committed records that the other reported logs do not have.
+fn may_have_more(state: &LeaderAndIsr, id: BrokerId) -> bool {
+    let reports = &state.reports;
+    if reports.last_isr.contains(&id) {
+        return true;
+    }
+
+    // Each previous member had all that was committed when they left, so one whole log stands for all of them.
+    let previous: &[BrokerId] = state.before.as_ref().map_or(&[], |before| &before.isr);
+    let is_whole =
+        |member: &BrokerId| reported_condition(reports, *member) == Some(Condition::Whole);
+    if previous.contains(&id) && !previous.iter().any(is_whole) {
+        return true;
+    }
+
+    // Without a recent log of a member, even a replica that was out of sync may have more.
+    let is_recent = |member: &BrokerId| {
+        reported_condition(reports, *member).is_some_and(|condition| condition < Condition::Older)
+    };
+    !reports.last_isr.iter().chain(previous).any(is_recent)
 }
 
 #[cfg(test)]

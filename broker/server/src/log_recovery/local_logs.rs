@@ -1,5 +1,6 @@
 //! Describes the logs of this broker to the elections.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
@@ -65,18 +66,39 @@ pub trait LocalLogs {
     fn now_ms(&self) -> u64;
 }
 
+/// Asks the shards for the logs of these partitions, and the inventory for those that no shard has.
+pub(super) async fn describe_logs(
+    logs: &impl LocalLogs,
+    with_ids: Vec<(TopicPartition, Option<Uuid>)>,
+) -> BTreeMap<TopicPartition, LocalLog> {
+    let partitions: Vec<_> = with_ids.iter().map(|(partition, _)| partition.clone()).collect();
+    let from_shards = logs.describe(with_ids).await;
+    let mut described: BTreeMap<_, _> = partitions.into_iter().zip(from_shards).collect();
+
+    let unclear: Vec<_> = described
+        .iter()
+        .filter(|(_, log)| matches!(log, LocalLog::Absent | LocalLog::OtherTopic))
+        .map(|(partition, log)| (partition.clone(), *log))
+        .collect();
+    if !unclear.is_empty() {
+        described.extend(logs.on_disk(|inventory| look_at_folders(unclear, inventory)).await);
+    }
+    described
+}
+
 /// Corrects the descriptions of logs that no shard has. Waits for the disk.
-pub(super) fn look_at_folders(
+fn look_at_folders(
     mut logs: Vec<(TopicPartition, LocalLog)>,
     inventory: &Inventory,
 ) -> Vec<(TopicPartition, LocalLog)> {
     for (partition, log) in &mut logs {
-        *log = match (*log, inventory.has_folder(partition)) {
+        let has_folder = inventory.has_folder(partition);
+        *log = match *log {
             // The log is on a disk that has failed, or is just being created.
-            (LocalLog::Absent, true) => LocalLog::Failed,
+            LocalLog::Absent if has_folder => LocalLog::Failed,
             // The broker has had a log since it set that one aside.
-            (LocalLog::OtherTopic, false) if inventory.lists(partition) => LocalLog::Absent,
-            (log, _) => log,
+            LocalLog::OtherTopic if !has_folder && inventory.lists(partition) => LocalLog::Absent,
+            log => log,
         };
     }
     logs

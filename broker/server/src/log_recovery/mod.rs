@@ -1,5 +1,5 @@
-//! Elections by the logs themselves, for partitions whose ISR cannot be trusted. Apache's brokers have none: there, whichever
-//! member of the ISR returns first leads, and the others truncate to it.
+//! Recovery of partitions whose ISR cannot be trusted. It runs on every broker: the replicas compare their logs and elect a
+//! leader themselves. With Apache's brokers, whichever member of the ISR returns first leads, and the others truncate to it.
 //!
 //! # The problem
 //!
@@ -16,15 +16,25 @@
 //! - A log is elected only if no reported log is more complete, and no replica that may have more is awaited.
 //! - A missing log never leads, and does not count as an answer: the partition waits for its disk, or for an operator.
 //!
+//! # Design
+//!
+//! The shards say whether a log can be read ([`LocalLog`]). The disks say why it may have lost records (`Mark`). The broker
+//! publishes both in ZooKeeper as a `Report`, with the `Condition` of a log that is present.
+//!
 //! | file | content |
 //! | --- | --- |
-//! | `rules` | the next state of one partition, as one broker sees it. Pure |
-//! | `driver` | the steps before the registration and after it |
+//! | `assess` | the verdict on one log. Pure |
+//! | `elect` | the next state of one partition, as one broker sees it. Pure |
+//! | `startup`, `driver` | the steps before the registration, and after it |
+//! | `local_logs` | the interface to the shards and the disks |
+//! | `full_disk` | a broker with a full disk or a damaged log hands its partitions over |
+//! | `writes` | conditional writes of states, under any controller |
 //! | `decisions` | the states that an operator orders with `kafka-recover.sh` |
 //! | `znodes` | the reads of topics and brokers, and the run numbers |
 //! | `image` | this broker's partitions in the metadata |
 //! | `notices` | the log lines that say for whom a partition waits |
 
+mod assess;
 pub(crate) mod decisions;
 mod driver;
 mod elect;
@@ -39,4 +49,4 @@ mod znodes;
 pub use driver::{LogElections, Settings};
 pub use elect::LogSummary;
 pub use local_logs::{LocalLog, LocalLogs};
-pub use startup::Outcome;
+pub use startup::Readiness;

@@ -1,4 +1,4 @@
-//! The log lines and the history of elections by logs. Partitions with the same news share one line.
+//! The log lines and the history of elections by logs. Partitions with the same outcome share one line.
 
 use std::collections::BTreeMap;
 
@@ -9,41 +9,42 @@ use proto_runtime::format::text::format_list;
 use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::{info, warn};
 
-use super::elect::News;
+use super::elect::Outcome;
 
 /// Interval at which an unchanged wait is logged again.
 const REPEAT_INTERVAL_MS: u64 = 300_000;
 
-pub(super) type ByNews = BTreeMap<News, Vec<TopicPartition>>;
+pub(super) type ByOutcome = BTreeMap<Outcome, Vec<TopicPartition>>;
 
 /// Remembers when each wait was last logged.
 #[derive(Debug, Default)]
 pub(super) struct Notices {
-    logged_ms: BTreeMap<News, u64>,
-    /// The brokers that those lines have named as silent.
-    silent: Vec<BrokerId>,
+    logged_ms: BTreeMap<Outcome, u64>,
+    /// The brokers that those lines have named as brokers that never report.
+    non_reporting: Vec<BrokerId>,
 }
 
 impl Notices {
-    /// `silent` are the running brokers that never report. `timeout_ms` is `unclean.recovery.timeout.ms`.
+    /// `non_reporting` are the running brokers that never report. `timeout_ms` is `unclean.recovery.timeout.ms`.
     pub(super) fn publish(
         &mut self,
-        all: &ByNews,
-        silent: &[BrokerId],
+        all: &ByOutcome,
+        non_reporting: &[BrokerId],
         timeout_ms: Option<u64>,
         now_ms: u64,
     ) {
-        if self.silent != silent {
-            *self = Self { logged_ms: BTreeMap::new(), silent: silent.to_vec() };
+        if self.non_reporting != non_reporting {
+            *self = Self { logged_ms: BTreeMap::new(), non_reporting: non_reporting.to_vec() };
         }
 
-        self.logged_ms
-            .retain(|news, at_ms| all.contains_key(news) && now_ms < *at_ms + REPEAT_INTERVAL_MS);
-        for (news, partitions) in all {
+        self.logged_ms.retain(|outcome, at_ms| {
+            all.contains_key(outcome) && now_ms < *at_ms + REPEAT_INTERVAL_MS
+        });
+        for (outcome, partitions) in all {
             let names = to_partitions(partitions);
-            match news {
-                News::Waits { brokers, is_limited } if !self.logged_ms.contains_key(news) => {
-                    self.logged_ms.insert(news.clone(), now_ms);
+            match outcome {
+                Outcome::Waits { brokers, is_limited } if !self.logged_ms.contains_key(outcome) => {
+                    self.logged_ms.insert(outcome.clone(), now_ms);
                     let sentence = format!(
                         "No broker leads {names}, since no running replica is known to have all records: the election waits \
                          for the log of {}.",
@@ -55,10 +56,10 @@ impl Notices {
                             "The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms).",
                             ms / 1000
                         ),
-                        _ if !silent.is_empty() => format!(
+                        _ if !non_reporting.is_empty() => format!(
                             "Start each broker with its own disk. Apache's brokers and earlier versions do not report their \
                              logs ({}): start this version on their log.dirs.",
-                            name_brokers(silent)
+                            name_brokers(non_reporting)
                         ),
                         _ => "Start each broker with its own disk.".to_owned(),
                     };
@@ -67,7 +68,7 @@ impl Notices {
                     );
                     history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
                 }
-                News::Elected { without } => {
+                Outcome::Elected { without } => {
                     let mut sentence = format!(
                         "This broker has the most complete log of {names}, and is elected."
                     );
@@ -80,7 +81,7 @@ impl Notices {
                     info!("{sentence}");
                     history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
                 }
-                News::Waits { .. } | News::Nothing => {}
+                Outcome::Waits { .. } | Outcome::Nothing => {}
             }
         }
     }

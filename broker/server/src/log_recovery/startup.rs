@@ -2,19 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::{children, get, retry};
-use broker_common::zk::log_reports::{Condition, Position, Report};
+use broker_common::zk::log_reports::{Condition, Report, RunRecord};
 use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
-use broker_storage::shard::{Holding, Mark, Survey};
+use broker_storage::shard::{Mark, Survey};
 use bytes::Bytes;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tracing::{info, warn};
 
-use super::driver::{Case, Doubt, LOOK_INTERVAL, LogElections};
-use super::elect::{self, OwnLog, View};
+use super::assess::{Alert, Evidence, Verdict, assess};
+use super::driver::{LOOK_INTERVAL, LastSurvey, LogElections, Replica, SuspectLog};
+use super::elect::{self, Brokers, Step};
 use super::local_logs::{LocalLog, LocalLogs};
 use super::notices::{self, to_partitions};
 use super::znodes::{Topics, is_only_broker, read_brokers, read_record, read_topics, write_record};
@@ -27,16 +29,25 @@ const MAX_LOOKS: u32 = MAX_LOOKS_FOR_CONTROLLER + 20;
 
 /// Result of the steps before a registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum Readiness {
     /// Another session has registered this broker's id, with this data.
-    Taken(Bytes, i64),
+    Taken { data: Bytes, session: i64 },
     /// The broker may register. Both lists have partitions whose logs are on no disk here.
     Ready {
         /// Partitions that no other broker leads, so that they wait.
         missing: Vec<TopicPartition>,
         /// Partitions that start empty, as followers or because their loss is accepted.
-        begun: Vec<TopicPartition>,
+        recreated: Vec<TopicPartition>,
     },
+}
+
+/// The assigned partitions whose logs are on no disk here.
+#[derive(Default)]
+struct AbsentLogs {
+    /// Logs whose disk may still return.
+    missing: BTreeSet<TopicPartition>,
+    /// Logs that start empty, because their loss is accepted.
+    recreated: Vec<TopicPartition>,
 }
 
 impl LogElections {
@@ -46,68 +57,100 @@ impl LogElections {
         &mut self,
         client: &ZkClient,
         logs: &impl LocalLogs,
-    ) -> Result<Outcome, Error> {
+    ) -> Result<Readiness, Error> {
         let id = self.settings.id;
         retry(|| client.sync("/")).await?;
         let registration = get(client, &paths::broker_id(id.get()), false).await?;
         if let Some((data, stat)) =
             registration.filter(|(_, stat)| stat.ephemeral_owner != client.session().id)
         {
-            return Ok(Outcome::Taken(data, stat.ephemeral_owner));
+            return Ok(Readiness::Taken { data, session: stat.ephemeral_owner });
         }
-        let owner = if self.surveyed.is_some() { id } else { logs.inventory().owner() };
-        let mut record = read_record(client, owner).await?;
-        if owner != id {
-            // The new id has the record before any disk has the new id.
-            match &record {
-                Some(record) => write_record(client, id, record).await?,
-                None => record = read_record(client, id).await?,
-            }
-        }
-        let run = record.as_ref().map_or(0, |record| record.run);
-        // The logs of a broker that has only lost its session are as they were. It must not wait for a disk that stalls.
-        if self.surveyed.is_some() && (0..=1).contains(&run.wrapping_sub(logs.inventory().run())) {
-            return Ok(Outcome::Ready { missing: Vec::new(), begun: Vec::new() });
-        }
-        let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
-        self.may_be_ahead = survey.may_be_ahead();
-        let names = children(client, paths::TOPICS, false).await?;
-        let topics = read_topics(client, names.clone()).await?;
-        let mut cases = self.read_cases(client, logs, &topics, |_| true).await?;
-        if self.take_logs_back(logs, &topics, &cases).await {
-            cases = self.read_cases(client, logs, &topics, |_| true).await?;
-        }
-        let is_alone = is_only_broker(client, [id, owner], &topics).await?
-            && !logs.inventory().has_offline_dir();
-        let (mut missing, mut begun) = self.raise_doubts(&survey, &cases, is_alone);
-        // A topic whose znode cannot be read may still be assigned to this broker.
-        let is_unread = |tp: &&TopicPartition| {
-            !topics.contains_key(&*tp.topic) && names.iter().any(|name| **name == *tp.topic)
-        };
-        missing.extend(survey.listed_without_folder().filter(is_unread).cloned());
-        let now_ms = logs.now_ms();
-        self.withdraw(client, logs, (&survey, &missing), (&topics, cases)).await?;
 
-        let cases = self.read_cases(client, logs, &topics, |tp| missing.contains(tp)).await?;
-        let brokers = read_brokers(client).await?;
-        let (led, waiting): (Vec<_>, Vec<_>) =
-            cases.into_iter().partition(|case| brokers.registered.contains(&case.state.leader));
-        begun.extend(led.into_iter().map(|case| case.partition));
-        let doubts = self.doubts.iter().filter(|(partition, _)| !missing.contains(partition));
-        let marks = doubts.map(|(partition, doubt)| (partition.clone(), doubt.mark)).collect();
-        logs.on_disk(move |inventory| inventory.settle(missing, marks)).await;
-        self.surveyed = Some((run, now_ms));
-        self.may_be_ahead = false;
+        // After a change of `broker.id`, ZooKeeper has the run number of these disks under the former id.
+        let is_first_survey = self.last_survey.is_none();
+        let owner = if is_first_survey { logs.inventory().owner() } else { id };
+        let record = adopt_run_record(client, owner, id).await?;
+        let run = record.as_ref().map_or(0, |record| record.run);
+
+        // The logs of a broker that has only lost its session are as they were. It must not wait for a disk that stalls.
+        // ZooKeeper is one ahead if the session ended while the number was raised.
+        let is_same_run = (0..=1).contains(&run.wrapping_sub(logs.inventory().run()));
+        if !is_first_survey && is_same_run {
+            return Ok(Readiness::Ready { missing: Vec::new(), recreated: Vec::new() });
+        }
+
+        let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
+        let readiness = self.apply_survey(client, logs, &survey, owner).await?;
+
+        // The cluster now knows the suspect logs, so the disks and ZooKeeper may get the same number, whichever was older.
         self.advance_run_from(0, client, logs).await;
         if owner != id {
             let path = paths::run_record(owner.get());
             // A record that stays makes a start more careful, and does no other harm.
             let _ = retry(|| client.delete(&path, -1)).await;
         }
-        Ok(Outcome::Ready {
-            missing: waiting.into_iter().map(|case| case.partition).collect(),
-            begun,
-        })
+        Ok(readiness)
+    }
+
+    /// Assesses all logs, leaves the ISRs of the suspect ones, and then records them in the inventory. `owner` is the id under
+    /// which the disks last ran.
+    async fn apply_survey(
+        &mut self,
+        client: &ZkClient,
+        logs: &impl LocalLogs,
+        survey: &Survey,
+        owner: BrokerId,
+    ) -> Result<Readiness, Error> {
+        self.may_be_ahead = survey.may_be_ahead();
+        let names = children(client, paths::TOPICS, false).await?;
+        let topics = read_topics(client, names.clone()).await?;
+        let mut replicas = self.read_replicas(client, logs, &topics, |_| true).await?;
+        if self.take_logs_back(logs, &topics, &replicas).await {
+            replicas = self.read_replicas(client, logs, &topics, |_| true).await?;
+        }
+
+        // A cluster of one broker accepts a loss, as Apache's does: there is no other replica to harm.
+        let is_alone = is_only_broker(client, [self.settings.id, owner], &topics).await?
+            && !logs.inventory().has_offline_dir();
+        let accepts_loss =
+            self.settings.accepts_loss || is_alone || mutants::is_active(Mutant::MissingLogLeads);
+        let AbsentLogs { mut missing, mut recreated } =
+            self.assess_logs(survey, &replicas, accepts_loss);
+
+        // A topic whose znode cannot be read may still be assigned to this broker.
+        let is_unread = |tp: &&TopicPartition| {
+            !topics.contains_key(&*tp.topic) && names.iter().any(|name| **name == *tp.topic)
+        };
+        missing.extend(survey.listed_without_folder().filter(is_unread).cloned());
+
+        let at_ms = logs.now_ms();
+        self.leave_isrs(client, logs, survey, &missing, &topics, replicas).await?;
+
+        // A missing log is fetched again if its partition has a live leader. Otherwise the partition waits.
+        let without_log =
+            self.read_replicas(client, logs, &topics, |tp| missing.contains(tp)).await?;
+        let brokers = read_brokers(client).await?;
+        let mut waiting = Vec::new();
+        for replica in without_log {
+            if brokers.registered.contains(&replica.state.leader) {
+                recreated.push(replica.partition);
+            } else {
+                waiting.push(replica.partition);
+            }
+        }
+
+        // Settling erases the evidence of the accident, so it follows the writes to ZooKeeper.
+        let marks = self
+            .suspects
+            .iter()
+            .filter(|(partition, _)| !missing.contains(partition))
+            .map(|(partition, suspect)| (partition.clone(), suspect.mark))
+            .collect();
+        logs.on_disk(move |inventory| inventory.settle(missing, marks)).await;
+        self.last_survey = Some(LastSurvey { run: survey.run, at_ms });
+        self.may_be_ahead = false;
+        Ok(Readiness::Ready { missing: waiting, recreated })
     }
 
     /// Takes back the logs whose topic ids ZooKeeper has again. Their ISRs are those of another topic, so these logs count as
@@ -116,114 +159,101 @@ impl LogElections {
         &mut self,
         logs: &impl LocalLogs,
         topics: &Topics,
-        cases: &[Case],
+        replicas: &[Replica],
     ) -> bool {
         let mut has_changed = false;
-        for Case { partition, .. } in cases.iter().filter(|case| case.log == LocalLog::OtherTopic) {
+        for Replica { partition, .. } in
+            replicas.iter().filter(|replica| replica.log == LocalLog::OtherTopic)
+        {
             let Some(id) = topics.get(&*partition.topic).and_then(|topic| topic.id) else {
                 continue;
             };
             if logs.take_back(partition, id).await {
-                let doubt = Doubt { mark: Mark::Older, witnessed_isr: Vec::new(), position: None };
-                self.doubts.insert(partition.clone(), doubt);
+                let suspect =
+                    SuspectLog { mark: Mark::Older, witnessed_isr: Vec::new(), position: None };
+                self.suspects.insert(partition.clone(), suspect);
                 has_changed = true;
             }
         }
         has_changed
     }
 
-    /// Notes each log that is not whole. Returns the missing ones, and those that start empty because their loss is accepted.
-    /// A cluster of one broker accepts it, as Apache's does: there is no other replica to harm.
-    fn raise_doubts(
+    /// Adds each log that may have lost records to the suspects.
+    fn assess_logs(
         &mut self,
         survey: &Survey,
-        cases: &[Case],
-        is_alone: bool,
-    ) -> (BTreeSet<TopicPartition>, Vec<TopicPartition>) {
-        let mut missing = BTreeSet::new();
-        let mut begun = Vec::new();
+        replicas: &[Replica],
+        accepts_loss: bool,
+    ) -> AbsentLogs {
+        let mut absent = AbsentLogs::default();
         let mut older = Vec::new();
-        for Case { partition, state, log, replicas, .. } in cases {
-            let missed_in = match state.reports.of(self.settings.id) {
-                Some(Report::Missing { run }) => run,
-                _ => None,
-            };
+        for replica in replicas {
+            let evidence = self.collect_evidence(survey, replica, accepts_loss);
+            let Some(Verdict { mark, position, alert }) = assess(&evidence) else { continue };
 
-            // An older disk may have the folder of a former topic in the place of this log.
-            let is_displaced = *log == LocalLog::OtherTopic
-                && replicas.len() > 1
-                && !survey.may_be_ahead()
-                && (survey.mark_of(partition) == Some(Mark::Begun)
-                    || matches!(
-                        survey.holding(partition, missed_in, None),
-                        Holding::Log(Condition::Unsynced | Condition::Older)
-                    ));
-
-            let position = match log {
-                LocalLog::Ready(log) => Some(log.position),
-                LocalLog::Absent => Some(Position::EMPTY),
-                LocalLog::OtherTopic if is_displaced => Some(Position::EMPTY),
-                LocalLog::OtherTopic | LocalLog::WithoutId(_) => continue,
-                LocalLog::Recovering | LocalLog::Failed => None,
-            };
-
-            let end =
-                position.filter(|_| matches!(log, LocalLog::Ready(_))).map(|position| position.end);
-            let accepts_loss = self.settings.accepts_loss
-                || is_alone
-                || mutants::is_active(Mutant::MissingLogLeads);
-            let found = match survey.holding(partition, missed_in, end) {
-                _ if is_displaced => Some(Mark::Begun),
-                Holding::Log(Condition::Whole) | Holding::NeverHad => None,
-                Holding::Log(Condition::Unsynced) | Holding::Unlisted => Some(Mark::Unsynced),
-                Holding::Log(Condition::Older) => {
-                    if replicas.len() == 1 && !survey.may_be_ahead() {
-                        older.push(partition.clone());
-                    }
-                    Some(Mark::Older)
+            let Replica { partition, state, .. } = replica;
+            match alert {
+                Some(Alert::Missing) => {
+                    absent.missing.insert(partition.clone());
                 }
-                Holding::Missing if !accepts_loss => {
-                    missing.insert(partition.clone());
-                    Some(Mark::Begun)
-                }
-                Holding::Missing | Holding::Empty => {
-                    begun.push(partition.clone());
-                    Some(Mark::Older)
-                }
-            };
-
-            // The broker left the ISR before it wrote the mark. If it is there again, it has caught up.
-            let earlier =
-                survey.mark_of(partition).filter(|_| !state.isr.contains(&self.settings.id));
-            let Some(mut mark) = found.max(earlier) else { continue };
-            if accepts_loss {
-                mark = mark.min(Mark::Older);
+                Some(Alert::StartsEmpty) => absent.recreated.push(partition.clone()),
+                Some(Alert::OlderOnlyReplica) => older.push(partition.clone()),
+                None => {}
             }
 
             let mut witnessed_isr = [&state.isr[..], &state.reports.last_isr].concat();
             if !witnessed_isr.contains(&self.settings.id) {
                 witnessed_isr.clear();
             }
-            self.doubts.entry(partition.clone()).or_insert(Doubt { mark, witnessed_isr, position });
+
+            // An earlier entry stays: it may have seen the ISR before this broker left it.
+            let suspect = SuspectLog { mark, witnessed_isr, position };
+            self.suspects.entry(partition.clone()).or_insert(suspect);
         }
 
         if !older.is_empty() {
             notices::warn_of_older_only_replicas(&older);
         }
-        (missing, begun)
+        absent
     }
 
-    /// Writes states until the rules have nothing more to change.
-    async fn withdraw(
+    fn collect_evidence(&self, survey: &Survey, replica: &Replica, accepts_loss: bool) -> Evidence {
+        let missed_in = match replica.state.reports.of(self.settings.id) {
+            Some(Report::Missing { run }) => run,
+            _ => None,
+        };
+        let end = match replica.log {
+            LocalLog::Ready(log) => Some(log.position.end),
+            _ => None,
+        };
+
+        Evidence {
+            log: replica.log,
+            has_folder: survey.has_folder(&replica.partition),
+            found: survey.judge(&replica.partition, missed_in, end),
+            earlier: survey.mark_of(&replica.partition),
+            is_in_isr: replica.state.isr.contains(&self.settings.id),
+            is_only_replica: replica.assigned.len() == 1,
+            may_be_ahead: survey.may_be_ahead(),
+            accepts_loss,
+        }
+    }
+
+    /// Applies the election rules and writes the states, until the rules change nothing or [`MAX_LOOKS`] is reached.
+    async fn leave_isrs(
         &mut self,
         client: &ZkClient,
         logs: &impl LocalLogs,
-        (survey, missing): (&Survey, &BTreeSet<TopicPartition>),
-        (topics, mut cases): (&Topics, Vec<Case>),
+        survey: &Survey,
+        missing: &BTreeSet<TopicPartition>,
+        topics: &Topics,
+        mut replicas: Vec<Replica>,
     ) -> Result<(), Error> {
         let id = self.settings.id;
+        // The partitions whose ISR this broker leaves, and those whose state still has to change.
         let mut left = BTreeSet::new();
         let mut due = BTreeSet::new();
+
         for looks in 0..MAX_LOOKS {
             let has_controller = retry(|| client.exists(paths::CONTROLLER, false)).await?.is_some();
             let mut brokers = read_brokers(client).await?;
@@ -231,35 +261,25 @@ impl LogElections {
             let mut steps = Vec::new();
             due.clear();
 
-            for case in cases {
-                let mut log = self.own_log(&case, missing.contains(&case.partition), survey.run);
-                // Another member can lead while this log is checked.
-                let has_successor = case.state.isr.iter().any(|id| brokers.registered.contains(id));
-                if let (LocalLog::Recovering, OwnLog::Present(Condition::Whole, _), true) =
-                    (case.log, log, has_successor)
-                {
-                    log = OwnLog::Present(Condition::Unsynced, None);
-                }
-
-                let view = View {
-                    is_zookeeper_older: survey.is_zookeeper_older,
-                    ..self.view(&case, &brokers, log)
-                };
-                let step = elect::step(&view, &case.state);
-                if step.state == case.state {
+            for replica in replicas {
+                let is_missing = missing.contains(&replica.partition);
+                let step = self.step_at_start(&replica, &brokers, survey, is_missing);
+                if step.state == replica.state {
                     continue;
                 }
 
-                if case.state.isr.contains(&id) && !step.state.isr.contains(&id) {
-                    left.insert(case.partition.clone());
+                if replica.state.isr.contains(&id) && !step.state.isr.contains(&id) {
+                    left.insert(replica.partition.clone());
                 }
 
-                due.insert(case.partition.clone());
+                due.insert(replica.partition.clone());
                 // A controller has seen this broker go, and takes it out by itself. It also tells the leader, which Apache's
                 // controller does not do for a state that another broker has written.
                 let is_led = brokers.registered.contains(&step.state.leader);
-                if !(is_led && has_controller && looks < MAX_LOOKS_FOR_CONTROLLER) {
-                    steps.push((case, step));
+                let awaits_controller =
+                    is_led && has_controller && looks < MAX_LOOKS_FOR_CONTROLLER;
+                if !awaits_controller {
+                    steps.push((replica, step));
                 }
             }
 
@@ -267,7 +287,7 @@ impl LogElections {
                 break;
             }
 
-            for refused in self.write(client, steps, &brokers, logs.now_ms()).await? {
+            for refused in self.write_steps(client, steps, &brokers, logs.now_ms()).await? {
                 warn!(
                     "The state of {refused} cannot be written, so its log may lead although it is not whole: look at the znode's ACL"
                 );
@@ -278,19 +298,42 @@ impl LogElections {
                 pause(LOOK_INTERVAL).await;
             }
 
-            cases =
-                self.read_cases(client, logs, topics, |partition| due.contains(partition)).await?;
+            replicas = self
+                .read_replicas(client, logs, topics, |partition| due.contains(partition))
+                .await?;
         }
 
         self.log_withdrawal(&left, &due);
         Ok(())
     }
 
+    /// Applies the election rules to one partition, with the facts that count only before the registration.
+    fn step_at_start(
+        &self,
+        replica: &Replica,
+        brokers: &Brokers,
+        survey: &Survey,
+        is_missing: bool,
+    ) -> Step {
+        let mut view = self.view(replica, brokers, is_missing, survey.run);
+        view.is_zookeeper_older = survey.is_zookeeper_older;
+
+        // Even a whole log leaves the ISR while it is being recovered, if another member can lead meanwhile.
+        let has_successor = replica.state.isr.iter().any(|id| brokers.registered.contains(id));
+        if replica.log == LocalLog::Recovering && view.mark.is_none() && has_successor {
+            view.mark = Some(Mark::Unsynced);
+        }
+
+        elect::step(&view, &replica.state)
+    }
+
     fn log_withdrawal(&self, left: &BTreeSet<TopicPartition>, due: &BTreeSet<TopicPartition>) {
         let mut by_condition: BTreeMap<Condition, Vec<TopicPartition>> = BTreeMap::new();
         for partition in left {
-            let condition =
-                self.doubts.get(partition).map_or(Condition::Whole, |doubt| doubt.mark.condition());
+            let condition = self
+                .suspects
+                .get(partition)
+                .map_or(Condition::Whole, |suspect| suspect.mark.condition());
             by_condition.entry(condition).or_default().push(partition.clone());
         }
 
@@ -312,4 +355,25 @@ impl LogElections {
             );
         }
     }
+}
+
+/// Reads the run record of disks that last ran as broker `owner`, and copies it to `id` if that differs.
+async fn adopt_run_record(
+    client: &ZkClient,
+    owner: BrokerId,
+    id: BrokerId,
+) -> Result<Option<RunRecord>, Error> {
+    let record = read_record(client, owner).await?;
+    if owner == id {
+        return Ok(record);
+    }
+
+    // An earlier start may have moved the record already.
+    let Some(record) = record else {
+        return read_record(client, id).await;
+    };
+
+    // The new id has the record before any disk has the new id.
+    write_record(client, id, &record).await?;
+    Ok(Some(record))
 }

@@ -65,7 +65,7 @@ pub(super) async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
         let Some((data, _)) = node else { continue };
         brokers.registered.insert(id);
         if BrokerInfo::decode(&data).is_ok_and(|info| !info.reports_logs) {
-            brokers.silent.insert(id);
+            brokers.non_reporting.insert(id);
         }
     }
     Ok(brokers)

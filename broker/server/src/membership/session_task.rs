@@ -40,7 +40,7 @@ use super::tokens::TokenChanges;
 use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
 use crate::controller::request::ControllerRequest;
-use crate::log_recovery::{LogElections, Outcome};
+use crate::log_recovery::{LogElections, Readiness};
 use crate::service::Broker;
 use crate::service::controller_channels::{Channels, controller_rules};
 use crate::service::local_logs::BrokerLogs;
@@ -258,8 +258,10 @@ impl ClusterMembership {
         let outcome =
             self.elections.lock().await.before_registration(&self.client, &*self.logs).await;
         match outcome {
-            Ok(Outcome::Ready { missing, begun }) => self.logs.report_missing(&missing, &begun),
-            Ok(Outcome::Taken(data, session)) => {
+            Ok(Readiness::Ready { missing, recreated }) => {
+                self.logs.report_missing(&missing, &recreated)
+            }
+            Ok(Readiness::Taken { data, session }) => {
                 return Some(self.identify_id_owner(&data, session).await);
             }
             Err(e) if self.client.state().is_alive() => return Some(Seen::Refused(e.to_string())),

@@ -117,7 +117,7 @@ impl BrokerLogs {
     }
 
     /// Logs the partitions that have no log here: those that wait for it, and those that start empty. Java logs nothing.
-    pub(crate) fn report_missing(&self, missing: &[TopicPartition], begun: &[TopicPartition]) {
+    pub(crate) fn report_missing(&self, missing: &[TopicPartition], recreated: &[TopicPartition]) {
         let config = self.broker.config();
         let id = self.broker.id;
         let place = config.place_of_log_dirs();
@@ -135,14 +135,14 @@ impl BrokerLogs {
         }
 
         // what may lie on a disk that has failed does not begin
-        if !begun.is_empty() && !self.has_failed_dir() {
+        if !recreated.is_empty() && !self.has_failed_dir() {
             warn!(
                 target: STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}). Those with \
                  another replica in sync are fetched again. Is the disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
                  written, and put that right",
-                begun.len(),
-                join_names(begun)
+                recreated.len(),
+                join_names(recreated)
             );
         }
     }

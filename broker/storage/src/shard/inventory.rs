@@ -51,37 +51,26 @@ pub struct DirFacts {
     pub may_lack_records: bool,
 }
 
-/// The state of the log of a partition that is assigned to this broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Holding {
-    Log(Condition),
-    /// The broker has had a log, or may have had one, and no disk has it now.
-    Missing,
-    /// There is no log, because the backup that this broker was restored from has none.
-    Empty,
-    NeverHad,
-    /// No disk lists the log, but the machine has lost power. A copy of a disk from the seconds before the log was created
-    /// would look the same, because the run number follows a change with a delay.
-    Unlisted,
-}
-
-/// The reason why a log is not whole. It outlasts restarts, which add no record to the log.
+/// The reason why a log is not whole. It outlasts restarts, which add no record to the log. The order is that of
+/// severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
+    /// The machine has lost power, so the records that were not synced may be gone.
     Unsynced,
+    /// The log is an older copy, and may have lost any number of records.
     Older,
-    /// The log was created in the place of a missing one, whose disk may still turn up.
-    Begun,
+    /// The log is missing and has to be recreated, or has been recreated. The disk with the original may still return.
+    Recreated,
 }
 
 impl Mark {
     const WORDS: [(Self, &str); 3] =
-        [(Self::Unsynced, "unsynced"), (Self::Older, "older"), (Self::Begun, "begun")];
+        [(Self::Unsynced, "unsynced"), (Self::Older, "older"), (Self::Recreated, "begun")];
 
     pub fn condition(self) -> Condition {
         match self {
             Self::Unsynced => Condition::Unsynced,
-            Self::Older | Self::Begun => Condition::Older,
+            Self::Older | Self::Recreated => Condition::Older,
         }
     }
 }
@@ -194,6 +183,7 @@ impl Disk {
         let bytes = file::read_if_exists(&facts.path.join(INVENTORY)).ok().flatten();
         let (mut listing, mut lines) =
             Listing::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default()));
+        // Another broker's inventory says nothing about the logs of this one.
         if listing.broker.is_some_and(|broker| !owners.contains(&broker)) {
             listing = Listing::default();
             lines = None;
@@ -202,6 +192,7 @@ impl Disk {
         // Apache's broker leaves the note of a restore where it is.
         listing.is_restored &= !facts.is_own;
         facts.is_own |= listing.broker.is_some();
+
         let names = file::list(&facts.path, true).unwrap_or_default();
         let folders = names.iter().filter_map(|name| match parse_dir(name) {
             Some(DirKind::Partition(partition)) => Some(partition),
@@ -213,8 +204,8 @@ impl Disk {
 
         // Apache's broker and earlier releases list their partitions only in the checkpoints.
         let committed = read(checkpoint::HIGH_WATERMARK).unwrap_or_default();
-        for partition in synced.keys().chain(committed.keys()).filter(|_| facts.is_own) {
-            if !listing.lists(partition) {
+        for partition in synced.keys().chain(committed.keys()) {
+            if facts.is_own && !listing.lists(partition) {
                 listing.has.insert(partition.clone());
                 lines = None;
             }
@@ -232,12 +223,13 @@ impl Disk {
         self.listing.run.max(self.listing.next) == 0 && !self.listing.is_restored
     }
 
-    /// Applies these lines, and has them on the disk when it returns.
+    /// Applies these lines, appends them to the file and syncs it. Rewrites a file that is outdated or too long.
     fn append(&mut self, text: &str) -> io::Result<()> {
         for line in text.lines() {
             self.listing.apply(line);
         }
 
+        // `self.lines` stays `None` if the write fails, so the next change rewrites the file.
         let needed = self.listing.has.len() + self.listing.missing.len() + self.listing.marks.len();
         let lines = self.lines.take().map(|lines| lines + text.lines().count());
         let Some(lines) = lines.filter(|lines| *lines <= needed + MAX_SPARE_LINES) else {
@@ -390,23 +382,10 @@ impl Inventory {
     /// others. To be called once the cluster knows which logs are not whole. Waits for the disk.
     pub fn settle(&self, missing: BTreeSet<TopicPartition>, marks: BTreeMap<TopicPartition, Mark>) {
         let mut disks = self.disks();
-        let mut by_disk = vec![BTreeSet::new(); disks.len()];
-        for partition in missing.iter().filter(|_| !mutants::is_active(Mutant::ForgetMissingLog)) {
-            let at = disks.iter().position(|disk| disk.listing.lists(partition)).unwrap_or(0);
-            if let Some(listed) = by_disk.get_mut(at) {
-                listed.insert(partition.clone());
-            }
-        }
+        let missing_by_disk = group_missing_by_disk(&disks, &missing);
+        let marks_by_disk = group_marks_by_disk(&disks, marks);
 
-        let mut marks_by_disk = vec![BTreeMap::new(); disks.len()];
-        for (partition, mark) in marks {
-            let at = disks.iter().position(|disk| disk.folders.contains(&partition)).unwrap_or(0);
-            if let Some(marks) = marks_by_disk.get_mut(at) {
-                marks.insert(partition, mark);
-            }
-        }
-
-        for ((disk, missing), marks) in disks.iter_mut().zip(by_disk).zip(marks_by_disk) {
+        for ((disk, missing), marks) in disks.iter_mut().zip(missing_by_disk).zip(marks_by_disk) {
             let broker = Some(self.id);
             let has = disk.folders.clone();
             let settled =
@@ -508,8 +487,8 @@ impl Inventory {
     }
 }
 
-/// Lists a log that has lost synced records as missing, before the next checkpoint hides that. A start that ends before its
-/// survey so leaves the doubt to the next one. Waits for the disk.
+/// Lists a log that has lost synced records as missing, before the next checkpoint hides that. If this start ends before its
+/// survey, the next one still suspects the log. Waits for the disk.
 pub(super) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartition) {
     let append = |mut file: std::fs::File| {
         file.write_all(line_for("missing", partition).as_bytes())?;
@@ -519,6 +498,40 @@ pub(super) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartition) {
     if let Ok(Err(error)) = opened.map(append) {
         tracing::warn!("The inventory cannot record that {partition} has lost records: {error}");
     }
+}
+
+/// Assigns each missing log to the disk that lists it, or else to the first one.
+fn group_missing_by_disk(
+    disks: &[Disk],
+    missing: &BTreeSet<TopicPartition>,
+) -> Vec<BTreeSet<TopicPartition>> {
+    let mut by_disk = vec![BTreeSet::new(); disks.len()];
+    if mutants::is_active(Mutant::ForgetMissingLog) {
+        return by_disk;
+    }
+
+    for partition in missing {
+        let at = disks.iter().position(|disk| disk.listing.lists(partition)).unwrap_or(0);
+        if let Some(listed) = by_disk.get_mut(at) {
+            listed.insert(partition.clone());
+        }
+    }
+    by_disk
+}
+
+/// Assigns each mark to the disk that has the log's folder, or else to the first one.
+fn group_marks_by_disk(
+    disks: &[Disk],
+    marks: BTreeMap<TopicPartition, Mark>,
+) -> Vec<BTreeMap<TopicPartition, Mark>> {
+    let mut by_disk = vec![BTreeMap::new(); disks.len()];
+    for (partition, mark) in marks {
+        let at = disks.iter().position(|disk| disk.folders.contains(&partition)).unwrap_or(0);
+        if let Some(marks) = by_disk.get_mut(at) {
+            marks.insert(partition, mark);
+        }
+    }
+    by_disk
 }
 
 fn append_to_each(disks: &mut [Disk], lines: &[String]) {
@@ -542,26 +555,16 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Judges a partition. `missed_in` is the run that last had its log, if an earlier start has reported it as missing. `end` is
-    /// the end of its log, if that is known.
-    pub fn holding(
+    /// Returns the mark that the disks call for, or `None` if the partition has lost nothing here. `missed_in` is the run that
+    /// last had its log, if an earlier start has reported it as missing. `end` is the end of its log, if that is known.
+    pub fn judge(
         &self,
         partition: &TopicPartition,
         missed_in: Option<u64>,
         end: Option<i64>,
-    ) -> Holding {
+    ) -> Option<Mark> {
         let Some(disk) = self.disks.iter().find(|disk| disk.folders.contains(partition)) else {
-            return if self.home_of(partition).is_some() {
-                Holding::Missing
-            } else if self.disks.iter().any(|disk| disk.listing.is_restored) {
-                Holding::Empty
-            } else if !self.is_complete {
-                Holding::Missing
-            } else if self.disks.iter().any(|disk| disk.facts.may_lack_records) {
-                Holding::Unlisted
-            } else {
-                Holding::NeverHad
-            };
+            return self.judge_absent_log(partition);
         };
 
         // A folder that an operator has moved to a new disk is judged by the disk that it comes from.
@@ -575,13 +578,39 @@ impl Survey {
         // An operator has put this folder here, from an unknown time.
         let was_put_back = disk.listing.missing.contains(partition);
         let is_current = disk.has_reached(run);
-        Holding::Log(if has_shrunk || was_put_back || !is_current || self.is_zookeeper_older {
-            Condition::Older
+        if has_shrunk || was_put_back || !is_current || self.is_zookeeper_older {
+            Some(Mark::Older)
         } else if disk.facts.may_lack_records || is_unchecked_move {
-            Condition::Unsynced
+            Some(Mark::Unsynced)
         } else {
-            Condition::Whole
-        })
+            None
+        }
+    }
+
+    /// Judges a partition that has no folder. `None`: this broker never had its log.
+    fn judge_absent_log(&self, partition: &TopicPartition) -> Option<Mark> {
+        if self.home_of(partition).is_some() {
+            return Some(Mark::Recreated);
+        }
+
+        // The backup that this broker was restored from has no such log, so no disk with it will return.
+        if self.disks.iter().any(|disk| disk.listing.is_restored) {
+            return Some(Mark::Older);
+        }
+
+        // The inventory that lists the log may be on a disk that is absent or was replaced.
+        if !self.is_complete {
+            return Some(Mark::Recreated);
+        }
+
+        // The run number follows a change with a delay. So a copy of a disk from the seconds before the log was created
+        // looks like a current disk after a power cut.
+        let has_lost_power = self.disks.iter().any(|disk| disk.facts.may_lack_records);
+        has_lost_power.then_some(Mark::Unsynced)
+    }
+
+    pub fn has_folder(&self, partition: &TopicPartition) -> bool {
+        self.disks.iter().any(|disk| disk.folders.contains(partition))
     }
 
     /// Returns the disk that had this log in that run, and knows how long it was.

@@ -82,7 +82,7 @@ pub use context::{IsrEvent, RequestedIsrChange};
 pub use damage::{DamageBoard, DamageCounts};
 pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
 pub use folders::StoredLog;
-pub use inventory::{DirFacts, Holding, Inventory, Mark, Survey};
+pub use inventory::{DirFacts, Inventory, Mark, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use recovery::Recovery;

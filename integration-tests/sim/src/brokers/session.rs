@@ -13,7 +13,7 @@ use broker::controller::driver::{ActiveController, ControlLoss};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
 };
-use broker::log_recovery::{LocalLog, LogElections, Outcome, Settings};
+use broker::log_recovery::{LocalLog, LogElections, Readiness, Settings};
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
@@ -401,10 +401,10 @@ impl Member {
             Err(_) => return Seen::Ended,
         }
         match elections.before_registration(client, &*self.logs).await {
-            Ok(Outcome::Ready { .. }) => {
+            Ok(Readiness::Ready { .. }) => {
                 self.shared.out(Output::Surveyed { accepts_loss: self.accepts_loss })
             }
-            Ok(Outcome::Taken(..)) => return taken("by another session"),
+            Ok(Readiness::Taken { .. }) => return taken("by another session"),
             Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
             Err(_) => return Seen::Ended,
         }

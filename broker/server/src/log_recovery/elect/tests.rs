@@ -5,24 +5,31 @@ use broker_common::zk::json::IsrBefore;
 use broker_common::zk::log_reports::Condition::{self, Older, Unsynced, Whole};
 use broker_common::zk::log_reports::{LogReports, Position, Report};
 
-use super::{Brokers, LogSummary, News, OwnLog, View, Waited, step};
+use super::{Brokers, LogSummary, Mark, Outcome, View, Waited, step};
 use crate::controller::LeaderAndIsr;
 use crate::controller::leader_choice::elect_for_offline;
 
-const MISSING: OwnLog = OwnLog::Missing { run: 3 };
+/// The fields of a [`View`] that describe the broker's log.
+#[derive(Debug, Clone, Copy)]
+struct TestLog {
+    summary: Option<LogSummary>,
+    mark: Option<Mark>,
+    run: u64,
+}
 
-fn log(condition: Condition, epoch: i32, end: i64) -> OwnLog {
+const MISSING: TestLog = TestLog { summary: None, mark: Some(Mark::Recreated), run: 3 };
+
+fn log(condition: Condition, epoch: i32, end: i64) -> TestLog {
     let epoch = LeaderEpoch(epoch);
     let position = Position { epoch, end };
-    OwnLog::Present(
-        condition,
-        Some(LogSummary {
-            position,
-            latest_epoch: epoch,
-            active_epoch: epoch,
-            ..LogSummary::EMPTY
-        }),
-    )
+    let summary =
+        LogSummary { position, latest_epoch: epoch, active_epoch: epoch, ..LogSummary::EMPTY };
+    let mark = match condition {
+        Whole => None,
+        Unsynced => Some(Mark::Unsynced),
+        Older => Some(Mark::Older),
+    };
+    TestLog { summary: Some(summary), mark, run: 3 }
 }
 
 /// A partition whose brokers are all off.
@@ -31,11 +38,11 @@ struct Partition {
     moving: Vec<BrokerId>,
     state: LeaderAndIsr,
     brokers: Brokers,
-    running: Vec<(BrokerId, OwnLog)>,
+    running: Vec<(BrokerId, TestLog)>,
     waited: Waited,
     is_zookeeper_older: bool,
     witnessed_isr: Vec<BrokerId>,
-    news: News,
+    outcome: Outcome,
 }
 
 impl Partition {
@@ -58,7 +65,7 @@ impl Partition {
             waited: Waited::default(),
             is_zookeeper_older: false,
             witnessed_isr: Vec::new(),
-            news: News::Nothing,
+            outcome: Outcome::Nothing,
         }
     }
 
@@ -69,14 +76,16 @@ impl Partition {
     }
 
     /// Returns whether the broker has written.
-    fn look(&mut self, id: BrokerId, log: OwnLog) -> bool {
+    fn look(&mut self, id: BrokerId, log: TestLog) -> bool {
         let is_registered = self.brokers.registered.contains(&id);
         let view = View {
             id,
             replicas: &self.replicas,
             moving: &self.moving,
             brokers: &self.brokers,
-            log,
+            log: log.summary,
+            mark: log.mark,
+            run: log.run,
             is_zookeeper_older: self.is_zookeeper_older && !is_registered,
             may_be_former_topic: !self.is_zookeeper_older,
             witnessed_isr: &self.witnessed_isr,
@@ -84,12 +93,12 @@ impl Partition {
         };
         let step = step(&view, &self.state);
         assert!(step.state.leader_epoch >= self.state.leader_epoch);
-        self.news = step.news;
+        self.outcome = step.outcome;
         std::mem::replace(&mut self.state, step.state) != self.state
     }
 
     /// Starts a broker, or restarts it. Returns the leader once the controller and all brokers have acted.
-    fn start(&mut self, id: i32, log: OwnLog) -> i32 {
+    fn start(&mut self, id: i32, log: TestLog) -> i32 {
         let id = BrokerId(id);
         self.brokers.registered.remove(&id);
         self.running.retain(|(other, _)| *other != id);
@@ -121,8 +130,8 @@ impl Partition {
     }
 
     fn awaited(&self) -> Vec<i32> {
-        match &self.news {
-            News::Waits { brokers, .. } => BrokerId::numbers(brokers),
+        match &self.outcome {
+            Outcome::Waits { brokers, .. } => BrokerId::numbers(brokers),
             _ => Vec::new(),
         }
     }
@@ -178,7 +187,7 @@ fn one_power_cut_never_ends_the_wait_for_a_member() {
     partition.start(1, log(Unsynced, 4, 50));
     partition.start(3, log(Unsynced, 4, 20));
     assert_eq!(partition.wait(true, true), -1);
-    assert_eq!(partition.news, News::Waits { brokers: vec![BrokerId(2)], is_limited: false });
+    assert_eq!(partition.outcome, Outcome::Waits { brokers: vec![BrokerId(2)], is_limited: false });
 }
 
 #[test]
@@ -221,7 +230,7 @@ fn later_epoch_outside_the_isr_leads_only_if_it_continues_the_log_of_the_members
     for (end_of_first_epoch, leader) in [(5, 1), (6, 2)] {
         for order in [[1, 2, 3], [2, 1, 3], [1, 3, 2]] {
             let mut outsider = log(Unsynced, 2, 8);
-            if let OwnLog::Present(_, Some(summary)) = &mut outsider {
+            if let Some(summary) = &mut outsider.summary {
                 let end = Position { epoch: LeaderEpoch(1), end: end_of_first_epoch };
                 summary.earlier_ends[0] = Some(end);
             }
@@ -239,7 +248,7 @@ fn missing_log_hands_nothing_on_and_leads_when_its_disk_returns() {
     let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
     partition.start(1, MISSING);
     partition.start(2, log(Whole, 4, 100));
-    partition.start(1, OwnLog::Missing { run: 4 });
+    partition.start(1, TestLog { run: 4, ..MISSING });
     assert_eq!((partition.wait(true, true), partition.awaited()), (-1, vec![1]));
     assert_eq!(partition.state.reports.of(BrokerId(1)), Some(Report::Missing { run: Some(3) }));
     assert_eq!(partition.start(1, log(Whole, 5, 150)), 1);
@@ -280,7 +289,7 @@ fn last_member_waits_for_previous_ones_unless_it_has_lived_alone() {
 fn previous_member_of_apaches_takes_over_without_a_report() {
     let mut partition = Partition::new(&[1, 2], &[1]).with_before(&[2]);
     partition.brokers.registered.insert(BrokerId(2));
-    partition.brokers.silent.insert(BrokerId(2));
+    partition.brokers.non_reporting.insert(BrokerId(2));
     partition.start(1, log(Unsynced, 4, 50));
     assert_eq!(partition.wait(true, false), 2);
 }

@@ -360,14 +360,14 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     }
 
     let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
-    let logs = open_logs(log_dirs, (id, &config), &overrides).await?;
+    let logs = open_logs(log_dirs, id, &config, &overrides).await?;
     proto_status::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.watch_failed_dirs();
     boot.set_failed_dirs(failures.clone());
 
     let (sender, commands) = mpsc::channel(16);
     let broker =
-        Arc::new(Broker::new(id, cluster_id, config, (logs.shards().clone(), Some(logs)), sender));
+        Arc::new(Broker::new(id, cluster_id, config, logs.shards().clone(), Some(logs), sender));
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
 
@@ -398,23 +398,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     settings.map_err(to_start_error)?;
     tokens::load(&broker, &client).await.map_err(to_start_error)?;
 
-    let access = broker.clone();
-    let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
-    let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
-    let groups = attach_groups(&broker);
-    let transactions = attach_transactions(&broker);
-    broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
+    start_services(&broker, &net);
 
-    let fetchers =
-        Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
-    broker.replicas.fetch_with(fetchers);
-    isr_sender::start(&broker);
-    crate::service::full_disk::start(&broker);
-    crate::service::repairs::start(&broker);
-    crate::service::first_metadata::start(&broker);
-
-    let recovering = broker.clone();
-    tokio::spawn(async move { recovering.serve_deferred().await });
     let (stop, stopped) = watch::channel(false);
     let (started, is_started) = oneshot::channel();
     let logs = BrokerLogs { broker: broker.clone(), inventory, failed_dirs: failures.clone() };
@@ -433,6 +418,28 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         started: Some(started),
     };
     Ok(PreparedBroker { broker, net, membership, events, stop, is_started, failures, doubtful })
+}
+
+/// Attaches the coordinators and the fetchers, and starts the background tasks.
+fn start_services(broker: &Arc<Broker>, net: &Net) {
+    let id = broker.id;
+    let access = broker.clone();
+    let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
+    let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
+    let groups = attach_groups(broker);
+    let transactions = attach_transactions(broker);
+    broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
+
+    let fetchers =
+        Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
+    broker.replicas.fetch_with(fetchers);
+    isr_sender::start(broker);
+    crate::service::full_disk::start(broker);
+    crate::service::repairs::start(broker);
+    crate::service::first_metadata::start(broker);
+
+    let recovering = broker.clone();
+    tokio::spawn(async move { recovering.serve_deferred().await });
 }
 
 /// Waits for the registration, and logs that the broker serves.
@@ -605,7 +612,8 @@ fn open_inventory(log_dirs: &LogDirs, boot: &BootNotes, id: i32, former: i32) ->
 
 async fn open_logs(
     log_dirs: LogDirs,
-    (id, config): (i32, &KafkaConfig),
+    id: i32,
+    config: &KafkaConfig,
     overrides: &BTreeMap<String, TopicOverrides>,
 ) -> Result<LogManager, StartError> {
     let settings = LogManagerSettings::from_config(config, BrokerId(id));

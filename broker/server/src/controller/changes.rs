@@ -102,7 +102,11 @@ impl Changes {
 
     /// Ends the write of a partition's state.
     pub(super) fn finish_write(&mut self, tp: &TopicPartition, is_done: bool) {
-        let changes = self.proposed.remove(tp).filter(|_| is_done);
+        let changes = self.proposed.remove(tp);
+        if !is_done {
+            return;
+        }
+
         for change in changes.into_iter().flatten() {
             let partitions = self.done.entry(change).or_default();
             partitions.add(&tp.topic, tp.partition);

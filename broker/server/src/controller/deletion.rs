@@ -121,8 +121,7 @@ impl Controller {
             let mut left = false;
             let mut away = BTreeSet::new();
             for (index, partition) in &topic.partitions {
-                let leaving = partition.leaving.iter();
-                for broker in partition.assignment.replicas.iter().chain(leaving) {
+                for broker in partition.assignment.replicas.iter().chain(&partition.leaving) {
                     let replica = (*index, *broker);
                     if deletion.done.contains(&replica) {
                         continue;

@@ -96,7 +96,8 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// Reads everything and begins (KafkaController.onControllerFailover). `epoch_version`: of /controller_epoch.
     pub async fn take_control(
         client: ZkClient,
-        (rules, epoch_version): (Rules, i32),
+        rules: Rules,
+        epoch_version: i32,
         metrics: Arc<Metrics>,
         transport: W,
     ) -> Result<Self, ControlLoss> {
@@ -171,7 +172,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.run_task(task, |controller, out| controller.on_event(event, out)).await
     }
 
-    /// Has the controller decide something, and carries it out.
+    /// Runs one decision of the state machine, and carries out its effects.
     async fn run_task<T>(
         &mut self,
         task: ControllerTask,

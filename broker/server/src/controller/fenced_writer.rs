@@ -47,11 +47,13 @@ impl Writer {
         let writes = writes.map(|batch| self.write_states(batch));
         let written = try_join_bounded(writes.collect()).await?;
         let mut written: Vec<_> = written.into_iter().flatten().collect();
+
         let is_topic = |write: &Write| matches!(write, Write::SetTopic(..) | Write::DeleteTopic(_));
         let (topics, others): (Vec<_>, Vec<_>) = others.into_iter().partition(is_topic);
         let writes = topics.iter().map(|write| self.write_one(write));
         let outcomes = try_join_bounded(writes.collect()).await?;
         written.extend(topics.into_iter().zip(outcomes));
+
         for write in others {
             let outcome = self.write_one(&write).await?;
             written.push((write, outcome));
@@ -134,10 +136,11 @@ impl Writer {
             return Ok(WriteResult::Failed("not a state".into()));
         };
 
+        // The partition's znode may exist already, so it is created outside the multi.
         let mut ops = ops_of(write);
         if matches!(write, Write::CreateState(..)) {
-            let above = paths::partition(&tp.topic, tp.partition);
-            self.create_all(&above).await?;
+            let parent = paths::partition(&tp.topic, tp.partition);
+            self.create_all(&parent).await?;
             ops.drain(..ops.len() - 1);
         }
 
@@ -152,7 +155,7 @@ impl Writer {
         Ok(outcome)
     }
 
-    /// Reads the state that prevented a write: what was wanted, if the answer to the first try was lost.
+    /// Reads the state that prevented a write. If it is the `wanted` one, an attempt whose answer was lost has written it.
     async fn read_state(
         &self,
         tp: &TopicPartition,
@@ -280,10 +283,10 @@ impl Writer {
 
     /// The znodes below a topic's, from the leaves up.
     async fn list_topic_znodes(&self, name: &str) -> Result<Vec<String>, Error> {
-        let above = paths::partitions(name);
-        let partitions = children(&self.client, &above, false).await?;
+        let parent = paths::partitions(name);
+        let partitions = children(&self.client, &parent, false).await?;
         let below = partitions.iter().map(|partition| {
-            let path = format!("{above}/{partition}");
+            let path = format!("{parent}/{partition}");
             async move {
                 let names = children(&self.client, &path, false).await?;
                 let mut to_delete: Vec<String> =
@@ -293,11 +296,11 @@ impl Writer {
             }
         });
         let mut to_delete = try_join_bounded(below.collect()).await?.concat();
-        to_delete.push(above);
+        to_delete.push(parent);
         Ok(to_delete)
     }
 
-    /// All of `ops` or none, and only while this is the controller.
+    /// Applies all of `ops` or none, and only while this is the controller. The inner error is ZooKeeper's refusal.
     async fn run_fenced_multi(&self, mut ops: Vec<Op>) -> Result<Result<(), ZkCode>, ControlLoss> {
         let fence = Op::Check {
             path: paths::CONTROLLER_EPOCH.into(),
@@ -309,19 +312,19 @@ impl Writer {
         };
 
         ops.insert(0, fence);
-        // a server hangs up on what is too long for it
-        let mut may_be_too_long = is_long(&ops).then_some(3);
+        // A server closes the connection on a request above its limit, so a long one is not retried for ever.
+        let mut tries_left = is_long(&ops).then_some(3);
         loop {
             return match self.client.multi(&ops).await {
                 Ok(_) => Ok(Ok(())),
                 Err(Error::Multi { index: 0, .. }) => Err(ControlLoss::Fenced),
                 Err(Error::Multi { code, .. }) => Ok(Err(code)),
                 Err(e) if e.is_connection_loss() => {
-                    may_be_too_long = may_be_too_long.map(|tries| tries - 1);
-                    if may_be_too_long == Some(0) {
+                    tries_left = tries_left.map(|tries| tries - 1);
+                    if tries_left == Some(0) {
                         return Ok(Err(ZkCode::ConnectionLoss));
                     }
-                    // whether it was done shows when it is tried again
+                    // If the lost attempt has succeeded, the retry reports a conflict, which the caller resolves.
                     pause(Duration::from_millis(100)).await;
                     continue;
                 }

@@ -17,13 +17,13 @@ pub(super) type IsrPrecheck = Result<(), ErrorCode>;
 
 /// Decision on a proposed ISR change.
 enum Verdict<'a> {
-    /// nothing: it is so already
+    /// The state already has the proposed ISR.
     Holds(&'a Leadership),
     Due(Write),
 }
 
 impl Controller {
-    /// Writes what may be written; the answer to the leader is known when that is done.
+    /// Starts a write for each valid proposal. [`Self::isr_answer`] has the answers once the writes are done.
     pub(super) fn on_isr_proposed(
         &mut self,
         leader: BrokerId,
@@ -79,7 +79,7 @@ impl Controller {
             Ok(Verdict::Holds(now)) => Ok((now.state.clone(), now.version)),
             // ZooKeeper has refused it
             Ok(Verdict::Due(_)) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
-            // done, and what followed from it as well: the end of a reassignment
+            // The change has completed a reassignment, which has raised the epoch.
             Err(ErrorCode::FENCED_LEADER_EPOCH) => Err(ErrorCode::NEW_LEADER_ELECTED),
             Err(code) => Err(code),
         }
@@ -123,28 +123,31 @@ impl Controller {
         }
 
         // Only an unclean election begins a recovery, and the leader is alone in the ISR until it ends.
-        let recovers = state.recovery == RECOVERING;
-        let replicas = &partition.assignment.replicas;
-        // the last two are the checks of the controller that came after ZooKeeper (ReplicationControlManager)
-        if (recovers && (state.isr.len() > 1 || now.state.recovery != RECOVERING))
-            || leader != now.state.leader
-            || !(state.isr.contains(&leader) && state.isr.iter().all(|id| replicas.contains(id)))
-        {
+        let may_be_recovering = state.isr.len() <= 1 && now.state.recovery == RECOVERING;
+        if state.recovery == RECOVERING && !may_be_recovering {
+            return Err(ErrorCode::INVALID_REQUEST);
+        }
+
+        // KRaft's controller has these checks (ReplicationControlManager).
+        let are_all_assigned =
+            state.isr.iter().all(|id| partition.assignment.replicas.contains(id));
+        if leader != now.state.leader || !state.isr.contains(&leader) || !are_all_assigned {
             return Err(ErrorCode::INVALID_REQUEST);
         }
 
         // A leader that is shutting down lets followers in all the same, for one of them is to take over (Java refuses
         // it, and the shutdown ends without a successor).
         let may_join = |id: &BrokerId| *id == leader || self.context.is_online(*id, partition);
+        let are_all_online =
+            state.isr.iter().all(may_join) || mutants::is_active(Mutant::LetStoppingJoin);
 
-        // one that was away in between may lack what it had (KIP-903)
+        // A broker that has registered again since it caught up may have lost records (KIP-903).
         let is_current = |(id, epoch): (&BrokerId, &BrokerEpoch)| {
             let broker = self.context.brokers.get(id);
             epoch.known().is_none() || broker.is_some_and(|broker| broker.epoch == *epoch)
         };
-        let mut with_epochs = state.isr.iter().zip(&proposal.isr_epochs);
-        let stopping = mutants::is_active(Mutant::LetStoppingJoin);
-        if !(stopping || state.isr.iter().all(may_join)) || !with_epochs.all(is_current) {
+        let are_all_current = state.isr.iter().zip(&proposal.isr_epochs).all(is_current);
+        if !are_all_online || !are_all_current {
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }
 

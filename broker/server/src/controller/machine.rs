@@ -58,7 +58,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Begins to rule over what is loaded (KafkaController.onControllerFailover).
+    /// Takes control of the cluster from ZooKeeper's state (KafkaController.onControllerFailover).
     pub fn from_loaded_state(rules: Rules, loaded: Loaded, out: &mut Vec<Effect>) -> Self {
         let mut this = Self {
             rules,
@@ -173,8 +173,8 @@ impl Controller {
         out.push(Effect::Write(Write::DeletePreferredElection));
     }
 
-    /// Each broker gets one request of a kind for an event: what is collected while writes are on their way is sent
-    /// with what these bring.
+    /// Starts the pending writes of topics, and sends the collected requests unless a write is pending. So each broker gets
+    /// one request of a kind for an event, which includes the results of its writes.
     pub(super) fn end_event(&mut self, out: &mut Vec<Effect>) {
         let writes = |out: &[Effect]| out.iter().any(|effect| matches!(effect, Effect::Write(_)));
         self.write_topics(out);
@@ -257,12 +257,12 @@ impl Controller {
         }
 
         let known = self.context.topics.get(name);
-        let made_anew = known.is_some_and(|topic| {
+        let is_recreated = known.is_some_and(|topic| {
             assignment.id.is_some() && topic.id.is_some() && assignment.id != topic.id
         });
 
         // Another id means that the topic was deleted and created again between two reads.
-        if made_anew {
+        if is_recreated {
             self.context.topics.remove(name);
         }
 
@@ -272,8 +272,8 @@ impl Controller {
         }
     }
 
-    /// Takes over a topic's znode; returns the partitions that are new. What tools have left out is put back: the id,
-    /// and partitions, which never go away one by one.
+    /// Takes over a topic's znode; returns the partitions that are new. The znode is written again if a tool has left out
+    /// the id or a known partition, since partitions are never deleted singly.
     fn adopt_topic(
         &mut self,
         name: &str,
@@ -287,8 +287,9 @@ impl Controller {
         topic.id = Some(id);
         topic.version = version;
 
-        let mut known = topic.partitions.keys();
-        if znode.id != Some(id) || !known.all(|index| znode.partitions.contains_key(index)) {
+        let has_all_partitions =
+            topic.partitions.keys().all(|index| znode.partitions.contains_key(index));
+        if znode.id != Some(id) || !has_all_partitions {
             self.rewrites.entry(key.clone()).or_default();
         }
 
@@ -400,14 +401,14 @@ impl Controller {
         if isr == now.isr {
             return now.before.clone();
         }
-        let is_left =
+        let is_dropped =
             |id: &BrokerId| !isr.contains(id) && partition.assignment.replicas.contains(id);
-        let others: Vec<BrokerId> = now.isr.iter().copied().filter(is_left).collect();
+        let others: Vec<BrokerId> = now.isr.iter().copied().filter(is_dropped).collect();
         let is_alone = isr.len() == 1 && now.isr.contains(&isr[0]) && !others.is_empty();
         is_alone.then(|| IsrBefore { leader_epoch: now.leader_epoch.next(), isr: others })
     }
 
-    /// Leader and ISR as they should be.
+    /// Returns the leader and the ISR that the live brokers call for. `None`: the state stays as it is.
     fn desired_leader_and_isr(
         &self,
         tp: &TopicPartition,
@@ -434,7 +435,7 @@ impl Controller {
         // The leader is reachable, but shuts down or has lost its replica in a reassignment.
         if !live(state.leader) && (leaves || replicas.len() > 1) {
             let moved = leader_choice::elect_for_shutdown(replicas, state, live);
-            // one that has no replica any more leads on until another one is in sync
+            // A leader that is no longer assigned continues to lead until another replica is in sync.
             if moved.is_some() || leaves {
                 return moved;
             }
@@ -445,7 +446,7 @@ impl Controller {
         Some((state.leader, isr))
     }
 
-    /// The partition's brokers learn its leader.
+    /// Queues LeaderAndIsr for the partition's replicas.
     pub(super) fn announce_leader(&mut self, tp: &TopicPartition, is_new: bool) {
         let Some(partition) = self.context.partition(tp) else {
             return;
@@ -542,11 +543,12 @@ impl Controller {
         partition.writing = false;
         // a leader that has changed its ISR itself knows that it leads
         let known = partition.leadership.as_ref();
-        let leads_on = known.is_some_and(|known| known.state.leader_epoch == state.leader_epoch);
+        let is_same_epoch =
+            known.is_some_and(|known| known.state.leader_epoch == state.leader_epoch);
         let is_led = state.leader != NO_LEADER;
         partition.leadership = Some(Leadership { state, version });
 
-        if leads_on {
+        if is_same_epoch {
             let all = self.context.brokers.keys().copied();
             self.batch.add_update_metadata(all, [tp.clone()]);
         } else {

@@ -97,8 +97,8 @@ impl Controller {
         tp: &TopicPartition,
         target: Option<&[BrokerId]>,
     ) -> Result<(), Refusal> {
-        let known = self.context.partition(tp);
-        let known = known.filter(|_| !self.deletions.contains(&tp.topic));
+        let is_being_deleted = self.deletions.contains(&tp.topic);
+        let known = if is_being_deleted { None } else { self.context.partition(tp) };
         let missing = || {
             let why = "The partition does not exist.".to_owned();
             Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
@@ -266,8 +266,10 @@ impl Controller {
     /// One write for each topic whose znode is to change.
     pub(super) fn write_topics(&mut self, out: &mut Vec<Effect>) {
         for (name, changes) in std::mem::take(&mut self.rewrites) {
-            let topic = self.context.topics.get_mut(&name);
-            let Some(topic) = topic.filter(|_| !self.deletions.contains(&name)) else {
+            if self.deletions.contains(&name) {
+                continue;
+            }
+            let Some(topic) = self.context.topics.get_mut(&name) else {
                 continue;
             };
 
@@ -315,9 +317,11 @@ impl Controller {
     pub(super) fn grow_internal_topics(&mut self) {
         let live: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
         for (name, factor) in &self.rules.internal_topics {
-            let topic = self.context.topics.get_key_value(*name);
-            let topic = topic.filter(|_| !self.deletions.contains(name));
-            let Some((key, topic)) = topic.filter(|_| (2..=live.len()).contains(factor)) else {
+            let can_replicate = (2..=live.len()).contains(factor);
+            if !can_replicate || self.deletions.contains(name) {
+                continue;
+            }
+            let Some((key, topic)) = self.context.topics.get_key_value(*name) else {
                 continue;
             };
 

@@ -72,7 +72,9 @@ impl Controller {
         }
 
         let live = |id| self.context.is_online(id, partition);
-        let chosen = now.filter(|_| !partition.writing).and_then(|now| match kind {
+        // No decision starts while a write of the state is pending.
+        let settled = if partition.writing { None } else { now };
+        let chosen = settled.and_then(|now| match kind {
             Election::Preferred => leader_choice::elect_preferred(replicas, now, live),
             Election::Unclean => {
                 let unclean = !self.context.awaits_isr_member(&now.isr);

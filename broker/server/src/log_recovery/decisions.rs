@@ -50,6 +50,7 @@ impl Decision {
         now: &LeaderAndIsr,
         seen_epoch: LeaderEpoch,
     ) -> Result<Option<LeaderAndIsr>, DecisionError> {
+        // No broker is elected while a partition is held, so a newer epoch does not outdate the decision.
         let is_held = now.reports.is_held;
         let has_changed = now.leader_epoch != seen_epoch && !is_held;
         let mut next = LeaderAndIsr {
@@ -122,7 +123,7 @@ pub(crate) async fn write_decision(
     Err(DecisionError::Refused(refusal))
 }
 
-/// Has the controller send the states of these partitions to their replicas.
+/// Asks the controller to send the states of these partitions to their replicas.
 pub(crate) async fn announce(client: &ZkClient, changed: &[TopicPartition]) -> Result<(), Error> {
     request_assignments(client, changed).await
 }

@@ -48,7 +48,7 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
         Withdrawal::Leader { successors, min_isr, .. } => {
             let able: Vec<BrokerId> = successors.iter().copied().filter(may_lead).collect();
             let is_enough = now.leader == id && able.len() >= *min_isr;
-            able.first().copied().filter(|_| is_enough)
+            if is_enough { able.first().copied() } else { None }
         }
         Withdrawal::Damaged { successors, .. } => {
             // A damaged replica still counts for new records, so the ISR stays as it is.
@@ -67,9 +67,10 @@ pub fn decide(id: BrokerId, offer: &Withdrawal, now: &LeaderAndIsr, live: &[Brok
         }
     };
 
-    let Some(leader) = leader.filter(|_| now.isr.contains(&id)) else {
+    let Some(leader) = leader else { return Decision::Keep };
+    if !now.isr.contains(&id) {
         return Decision::Keep;
-    };
+    }
 
     let leader_epoch = now.leader_epoch.next();
     // The last member may have lost power already. This replica then has more (`elect.rs`).
@@ -89,6 +90,7 @@ pub async fn withdraw(
         return Ok(Vec::new());
     }
     let mut offers: BTreeMap<_, _> = offers.into_iter().collect();
+
     // a write whose answer was lost must be seen
     retry(|| client.sync(paths::TOPICS)).await?;
     let deleting = BTreeSet::from_iter(children(client, paths::DELETE_TOPICS, false).await?);
@@ -96,6 +98,7 @@ pub async fn withdraw(
     let live = children(client, paths::BROKER_IDS, false).await?;
     let live: Vec<BrokerId> = live.iter().filter_map(|id| id.parse().ok()).collect();
     let names = offers.keys().map(|tp| (tp.topic.to_string(), tp.partition));
+
     let mut writes = Vec::new();
     let mut kept = Vec::new();
     let mut changed = Vec::new();
@@ -124,6 +127,21 @@ pub async fn withdraw(
     }
     written.retain(|tp| !refused.contains_key(tp));
 
+    log_withdrawals(id, &written, &offers);
+
+    changed.extend(written);
+    if !changed.is_empty() {
+        request_assignments(client, &changed).await?;
+        pause(DELIVERY_TIME).await;
+    }
+    Ok(kept)
+}
+
+fn log_withdrawals(
+    id: BrokerId,
+    written: &[TopicPartition],
+    offers: &BTreeMap<TopicPartition, Withdrawal>,
+) {
     let is_damaged =
         |tp: &&TopicPartition| matches!(offers.get(*tp), Some(Withdrawal::Damaged { .. }));
     let (damaged, full): (Vec<_>, Vec<_>) = written.iter().partition(is_damaged);
@@ -140,12 +158,6 @@ pub async fn withdraw(
              when it has room and has caught up"
         );
     }
-    changed.extend(written);
-    if !changed.is_empty() {
-        request_assignments(client, &changed).await?;
-        pause(DELIVERY_TIME).await;
-    }
-    Ok(kept)
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ async fn find_outdated(client: &ZkClient, batch: &[Write]) -> Result<Vec<TopicPa
     Ok(outdated)
 }
 
-/// Has the controller send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
+/// Asks the controller to send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
 /// state. It sends that cache to each broker that an event of log directories names.
 pub(super) async fn request_assignments(
     client: &ZkClient,

@@ -18,8 +18,10 @@ pub(crate) async fn start(broker: &Arc<Broker>, client: &ZkClient) {
     tokio::spawn(async move {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let has_doubts = broker.shards().clock().has_doubts();
-            if let Some(client) = broker.zk.client().ok().filter(|_| has_doubts) {
+            if !broker.shards().clock().has_doubts() {
+                continue;
+            }
+            if let Ok(client) = broker.zk.client() {
                 compare(&broker, &client).await;
             }
         }

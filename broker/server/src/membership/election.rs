@@ -112,7 +112,8 @@ pub async fn try_become_controller(
 /// Records why broker `id` was elected. `former`: the last controller that it knew.
 pub(super) async fn record_election(
     client: &ZkClient,
-    (id, epoch): (BrokerId, ControllerEpoch),
+    id: BrokerId,
+    epoch: ControllerEpoch,
     former: Option<BrokerId>,
     dead: Option<DeadController>,
 ) {

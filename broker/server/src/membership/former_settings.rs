@@ -71,7 +71,8 @@ pub(super) async fn replace_throttled(
     client: &ZkClient,
     topic: &str,
     partitions: &BTreeSet<i32>,
-    ids: (i32, i32),
+    former: i32,
+    new: i32,
 ) -> Result<(), Error> {
     let path = paths::topic_config(topic);
     loop {
@@ -84,7 +85,7 @@ pub(super) async fn replace_throttled(
         let mut config = before.clone();
         for key in THROTTLED_REPLICAS {
             if let Some(list) = config.get_mut(key) {
-                *list = replace_in_list(list, partitions, ids);
+                *list = replace_in_list(list, partitions, former, new);
             }
         }
 
@@ -103,7 +104,7 @@ pub(super) async fn replace_throttled(
 }
 
 /// Rewrites pairs such as `0:3` (partition and broker).
-fn replace_in_list(list: &str, partitions: &BTreeSet<i32>, (former, new): (i32, i32)) -> String {
+fn replace_in_list(list: &str, partitions: &BTreeSet<i32>, former: i32, new: i32) -> String {
     let replace = |pair: &str| {
         let (partition, broker) = pair.split_once(':')?;
         let partition: i32 = partition.trim().parse().ok()?;

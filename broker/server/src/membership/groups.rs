@@ -71,7 +71,10 @@ async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Er
 
 /// Names this coordinator's running groups of the new protocols, which the brokers that have `joined` do not serve.
 fn warn_of_running_groups(broker: &Broker, joined: &[i32]) {
-    let Some(groups) = broker.groups.get().filter(|_| !joined.is_empty()) else {
+    if joined.is_empty() {
+        return;
+    }
+    let Some(groups) = broker.groups.get() else {
         return;
     };
     let (_, mut running) = groups.with_machine(|coordinator, _| coordinator.list(&[]));

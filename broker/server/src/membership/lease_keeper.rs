@@ -158,8 +158,10 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             // A member must not time out while its heartbeat waits for the lease.
             let heartbeats_wait =
                 broker.lease.is_in_doubt() && !broker.may_coordinate(OFFSETS_TOPIC);
-            if let Some(groups) = broker.groups.get().filter(|_| heartbeats_wait) {
-                groups.stop_clock_for(RETRY_BACKOFF);
+            if heartbeats_wait {
+                if let Some(groups) = broker.groups.get() {
+                    groups.stop_clock_for(RETRY_BACKOFF);
+                }
             }
 
             sleep(RETRY_BACKOFF).await;

@@ -58,7 +58,7 @@ const LAST_RUN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The controller, as this broker knows it.
 enum Controllership {
-    /// with the times at which leaders are balanced, if they are
+    /// The controller runs here, with the timer for balancing leaders if that is enabled.
     Here(Box<ActiveController<Channels>>, Option<Interval>),
     /// another broker, or no broker; the watch on /controller or the end of this future triggers the next election
     Elsewhere(Pin<Box<dyn Future<Output = DeadController> + Send>>),
@@ -89,7 +89,7 @@ impl Controllership {
 
 /// Work that is due.
 enum DueWork {
-    /// leaders are to be where they should be
+    /// Leadership returns to the preferred replicas.
     Balance,
     /// the process of the controller, another broker, has died
     Election(DeadController),
@@ -98,7 +98,7 @@ enum DueWork {
 /// Keeps this broker's session with ZooKeeper, its registration, and the controller while it is here.
 pub(crate) struct ClusterMembership {
     pub(crate) broker: Arc<Broker>,
-    /// the session of now
+    /// The current session.
     pub(crate) client: ZkClient,
     pub(crate) client_config: ClientConfig,
     pub(crate) info: BrokerInfo,
@@ -106,7 +106,7 @@ pub(crate) struct ClusterMembership {
     pub(crate) logs: Arc<BrokerLogs>,
     /// used by one step of this task at a time
     pub(crate) elections: Arc<Mutex<LogElections>>,
-    /// until the cluster knows what the logs are worth
+    /// Written and removed once this broker has left the ISRs of its suspect logs.
     pub(crate) boot: Option<BootNotes>,
     /// until this broker has registered
     pub(crate) ids: Option<IdNotes>,
@@ -140,7 +140,7 @@ impl ClusterMembership {
         let mut inbox = Inbox::spawn(events, metrics, self.client.reach());
         let mut next = life.on_event(Seen::Connected, elapsed());
         let mut logged = None;
-        let mut away = None;
+        let mut lost_since = None;
 
         loop {
             let seen = match next {
@@ -159,8 +159,8 @@ impl ClusterMembership {
                     }
 
                     let seen = self.register().await;
-                    if let (Seen::Registered, Some(since)) = (&seen, away) {
-                        away = None;
+                    if let (Seen::Registered, Some(since)) = (&seen, lost_since) {
+                        lost_since = None;
                         info!(
                             "ZooKeeper is back: registered again with session 0x{:x}, {} ms after the previous one was last usable",
                             self.client.session().id,
@@ -170,28 +170,7 @@ impl ClusterMembership {
                     seen
                 }
                 Next::Serve => {
-                    let client = self.client.clone();
-                    let broker = self.broker.clone();
-                    let info = self.info.clone();
-                    let logs = self.logs.clone();
-                    let elections = self.elections.clone();
-                    let mut elections = elections.lock().await;
-                    tokio::select! {
-                        never = elections.keep(&client, &*logs) => match never {},
-                        () = self.serve(&client, &inbox) => {}
-                        never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
-                    }
-                    lease_keeper::record_loss(&broker);
-
-                    let since = inbox.lost_since().unwrap_or_else(Instant::now);
-                    away = Some(since);
-                    warn!(
-                        "ZooKeeper session 0x{:x} has expired ({} ms after its connection was lost); registering again",
-                        client.session().id,
-                        since.elapsed().as_millis()
-                    );
-                    election::record_expiry(client.session().id);
-                    self.broker.zk.set(None);
+                    lost_since = Some(self.serve_until_expiry(&inbox).await);
                     Seen::Ended
                 }
                 Next::Refuse(why) => {
@@ -203,6 +182,32 @@ impl ClusterMembership {
             };
             next = life.on_event(seen, elapsed());
         }
+    }
+
+    /// Serves a registered session until it expires. Returns the time at which its connection was lost.
+    async fn serve_until_expiry(&mut self, inbox: &Inbox) -> Instant {
+        let client = self.client.clone();
+        let broker = self.broker.clone();
+        let info = self.info.clone();
+        let logs = self.logs.clone();
+        let elections = self.elections.clone();
+        let mut elections = elections.lock().await;
+        tokio::select! {
+            never = elections.keep(&client, &*logs) => match never {},
+            () = self.serve(&client, inbox) => {}
+            never = lease_keeper::keep(&broker, &client, &info, inbox) => match never {},
+        }
+        lease_keeper::record_loss(&broker);
+
+        let since = inbox.lost_since().unwrap_or_else(Instant::now);
+        warn!(
+            "ZooKeeper session 0x{:x} has expired ({} ms after its connection was lost); registering again",
+            client.session().id,
+            since.elapsed().as_millis()
+        );
+        election::record_expiry(client.session().id);
+        self.broker.zk.set(None);
+        since
     }
 
     fn log_obstacle(&self, obstacle: &Obstacle) {
@@ -251,8 +256,8 @@ impl ClusterMembership {
         }
     }
 
-    /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Gives what keeps
-    /// it from that.
+    /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Returns the obstacle
+    /// if that fails.
     async fn leave_isrs_if_unclean(&mut self) -> Option<Seen> {
         let shards = self.broker.shards().clone();
         let outcome =
@@ -281,7 +286,7 @@ impl ClusterMembership {
             if self.broker.shards().recovery().partitions().is_empty() {
                 note.await;
             } else {
-                // what another crash interrupts has to be checked as thoroughly as now
+                // The note follows the recovery. After a crash in between, the next start checks the logs as thoroughly.
                 tokio::spawn(note);
             }
         }
@@ -376,7 +381,7 @@ impl ClusterMembership {
         Seen::Taken { by, lives }
     }
 
-    /// Watches, controllership, commands: until the session ends.
+    /// Handles watches, the controller's election and events, and requests to the controller, until the session ends.
     async fn serve(&mut self, client: &ZkClient, inbox: &Inbox) {
         if self.started.is_none() {
             if let Err(e) = reload(client, &self.broker).await {
@@ -406,9 +411,10 @@ impl ClusterMembership {
             return;
         }
 
-        // its own controller's first requests are on their way to this broker
-        let mut reached = controllership.active().map(|rule| rule.transport().own_queue_drained());
-        if reached.is_none() {
+        // A broker that is the controller has joined only when it has applied its own first requests.
+        let mut own_queue_drained =
+            controllership.active().map(|controller| controller.transport().own_queue_drained());
+        if own_queue_drained.is_none() {
             self.mark_joined();
         }
 
@@ -425,9 +431,9 @@ impl ClusterMembership {
                         Ok(())
                     }
                     SessionEvent::TopicsChanged(names, waited) => match controllership.active() {
-                        Some(rule) => {
+                        Some(controller) => {
                             self.broker.metrics.controller.queued.record(waited);
-                            rule.on_topics_changed(names).await
+                            controller.on_topics_changed(names).await
                         }
                         None => Ok(()),
                     },
@@ -443,13 +449,13 @@ impl ClusterMembership {
                         done
                     }
                 },
-                () = wait_for_signal(&mut reached), if reached.is_some() => {
-                    reached = None;
+                () = wait_for_signal(&mut own_queue_drained), if own_queue_drained.is_some() => {
+                    own_queue_drained = None;
                     self.mark_joined();
                     Ok(())
                 }
                 Some(event) = queue.recv() => match controllership.active() {
-                    Some(rule) => rule.handle_event(event).await,
+                    Some(controller) => controller.handle_event(event).await,
                     None => Ok(()),
                 },
                 Some(command) = self.commands.recv() => {
@@ -459,7 +465,7 @@ impl ClusterMembership {
                     self.run_election(client, &events, None).await.map(|elected| controllership = elected)
                 }
                 due = controllership.wait_until_due() => match (due, controllership.active()) {
-                    (DueWork::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
+                    (DueWork::Balance, Some(controller)) => controller.handle_event(Event::BalanceLeaders).await,
                     (DueWork::Balance, None) => Ok(()),
                     (DueWork::Election(dead), _) => {
                         warn!(
@@ -540,7 +546,7 @@ impl ClusterMembership {
             paths::CONFIG_CHANGES => {
                 changes.handle(client, &self.broker).await?;
                 match controllership.active() {
-                    Some(rule) => rule.handle_event(Event::TopicConfigs).await,
+                    Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),
                 }
             }
@@ -556,7 +562,7 @@ impl ClusterMembership {
                 Ok(())
             }
             _ => match controllership.active() {
-                Some(rule) => rule.on_watch_fired(path).await,
+                Some(controller) => controller.on_watch_fired(path).await,
                 None => Ok(()),
             },
         }
@@ -569,37 +575,38 @@ impl ClusterMembership {
         events: usize,
     ) -> Result<(), ControlLoss> {
         if let ControllerRequest::Metrics { answer } = command {
-            let values =
-                active.as_ref().map(|rule| rule.metrics(events, rule.transport().queued_counts()));
+            let values = active.as_ref().map(|controller| {
+                controller.metrics(events, controller.transport().queued_counts())
+            });
             let _ = answer.send(values.unwrap_or_default());
             return Ok(());
         }
 
-        let Some(rule) = active else {
+        let Some(controller) = active else {
             return Ok(());
         };
 
         match command {
             ControllerRequest::ControlledShutdown { broker, broker_epoch, answer } => {
-                drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?))
+                drop(answer.send(controller.controlled_shutdown(broker, broker_epoch).await?))
             }
             ControllerRequest::ChangeIsr { leader, broker_epoch, proposals, answer } => {
-                drop(answer.send(rule.change_isr(leader, broker_epoch, proposals).await?))
+                drop(answer.send(controller.change_isr(leader, broker_epoch, proposals).await?))
             }
             ControllerRequest::TopicNames { ids, answer } => {
-                let _ = answer.send(Ok(rule.topic_names(&ids)));
+                let _ = answer.send(Ok(controller.topic_names(&ids)));
             }
             ControllerRequest::Reassign { requests, answer } => {
-                drop(answer.send(Ok(rule.reassign(&requests).await?)));
+                drop(answer.send(Ok(controller.reassign(&requests).await?)));
             }
             ControllerRequest::Reassignments { wanted, answer } => {
-                drop(answer.send(Ok(rule.reassignments(wanted.as_deref()))));
+                drop(answer.send(Ok(controller.reassignments(wanted.as_deref()))));
             }
             ControllerRequest::Elect { partitions, kind, answer } => {
-                drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?)))
+                drop(answer.send(Ok(controller.elect_leaders(&partitions, kind).await?)))
             }
             ControllerRequest::ProducerIds { broker, broker_epoch, answer } => {
-                drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await))
+                drop(answer.send(controller.allocate_producer_ids(broker, broker_epoch).await))
             }
             ControllerRequest::Metrics { .. } => {}
         }
@@ -625,7 +632,8 @@ impl ClusterMembership {
         let former = self.broker.metadata.load().controller_id;
         election::record_election(
             client,
-            (BrokerId(self.broker.id), epoch),
+            BrokerId(self.broker.id),
+            epoch,
             former.map(BrokerId),
             dead,
         )
@@ -634,7 +642,8 @@ impl ClusterMembership {
 
         let active = ActiveController::take_control(
             client.clone(),
-            (controller_rules(&self.broker, epoch), epoch_version),
+            controller_rules(&self.broker, epoch),
+            epoch_version,
             self.broker.metrics.clone(),
             Channels::new(self.broker.clone(), events.clone()),
         );

@@ -36,7 +36,10 @@ async fn remove_expired_loop(broker: Arc<Broker>) {
     loop {
         tokio::time::sleep(interval).await;
         let is_controller = broker.metadata.load().controller_id == Some(broker.id);
-        let Some(client) = broker.zk.client().ok().filter(|_| is_controller) else {
+        if !is_controller {
+            continue;
+        }
+        let Ok(client) = broker.zk.client() else {
             continue;
         };
         let clock = broker.shards().clock().read(now_ms());

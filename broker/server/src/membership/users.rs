@@ -75,9 +75,10 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
         shell_word(&config.zookeeper_connect),
         mechanism.name(),
         shell_word(user),
-        match config.zookeeper_ssl_client_enable {
-            true => " --zk-tls-config-file FILE, which may be server.properties",
-            false => "",
+        if config.zookeeper_ssl_client_enable {
+            " --zk-tls-config-file FILE, which may be server.properties"
+        } else {
+            ""
         }
     ))
 }

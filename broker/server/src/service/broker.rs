@@ -117,7 +117,8 @@ impl Broker {
         id: i32,
         cluster_id: String,
         config: KafkaConfig,
-        (shards, logs): (Shards, Option<LogManager>),
+        shards: Shards,
+        logs: Option<LogManager>,
         membership: mpsc::Sender<ControllerRequest>,
     ) -> Self {
         let slots = config.max_incremental_fetch_session_cache_slots;
@@ -172,7 +173,7 @@ impl Broker {
     /// A broker without ZooKeeper, for tests of what lies in front of it.
     pub fn without_zookeeper(id: i32, config: KafkaConfig, shards: Shards) -> Self {
         let (membership, _) = mpsc::channel(1);
-        let this = Self::new(id, "test".into(), config, (shards, None), membership);
+        let this = Self::new(id, "test".into(), config, shards, None, membership);
         this.set_registered_protocols(BTreeMap::new());
         this.registered.open();
         this.cluster_known.open();
@@ -209,7 +210,11 @@ impl Broker {
         acceptor.map_or(Ok(()), |acceptor| acceptor.live().reload())?;
         let config = self.config();
         let is_for_brokers = config.inter_broker_listener.eq_ignore_ascii_case(listener);
-        let connector = config.peer_security.tls.as_ref().filter(|_| is_for_brokers);
+        if !is_for_brokers {
+            return Ok(());
+        }
+
+        let connector = config.peer_security.tls.as_ref();
         connector.map_or(Ok(()), |connector| connector.live().reload())
     }
 
@@ -422,13 +427,16 @@ impl Broker {
         }
         self.metrics.topics.remove(&Vec::from_iter(deleted_topics));
 
-        if let Some(groups) = self.groups.get().filter(|_| !deleted.is_empty()) {
-            let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
-            let gone = gone.collect();
-            groups.with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
-        }
-        if let Some(groups) = self.groups.get().filter(|_| self.cluster_known.is_open()) {
-            groups.with_machine(|coordinator, _| coordinator.set_topics(&image));
+        if let Some(groups) = self.groups.get() {
+            if !deleted.is_empty() {
+                let gone = deleted.iter().map(|(t, p)| TopicPartition::new(t, *p));
+                let gone = gone.collect();
+                groups
+                    .with_machine(|coordinator, now| coordinator.on_partitions_deleted(now, &gone));
+            }
+            if self.cluster_known.is_open() {
+                groups.with_machine(|coordinator, _| coordinator.set_topics(&image));
+            }
         }
         self.shares.on_metadata(&image, self.id);
         UpdateMetadataResponse::default()

@@ -27,9 +27,10 @@ async fn run(broker: Arc<Broker>) {
     loop {
         tokio::time::sleep(ROUND_INTERVAL).await;
         // an offer stops a leader's producers until ZooKeeper has answered
-        let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
+        let Ok(client) = broker.zk.client() else { continue };
+        if !broker.zk.is_connected() {
             continue;
-        };
+        }
 
         let mut offers = broker.replicas.withdrawals_without_log();
         if has_offers || broker.shards().has_full_dir() || broker.shards().has_damage_handover() {

@@ -134,7 +134,7 @@ impl BrokerLogs {
             );
         }
 
-        // what may lie on a disk that has failed does not begin
+        // No log starts empty while it may be on a directory that has failed.
         if !recreated.is_empty() && !self.has_failed_dir() {
             warn!(
                 target: STARTUP,

@@ -45,7 +45,20 @@ struct Retry {
     pause: Duration,
 }
 
-/// Once, within a tokio runtime.
+impl Retry {
+    /// Schedules the attempt after one that started at `begun`. The pause doubles, and is longer after a slow retry.
+    fn after(last: Option<Self>, begun: Instant) -> Self {
+        let Some(last) = last else {
+            return Self { due: Instant::now() + FIRST_RETRY_PAUSE, pause: FIRST_RETRY_PAUSE };
+        };
+
+        let pause = MAX_RETRY_PAUSE.min(last.pause * 2);
+        let min_idle_time = begun.elapsed() * RETRY_TIME_PARTS;
+        Self { due: Instant::now() + pause.max(min_idle_time), pause }
+    }
+}
+
+/// Starts the task. To be called once, within a tokio runtime.
 pub(crate) fn start(broker: &Arc<Broker>) {
     tokio::spawn(run(broker.clone()));
 }
@@ -66,15 +79,13 @@ async fn run(broker: Arc<Broker>) {
             let begun = Instant::now();
             let healer = Healer { broker: &broker, partition: &partition, sources: &mut sources };
             match healer.run_round().await {
-                Ok(true) => continue,
-                Ok(false) => {}
+                Ok(is_whole) if is_whole => continue,
+                Ok(_) => {}
                 Err(RoundError::Gone(_) | RoundError::Cancelled(_)) => return,
                 Err(error) => debug!("[{partition}] The repair is retried: {error}"),
             }
 
-            let pause = last.map_or(FIRST_RETRY_PAUSE, |last| MAX_RETRY_PAUSE.min(last.pause * 2));
-            let share = if last.is_some() { begun.elapsed() * RETRY_TIME_PARTS } else { pause };
-            retries.insert(partition, Retry { due: Instant::now() + pause.max(share), pause });
+            retries.insert(partition, Retry::after(last, begun));
         }
         drop(sources);
 

@@ -100,7 +100,10 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
 
         let mut all = Vec::new();
         let count = waiting.recv_many(&mut all, MAX_TXNS_PER_REQUEST).await;
-        let Some(broker) = broker.upgrade().filter(|_| count > 0) else {
+        if count == 0 {
+            return;
+        }
+        let Some(broker) = broker.upgrade() else {
             return;
         };
 

@@ -63,10 +63,12 @@ async fn ask_coordinator(
         return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
 
-    if let Some(transactions) = broker.transactions.get().filter(|_| coordinator == broker.id) {
-        return transactions.with_machine(|machine, _| {
-            machine.verify_partitions(transactional_id, producer, partitions)
-        });
+    if coordinator == broker.id {
+        if let Some(transactions) = broker.transactions.get() {
+            return transactions.with_machine(|machine, _| {
+                machine.verify_partitions(transactional_id, producer, partitions)
+            });
+        }
     }
 
     let connection = broker.txn_connections.get_or_connect(broker, coordinator).await;

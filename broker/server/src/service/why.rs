@@ -27,7 +27,7 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
         Question::Controller => answer.add_note(&describe_controller(&image)),
         Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
         Question::Topic(topic, partition) => {
-            describe_topic(broker, &image, (topic, *partition), &mut answer).await;
+            describe_topic(broker, &image, topic, *partition, &mut answer).await;
             describe_damage(broker, &image, Some(topic), &mut answer).await;
             answer.add_note(&describe_controller(&image));
         }
@@ -100,7 +100,8 @@ async fn describe_damage(
 async fn describe_topic(
     broker: &Broker,
     image: &ClusterImage,
-    (topic, wanted): (&str, Option<i32>),
+    topic: &str,
+    wanted: Option<i32>,
     answer: &mut Answer,
 ) {
     let Some(known) = image.topic(topic) else {

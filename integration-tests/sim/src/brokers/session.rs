@@ -552,7 +552,8 @@ impl Member {
         let ways = SimWays { shared: self.shared.clone(), open: BTreeSet::new() };
         let active = ActiveController::take_control(
             client.clone(),
-            (rules(self.id, epoch), epoch_version),
+            rules(self.id, epoch),
+            epoch_version,
             Arc::default(),
             ways,
         );

@@ -99,9 +99,12 @@ fn call_local<P, T: Send + 'static>(
     }
 
     let mut results = Vec::new();
-    let groups = broker.groups.get();
-    let groups =
-        groups.filter(|_| broker.may_coordinate(OFFSETS_TOPIC) && broker.cluster_known.is_open());
+    let groups = match broker.groups.get() {
+        Some(groups) if broker.may_coordinate(OFFSETS_TOPIC) && broker.cluster_known.is_open() => {
+            Some(groups)
+        }
+        _ => None,
+    };
     let reply = groups.map(|groups| {
         groups.submit_request(|machine, now, token| {
             machine.set_topics(&image);
@@ -116,11 +119,15 @@ fn call_local<P, T: Send + 'static>(
             None => None,
         };
         let may_answer = broker.lease.wait_until(|| broker.may_coordinate(OFFSETS_TOPIC)).await;
-        let code = match reply.filter(|_| may_answer) {
-            Some(Reply::ShareStates(code)) => code,
+        let code = match reply {
+            Some(Reply::ShareStates(code)) if may_answer => code,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         };
-        let mut results = results.into_iter().filter(|_| code.is_none());
+        if !code.is_none() {
+            results.clear();
+        }
+
+        let mut results = results.into_iter();
         let result = |exists| {
             if exists {
                 results.next().unwrap_or(Err(code))

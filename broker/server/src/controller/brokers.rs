@@ -15,6 +15,7 @@ use super::event::Effect;
 use super::machine::Controller;
 
 impl Controller {
+    /// Compares the registrations with the known brokers. A broker with a new registration both leaves and joins.
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         let was_replaced = std::mem::take(&mut self.context.replaced);
         let now = self.context.set_registrations(now).into_iter();
@@ -37,7 +38,7 @@ impl Controller {
             }
         }
 
-        let come: Vec<LiveBroker> = now
+        let joined: Vec<LiveBroker> = now
             .values()
             .filter(|new| {
                 self.context.brokers.get(&new.id).is_none_or(|old| old.epoch != new.epoch)
@@ -46,10 +47,10 @@ impl Controller {
             .collect();
 
         // A replaced leader that has registered again keeps its partitions while the loss of others is handled.
-        let returning = come.iter().map(|broker| broker.id);
+        let returning = joined.iter().map(|broker| broker.id);
         let returning: Vec<BrokerId> = returning.filter(|id| was_replaced.contains(id)).collect();
         self.context.replaced.extend(&returning);
-        self.on_brokers_left(&gone, &come, out);
+        self.on_brokers_left(&gone, &joined, out);
         self.context.replaced.retain(|id| !returning.contains(id));
 
         for (id, broker) in &now {
@@ -58,7 +59,7 @@ impl Controller {
             }
         }
 
-        self.on_brokers_joined(come, out);
+        self.on_brokers_joined(joined, out);
         for id in &was_replaced - &self.context.replaced {
             self.on_replacement_ended(id, out);
         }
@@ -85,23 +86,9 @@ impl Controller {
         }
     }
 
-    fn on_brokers_left(&mut self, gone: &[BrokerId], come: &[LiveBroker], out: &mut Vec<Effect>) {
+    fn on_brokers_left(&mut self, gone: &[BrokerId], joined: &[LiveBroker], out: &mut Vec<Effect>) {
         for id in gone {
-            let absence = if self.context.shutting_down.contains(id) {
-                Absence::ShutDown
-            } else if self.context.replaced.contains(id) {
-                warn!(
-                    "[Controller id={}] broker {id} has died: it refuses connections or is silent, and its lease has \
-                     ended. Replicas in sync take over before its ZooKeeper session ends",
-                    self.rules.id
-                );
-                Absence::Died
-            } else if come.iter().any(|broker| broker.id == *id) {
-                Absence::Restarted
-            } else {
-                Absence::SessionEnded
-            };
-
+            let absence = self.explain_absence(*id, joined);
             self.changes.record_broker_left(*id, absence);
             self.context.brokers.remove(id);
             self.context.shutting_down.remove(id);
@@ -111,13 +98,13 @@ impl Controller {
         }
 
         for id in gone {
-            // one that is back at once keeps what it leads: its new registration shows that it
-            // can, and no other broker has led in between
-            let back = come.iter().any(|broker| broker.id == *id);
+            // A broker that has already registered again keeps the partitions of which it is the only replica: no other
+            // broker can have led them in between.
+            let is_back = joined.iter().any(|broker| broker.id == *id);
             for tp in self.context.partitions_on_broker(*id) {
-                let alone =
+                let is_only_replica =
                     self.context.partition(&tp).is_some_and(|p| p.assignment.replicas.len() == 1);
-                if !(back && alone) {
+                if !(is_back && is_only_replica) {
                     self.reconcile_partition(&tp, out);
                 }
                 let is_awaited =
@@ -137,20 +124,38 @@ impl Controller {
         }
     }
 
-    fn on_brokers_joined(&mut self, come: Vec<LiveBroker>, out: &mut Vec<Effect>) {
-        if come.is_empty() {
+    /// Returns why a broker has left, and logs it if the broker has died.
+    fn explain_absence(&self, id: BrokerId, joined: &[LiveBroker]) -> Absence {
+        if self.context.shutting_down.contains(&id) {
+            Absence::ShutDown
+        } else if self.context.replaced.contains(&id) {
+            warn!(
+                "[Controller id={}] broker {id} has died: it refuses connections or is silent, and its lease has \
+                 ended. Replicas in sync take over before its ZooKeeper session ends",
+                self.rules.id
+            );
+            Absence::Died
+        } else if joined.iter().any(|broker| broker.id == id) {
+            Absence::Restarted
+        } else {
+            Absence::SessionEnded
+        }
+    }
+
+    fn on_brokers_joined(&mut self, joined: Vec<LiveBroker>, out: &mut Vec<Effect>) {
+        if joined.is_empty() {
             return;
         }
 
         let existing: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
-        let new: Vec<BrokerId> = come.iter().map(|broker| broker.id).collect();
-        for broker in come {
+        let new: Vec<BrokerId> = joined.iter().map(|broker| broker.id).collect();
+        for broker in joined {
             self.changes.record_broker_joined(broker.id);
             out.push(Effect::AddBroker(broker.clone()));
             self.context.brokers.insert(broker.id, broker);
         }
 
-        // The others learn of it, it learns of everything: no broker follows a leader that it does not know to live.
+        // The metadata is sent before any election, since no broker follows a leader that it does not know as live.
         let affected = new.iter().flat_map(|id| self.context.partitions_on_broker(*id));
         let affected: Vec<_> = affected.collect();
         self.batch.add_update_metadata(existing, affected);
@@ -167,7 +172,7 @@ impl Controller {
         self.grow_internal_topics();
     }
 
-    /// The requests to it are lost, so it is sent everything again, in one request of each kind.
+    /// Reopens the channel to a broker whose queue has overflowed, and sends it the whole state.
     pub(super) fn resend_state_to(&mut self, id: BrokerId, out: &mut Vec<Effect>) {
         let Some(broker) = self.context.brokers.get(&id).cloned() else {
             return;
@@ -187,7 +192,7 @@ impl Controller {
 
         for id in brokers {
             for tp in self.context.partitions_on_broker(*id) {
-                // one that led and lost power is not to begin again where others are about to take over
+                // A state that is being replaced is not sent. It could make a broker lead again that has lost power.
                 if !self.deletions.contains(&tp.topic) && !self.is_writing(&tp) {
                     self.batch.add_leader_and_isr_for(*id, &tp, false);
                 }
@@ -196,7 +201,7 @@ impl Controller {
         self.flush(out);
     }
 
-    /// Only the broker itself knows which replicas are affected: its answer names them.
+    /// Sends LeaderAndIsr to brokers that have reported a failed log directory. Their answers name the affected replicas.
     pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<BrokerId>) {
         // a broker withholds vouches from a LeaderAndIsr until the next UpdateMetadata
         self.batch.add_update_metadata(brokers.iter().copied(), []);

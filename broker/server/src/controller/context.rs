@@ -33,7 +33,7 @@ pub(super) struct Partition {
     pub(super) assignment: Assignment,
     /// what the topic's znode has until brokers know that the assignment has become shorter
     pub(super) former: Option<Assignment>,
-    /// in the write of the topic's znode that is on its way; what else that has was true when it was composed
+    /// The new assignment in a pending write of the topic's znode. Only partitions with one adopt that write's result.
     pub(super) next: Option<Assignment>,
     /// the brokers need a new leader epoch: it brings them the assignment, or ends a pending change of the ISR
     pub(super) unsent: bool,
@@ -106,7 +106,7 @@ impl ClusterState {
         all
     }
 
-    /// The broker is another one from now on: nothing is known of its directories.
+    /// Forgets the failed log directories of a broker that has left. They may work again when it returns.
     pub(super) fn forget_offline(&mut self, broker: BrokerId) {
         for topic in self.topics.values_mut() {
             for partition in topic.partitions.values_mut() {

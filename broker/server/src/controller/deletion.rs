@@ -22,7 +22,7 @@ struct Deletion {
     /// (partition, broker) that were sent StopReplica, and have not answered
     asked: BTreeSet<Replica>,
     done: BTreeSet<Replica>,
-    /// brokers that are away, as the log has them
+    /// The absent brokers for which the wait has been logged.
     awaited: BTreeSet<BrokerId>,
     /// the znodes are being removed
     removing: bool,
@@ -90,7 +90,7 @@ impl Controller {
         self.resume_deletions(out);
     }
 
-    /// For each topic that goes, its replicas that are left: whether their brokers are there.
+    /// Returns a list for each topic that is being deleted, which says for each remaining replica whether its broker is live.
     pub(super) fn topics_in_deletion(&self) -> impl Iterator<Item = Vec<bool>> {
         self.deletions.topics.iter().map(|(name, deletion)| {
             let topic = self.context.topics.get(name);
@@ -118,7 +118,7 @@ impl Controller {
                 continue;
             };
 
-            let mut left = false;
+            let mut has_replicas = false;
             let mut away = BTreeSet::new();
             for (index, partition) in &topic.partitions {
                 for broker in partition.assignment.replicas.iter().chain(&partition.leaving) {
@@ -126,7 +126,7 @@ impl Controller {
                     if deletion.done.contains(&replica) {
                         continue;
                     }
-                    left = true;
+                    has_replicas = true;
                     if !self.context.brokers.contains_key(broker) {
                         away.insert(*broker);
                     } else if deletion.asked.insert(replica) {
@@ -152,7 +152,7 @@ impl Controller {
             }
 
             deletion.awaited = away;
-            if !left && !deletion.removing {
+            if !has_replicas && !deletion.removing {
                 deletion.removing = true;
                 out.push(Effect::Write(Write::DeleteTopic(name.to_string())));
             }
@@ -170,7 +170,7 @@ impl Controller {
             let Some(deletion) = self.deletions.topics.get_mut(&tp.topic) else {
                 continue;
             };
-            // one that is unwilling is asked again when it comes back
+            // After an error the replica stays in `asked`, so its broker is asked again only when it rejoins.
             if error == ErrorCode::NONE || error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
                 deletion.asked.remove(&(tp.partition, broker));
                 deletion.done.insert((tp.partition, broker));

@@ -105,11 +105,14 @@ impl<W: BrokerTransport> ActiveController<W> {
         metrics.controller.begin_task(ControllerTask::ControllerChange);
         create_all(&client, paths::FEATURE, Some(&json::encode_feature())).await?;
         let loaded = load(&client).await?;
+
         let mut effects = Vec::new();
         let writer = Writer { client, id: rules.id, epoch: rules.epoch, epoch_version };
         let controller = Controller::from_loaded_state(rules, loaded, &mut effects);
         let mut this = Self { controller, writer, metrics, transport };
         this.apply_and_record(effects).await?;
+
+        // Notifications may have arrived while there was no controller. Reading them also sets the watches.
         this.on_watch_fired(paths::ISR_CHANGES).await?;
         this.on_watch_fired(paths::LOG_DIR_EVENTS).await?;
 
@@ -120,7 +123,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(this)
     }
 
-    /// A watch has fired.
+    /// Reads the znode whose watch has fired, sets the watch again, and handles the change.
     pub async fn on_watch_fired(&mut self, path: &str) -> Result<(), ControlLoss> {
         let event = match path {
             paths::BROKER_IDS => Event::Brokers(read_brokers(&self.writer.client).await?),
@@ -205,7 +208,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(Ok(self.controller.movable_leaderships(broker)))
     }
 
-    /// A leader wants other replicas in sync.
+    /// Validates and writes a leader's changes of ISRs (AlterPartition).
     pub async fn change_isr(
         &mut self,
         leader: BrokerId,
@@ -233,7 +236,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.controller.topic_names_of(ids)
     }
 
-    /// An operator wants partitions moved, or left where they were.
+    /// Starts the requested reassignments, and cancels those without a target.
     pub async fn reassign(
         &mut self,
         requests: &[(TopicPartition, Option<Vec<BrokerId>>)],
@@ -246,6 +249,8 @@ impl<W: BrokerTransport> ActiveController<W> {
         let targets: Vec<Vec<BrokerId>> = targets.collect();
         let mut begun =
             self.run_task(task, |controller, out| controller.reassign(requests, out)).await?;
+
+        // Success is reported only if the write to ZooKeeper has succeeded too.
         for (((tp, _), target), result) in requests.iter().zip(&targets).zip(&mut begun) {
             if result.is_ok() && !self.controller.has_target(tp, target) {
                 let why = "ZooKeeper has not taken it: the controller's log says why.".to_owned();
@@ -262,7 +267,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.controller.reassignments(wanted)
     }
 
-    /// An operator wants leaders elected: each partition's, or why it has no other one.
+    /// Holds the elections that an operator requests. Returns each partition's new leader, or the refusal.
     pub async fn elect_leaders(
         &mut self,
         partitions: &[TopicPartition],

@@ -24,7 +24,7 @@ use super::{Assignment, TopicAssignment};
 pub(super) struct PendingPlan {
     partitions: BTreeMap<TopicPartition, Vec<BrokerId>>,
     version: i32,
-    /// some of it has been overruled, and is to go
+    /// The znode has to be rewritten or deleted, for example because a later request has overruled a part.
     is_stale: bool,
 }
 
@@ -44,7 +44,7 @@ impl Controller {
     ) -> Vec<Result<(), Refusal>> {
         let mut answers = Vec::new();
         for (tp, target) in requests {
-            let answer = check(&self.context, tp, target.as_deref())
+            let answer = validate_target(&self.context, tp, target.as_deref())
                 .and_then(|()| self.begin_reassignment(tp, target.as_deref()));
             if answer.is_ok() {
                 // the latest request counts
@@ -58,7 +58,7 @@ impl Controller {
         answers
     }
 
-    /// The replicas that a partition has where no reassignment is in the way.
+    /// Returns the replicas of a partition, without those that a reassignment is adding.
     pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<BrokerId>> {
         Some(self.context.partition(tp)?.stored_assignment().original_replicas())
     }
@@ -83,15 +83,12 @@ impl Controller {
             }
         }
 
+        // A plan that is empty or cannot be parsed is deleted.
         let is_stale = is_there && wanted.is_empty();
-        self.requested = PendingPlan {
-            partitions: wanted,
-            version,
-            // what can't be understood asks for nothing, and goes
-            is_stale,
-        };
+        self.requested = PendingPlan { partitions: wanted, version, is_stale };
     }
 
+    /// Queues the write of the assignment that leads to `target`. `None` cancels the reassignment in progress.
     fn begin_reassignment(
         &mut self,
         tp: &TopicPartition,
@@ -150,7 +147,7 @@ impl Controller {
         }
     }
 
-    /// A topic's znode has what this controller wrote.
+    /// Adopts the pending assignments of a topic, now that its znode has them.
     pub(super) fn on_topic_written(
         &mut self,
         name: &str,
@@ -223,7 +220,8 @@ impl Controller {
         }
     }
 
-    /// Once all that are to stay are in sync, the others go.
+    /// Shrinks the assignment to the target replicas once all of them are in sync. The znode follows in
+    /// [`Self::on_replicas_sent`].
     pub(super) fn complete_reassignment(&mut self, tp: &TopicPartition) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
@@ -244,8 +242,8 @@ impl Controller {
         partition.replace_assignment(next);
     }
 
-    /// Brokers learn of a partition's replicas by a new epoch: those that have left are stopped, and the znode gets
-    /// the same list.
+    /// Deletes the replicas that have left, and queues the write of a shrunk assignment. To be called once ZooKeeper has a
+    /// new leader epoch with a leader, which brings the assignment to the brokers.
     pub(super) fn on_replicas_sent(&mut self, tp: &TopicPartition) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
@@ -292,7 +290,7 @@ impl Controller {
         }
     }
 
-    /// The tool that wrote /admin/reassign_partitions waits until what it wants is gone from there.
+    /// Removes the finished partitions from /admin/reassign_partitions. The tool that wrote the plan waits for that.
     pub(super) fn drop_done_requests(&mut self, out: &mut Vec<Effect>) {
         let before = self.requested.partitions.len();
         let context = &self.context;
@@ -313,7 +311,7 @@ impl Controller {
 
 impl Controller {
     /// Internal topics that were made while brokers were few get as many replicas as the configuration wants, once
-    /// there are brokers for them. (Java leaves them as they were made, and what they hold to one broker.)
+    /// there are brokers for them. (Java never adds replicas, so their data may depend on one broker.)
     pub(super) fn grow_internal_topics(&mut self) {
         let live: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
         for (name, factor) in &self.rules.internal_topics {
@@ -351,7 +349,7 @@ impl Controller {
     }
 }
 
-/// The brokers that have a partition, and others in turn.
+/// Extends the replicas `own` to `factor` brokers. Each partition begins at another live broker, which spreads the load.
 fn extend_replicas(
     own: &[BrokerId],
     live: &[BrokerId],
@@ -365,7 +363,7 @@ fn extend_replicas(
 }
 
 impl Partition {
-    /// Other replicas from now on; brokers learn of them with the next epoch.
+    /// Sets the assignment, and notes the replicas that leave. Brokers learn of both with the next leader epoch.
     fn replace_assignment(&mut self, next: Assignment) {
         let before = std::mem::replace(&mut self.assignment, next);
         self.leaving.extend(before.replicas);
@@ -378,7 +376,7 @@ impl Partition {
 }
 
 /// Whether replicas may be asked for (KafkaController.validateReplicas).
-fn check(
+fn validate_target(
     context: &ClusterState,
     tp: &TopicPartition,
     target: Option<&[BrokerId]>,

@@ -23,7 +23,7 @@ pub enum ElectionResult {
     },
 }
 
-/// Competes for /controller, watching it in any case. `dead`: takes it from this one.
+/// Competes for /controller, watching it in any case. If the `dead` controller still owns the znode, it is replaced.
 pub async fn try_become_controller(
     client: &ZkClient,
     id: BrokerId,
@@ -31,9 +31,9 @@ pub async fn try_become_controller(
     dead: Option<DeadController>,
 ) -> Result<ElectionResult, ControlLoss> {
     loop {
-        let now = access::retry(|| client.exists(paths::CONTROLLER, true)).await?;
+        let incumbent = access::retry(|| client.exists(paths::CONTROLLER, true)).await?;
         let mut claim = Vec::new();
-        match now {
+        match incumbent {
             None => {}
             Some(stat) if dead.is_some_and(|dead| dead.session == stat.ephemeral_owner) => {
                 claim.push(Op::Delete { path: paths::CONTROLLER.into(), version: stat.version });
@@ -60,7 +60,7 @@ pub async fn try_become_controller(
 
         // A successor's /controller has the same version as the dead one's. Only the epoch fences the deletion, so the
         // dead one must still be there after the epoch was read.
-        if let Some(dead) = now {
+        if let Some(dead) = incumbent {
             let again = access::retry(|| client.exists(paths::CONTROLLER, true)).await?;
             if again.is_none_or(|again| again.czxid != dead.czxid) {
                 continue;
@@ -73,21 +73,7 @@ pub async fn try_become_controller(
             return Err(ControlLoss::NoEpoch(text.into_owned()));
         };
 
-        claim.extend([
-            Op::Create {
-                path: paths::CONTROLLER.into(),
-                data: Some(json::encode_controller(id.get(), now_ms).into()),
-                acl: vec![OwnedAcl::OPEN],
-                mode: CreateMode::Ephemeral,
-                ttl: -1,
-            },
-            Op::SetData {
-                path: paths::CONTROLLER_EPOCH.into(),
-                data: Some(epoch.to_string().into_bytes().into()),
-                version: stat.version,
-            },
-        ]);
-
+        claim.extend(claim_ops(id, now_ms, epoch, stat.version));
         match client.multi(&claim).await {
             Ok(_) => {}
             Err(Error::Multi {
@@ -102,11 +88,29 @@ pub async fn try_become_controller(
         info!(
             target: super::CONTROLLER,
             "[Controller id={id}] elected, epoch {epoch}: {id} successfully elected as the controller. Epoch incremented to \
-             {epoch} and epoch zk version is now {}",
+             {epoch} and epoch zk version is incumbent {}",
             stat.version + 1
         );
         return Ok(ElectionResult::Here { epoch, epoch_version: stat.version + 1 });
     }
+}
+
+/// Returns the operations that create /controller and write `epoch`, if /controller_epoch still has `version`.
+fn claim_ops(id: BrokerId, now_ms: i64, epoch: ControllerEpoch, version: i32) -> [Op; 2] {
+    [
+        Op::Create {
+            path: paths::CONTROLLER.into(),
+            data: Some(json::encode_controller(id.get(), now_ms).into()),
+            acl: vec![OwnedAcl::OPEN],
+            mode: CreateMode::Ephemeral,
+            ttl: -1,
+        },
+        Op::SetData {
+            path: paths::CONTROLLER_EPOCH.into(),
+            data: Some(epoch.to_string().into_bytes().into()),
+            version,
+        },
+    ]
 }
 
 /// Records why broker `id` was elected. `former`: the last controller that it knew.

@@ -47,8 +47,45 @@ pub(crate) async fn take_over_replicas(
         return Err(outdated_copy_message(former));
     }
 
+    check_ids_are_free(client, former, new, log_dirs, own).await?;
+
+    let here = log_dirs.partitions().map_err(|e: io::Error| e.to_string())?;
+    let successor = IdSuccessor { former, new, here };
+    let topics = access::children(client, paths::TOPICS, false).await;
+    let topics = topics.map_err(|e| e.to_string())?;
+    let checks = topics.iter().map(|topic| successor.find_foreign_replica(client, topic));
+    let found = try_join_bounded(checks.collect()).await.map_err(|e| e.to_string())?;
+    if let Some(partition) = found.into_iter().flatten().next() {
+        return Err(format!(
+            "another broker {new} has records of {partition}. If the disks of two machines were swapped, swap them back. \
+             Otherwise give this broker a broker.id that no other has had"
+        ));
+    }
+
+    former_settings::copy(client, former, new).await?;
+    let taken = successor.replace_everywhere(client).await.map_err(|e| e.to_string())?;
+    // a broker that returns with the other partitions needs its settings
+    if taken.left == 0 {
+        former_settings::remove(client, former).await.map_err(|e| e.to_string())?;
+    }
+
+    info!(
+        "broker {new} takes over {} partitions of broker {former}, which it was before",
+        taken.partitions
+    );
+    Ok(())
+}
+
+/// Fails if another broker runs with either id. If it has the former id, the log directories are marked as an outdated copy.
+async fn check_ids_are_free(
+    client: &ZkClient,
+    former: i32,
+    new: i32,
+    log_dirs: &mut LogDirs,
+    own: &BrokerInfo,
+) -> Result<(), String> {
     for id in [former, new] {
-        match wait_for_its_end(client, id, own).await? {
+        match wait_until_unregistered(client, id, own).await? {
             None => {}
             Some(at) if id == former => {
                 log_dirs.mark_outdated(former).map_err(|e| e.to_string())?;
@@ -64,31 +101,6 @@ pub(crate) async fn take_over_replicas(
             }
         }
     }
-
-    let here = log_dirs.partitions().map_err(|e: io::Error| e.to_string())?;
-    let heir = IdSuccessor { former, new, here };
-    let topics = access::children(client, paths::TOPICS, false).await;
-    let topics = topics.map_err(|e| e.to_string())?;
-    let checks = topics.iter().map(|topic| heir.find_foreign_replica(client, topic));
-    let found = try_join_bounded(checks.collect()).await.map_err(|e| e.to_string())?;
-    if let Some(partition) = found.into_iter().flatten().next() {
-        return Err(format!(
-            "another broker {new} has records of {partition}. If the disks of two machines were swapped, swap them back. \
-             Otherwise give this broker a broker.id that no other has had"
-        ));
-    }
-
-    former_settings::copy(client, former, new).await?;
-    let taken = heir.replace_everywhere(client).await.map_err(|e| e.to_string())?;
-    // a broker that returns with the other partitions needs its settings
-    if taken.left == 0 {
-        former_settings::remove(client, former).await.map_err(|e| e.to_string())?;
-    }
-
-    info!(
-        "broker {new} takes over {} partitions of broker {former}, which it was before",
-        taken.partitions
-    );
     Ok(())
 }
 
@@ -164,8 +176,8 @@ pub(super) async fn is_running_elsewhere(points: &[EndPoint], own: &BrokerInfo) 
     lives
 }
 
-/// Where the broker is, if it lives.
-async fn wait_for_its_end(
+/// Waits for the session of broker `id` to end. Returns its address, as text for a message, if it answers or stays registered.
+async fn wait_until_unregistered(
     client: &ZkClient,
     id: i32,
     own: &BrokerInfo,
@@ -198,7 +210,7 @@ async fn wait_for_its_end(
 struct IdSuccessor {
     former: i32,
     new: i32,
-    /// its logs
+    /// The partitions whose logs are on its disks.
     here: HashSet<TopicPartition>,
 }
 
@@ -227,13 +239,16 @@ impl IdSuccessor {
             }
 
             let partition = TopicPartition::new(topic, index);
+            if assignment.replicas.contains(&self.former) {
+                return Ok(Some(partition));
+            }
+
             // An interrupted start has moved only partitions that are here, or that another replica has.
-            if assignment.replicas.contains(&self.former)
-                || !self.here.contains(&partition)
-                    && read_isr(client, topic, index)
-                        .await?
-                        .is_some_and(|isr| has_no_other(&isr, self.new))
-            {
+            if self.here.contains(&partition) {
+                continue;
+            }
+            let isr = read_isr(client, topic, index).await?;
+            if isr.is_some_and(|isr| has_no_other(&isr, self.new)) {
                 return Ok(Some(partition));
             }
         }
@@ -245,10 +260,10 @@ impl IdSuccessor {
     /// A controller, ours or Apache's, reads changed assignments only when it is elected. Until it has resigned it may write
     /// the former id again, so passes are repeated until one has nothing to write.
     async fn replace_everywhere(&self, client: &ZkClient) -> Result<Takeover, Error> {
-        let mut is_first = true;
+        let mut is_first_pass = true;
         loop {
             let topics = access::children(client, paths::TOPICS, false).await?;
-            let replace = topics.iter().map(|topic| self.replace_in(client, topic, is_first));
+            let replace = topics.iter().map(|topic| self.replace_in(client, topic, is_first_pass));
             let mut all = Takeover::default();
             for one in try_join_bounded(replace.collect()).await? {
                 all.partitions += one.partitions;
@@ -258,29 +273,32 @@ impl IdSuccessor {
 
             all.has_written |= self.replace_in_reassignment(client).await?;
             // an interrupted start may have written everything, and left the controller in place
-            let is_unread = all.has_written || is_first && all.partitions > 0;
+            let is_unread = all.has_written || is_first_pass && all.partitions > 0;
             if !is_unread {
                 return Ok(all);
             }
 
+            // Deleting /controller forces an election.
             match access::retry(|| client.delete(paths::CONTROLLER, -1)).await {
                 Err(e) if e.code() != Some(ErrorCode::NoNode) => return Err(e),
-                _ => is_first = false,
+                _ => is_first_pass = false,
             }
         }
     }
 
-    /// Replaces the former id in one topic. `is_first`: an interrupted start may have replaced it in the assignment only.
+    /// Replaces the former id in one topic. `is_first_pass`: an interrupted start may have replaced it in the assignment only.
     async fn replace_in(
         &self,
         client: &ZkClient,
         topic: &str,
-        is_first: bool,
+        is_first_pass: bool,
     ) -> Result<Takeover, Error> {
         let former = self.former;
         let new = self.new;
         let path = paths::topic(topic);
         let mut changed = BTreeSet::new();
+
+        // The assignment is written first, and read again after a conflict.
         let znode = loop {
             let Some((data, stat)) = access::get(client, &path, false).await? else {
                 return Ok(Takeover::default());
@@ -294,10 +312,10 @@ impl IdSuccessor {
                 if !assignment.replicas.contains(&former) {
                     continue;
                 }
-                if !self.is_lost(client, topic, *index).await? {
+                if !self.must_stay_with_former(client, topic, *index).await? {
                     is_changed |= replace_assigned(assignment, former, new);
                     changed.insert(*index);
-                } else if is_first {
+                } else if is_first_pass {
                     warn!(
                         "{topic}-{index} stays with broker {former}: log.dirs do not have its log, and no other broker has its records"
                     );
@@ -315,7 +333,7 @@ impl IdSuccessor {
             if assignment.replicas.contains(&former) {
                 done.left += 1;
             } else if assignment.replicas.contains(&new) {
-                let needs_epoch = is_first || changed.contains(&index);
+                let needs_epoch = is_first_pass || changed.contains(&index);
                 done.has_written |= self.replace_state(client, topic, index, needs_epoch).await?;
                 taken.insert(index);
             }
@@ -323,14 +341,19 @@ impl IdSuccessor {
 
         done.partitions = taken.len();
         if !taken.is_empty() {
-            former_settings::replace_throttled(client, topic, &taken, (former, new)).await?;
+            former_settings::replace_throttled(client, topic, &taken, former, new).await?;
         }
         Ok(done)
     }
 
     /// Whether no other broker is known to have the partition's records, and they are not here: the former broker may come
     /// back with them.
-    async fn is_lost(&self, client: &ZkClient, topic: &str, index: i32) -> Result<bool, Error> {
+    async fn must_stay_with_former(
+        &self,
+        client: &ZkClient,
+        topic: &str,
+        index: i32,
+    ) -> Result<bool, Error> {
         if self.here.contains(&TopicPartition::new(topic, index)) {
             return Ok(false);
         }
@@ -390,7 +413,9 @@ impl IdSuccessor {
             let mut is_changed = false;
             for (partition, replicas) in &mut wanted {
                 if replicas.contains(&self.former)
-                    && !self.is_lost(client, &partition.topic, partition.partition).await?
+                    && !self
+                        .must_stay_with_former(client, &partition.topic, partition.partition)
+                        .await?
                 {
                     is_changed |= replace_id(replicas, self.former, self.new);
                 }
@@ -425,7 +450,7 @@ fn has_no_other(isr: &[i32], former: i32) -> bool {
     isr.iter().all(|id| *id == former)
 }
 
-/// Whether there was anything to replace.
+/// Replaces `former` by `new`, without listing `new` twice. Returns whether `former` was there.
 fn replace_id(ids: &mut Vec<i32>, former: i32, new: i32) -> bool {
     let Some(at) = ids.iter().position(|id| *id == former) else {
         return false;
@@ -446,13 +471,15 @@ fn replace_assigned(assignment: &mut Assignment, former: i32, new: i32) -> bool 
 }
 
 /// Puts the new id in the former id's place in the ISR, if it has the log. It leads only once the controller elects it.
+/// Returns whether the leader or the ISR has changed.
 fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bool) -> bool {
+    // Only the former broker's disk has the records, so the partition waits for it.
     if !has_log && has_no_other(&state.isr, former) {
         return false;
     }
 
-    let led = state.leader == former;
-    if led {
+    let was_leader = state.leader == former;
+    if was_leader {
         state.leader = -1;
     }
     if let Some(before) = &mut state.before {
@@ -468,12 +495,12 @@ fn replace_in_state(state: &mut LeaderAndIsr, former: i32, new: i32, has_log: bo
 
     reports.set(BrokerId(former), None);
     if has_log {
-        return replace_id(&mut state.isr, former, new) || led;
+        return replace_id(&mut state.isr, former, new) || was_leader;
     }
 
     let in_sync = state.isr.len();
     state.isr.retain(|id| *id != former);
-    state.isr.len() < in_sync || led
+    state.isr.len() < in_sync || was_leader
 }
 
 #[cfg(test)]

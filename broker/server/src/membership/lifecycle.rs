@@ -94,7 +94,7 @@ impl Lifecycle {
             }
             (Phase::Registering { since_ms }, Seen::Taken { by, lives }) => {
                 let waited = now_ms.saturating_sub(since_ms) >= self.timeout_ms;
-                // one that has served keeps trying: its data is here, its leaderships wait
+                // Only a first start gives up. A broker that has served retries, since its partitions may be waiting for it.
                 if !self.served && (lives || waited) {
                     return Next::Refuse(format!(
                         "this broker's id is taken {by}. If log.dirs have the records of this id, the other broker was started \

@@ -95,15 +95,15 @@ pub struct Broker {
     pub(crate) zookeeper_tls: OnceLock<Arc<Connector>>,
     /// set once the logs are open
     pub groups: OnceLock<Arc<Groups>>,
-    /// the same
+    /// Set when the logs are open.
     pub transactions: OnceLock<Arc<Transactions>>,
     pub(crate) txn_connections: Connections,
     pub(super) shares: LazyShares,
     /// a log line has named why groups wait for their topic
     pub(crate) logged_why_groups_wait: AtomicBool,
-    /// the same of transactions
+    /// A log line has named why transactions wait for their topic.
     pub(crate) logged_why_transactions_wait: AtomicBool,
-    /// the same of topics that clients ask for
+    /// A log line has named why topics that clients ask for are not created yet.
     pub(crate) logged_why_topics_wait: AtomicBool,
     /// brokers that are not alive, and that a log line has named because groups wait for them
     pub(crate) logged_dead_coordinators: Mutex<BTreeSet<i32>>,

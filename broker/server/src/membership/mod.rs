@@ -14,6 +14,7 @@ pub(crate) mod acls;
 pub(crate) mod clock_check;
 pub(crate) mod configs;
 pub(crate) mod connect;
+mod controller_requests;
 pub mod controller_watch;
 pub mod election;
 pub(crate) mod former_id;

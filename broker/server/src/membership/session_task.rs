@@ -28,6 +28,7 @@ use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
 use super::connect::connect;
+use super::controller_requests::handle_request;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
@@ -459,7 +460,7 @@ impl ClusterMembership {
                     None => Ok(()),
                 },
                 Some(command) = self.commands.recv() => {
-                    self.handle_request(command, controllership.active(), queue.len()).await
+                    handle_request(command, controllership.active(), queue.len()).await
                 }
                 _ = retry.tick(), if matches!(controllership, Controllership::Resigned) => {
                     self.run_election(client, &events, None).await.map(|elected| controllership = elected)
@@ -566,51 +567,6 @@ impl ClusterMembership {
                 None => Ok(()),
             },
         }
-    }
-
-    async fn handle_request(
-        &self,
-        command: ControllerRequest,
-        active: Option<&mut ActiveController<Channels>>,
-        events: usize,
-    ) -> Result<(), ControlLoss> {
-        if let ControllerRequest::Metrics { answer } = command {
-            let values = active.as_ref().map(|controller| {
-                controller.metrics(events, controller.transport().queued_counts())
-            });
-            let _ = answer.send(values.unwrap_or_default());
-            return Ok(());
-        }
-
-        let Some(controller) = active else {
-            return Ok(());
-        };
-
-        match command {
-            ControllerRequest::ControlledShutdown { broker, broker_epoch, answer } => {
-                drop(answer.send(controller.controlled_shutdown(broker, broker_epoch).await?))
-            }
-            ControllerRequest::ChangeIsr { leader, broker_epoch, proposals, answer } => {
-                drop(answer.send(controller.change_isr(leader, broker_epoch, proposals).await?))
-            }
-            ControllerRequest::TopicNames { ids, answer } => {
-                let _ = answer.send(Ok(controller.topic_names(&ids)));
-            }
-            ControllerRequest::Reassign { requests, answer } => {
-                drop(answer.send(Ok(controller.reassign(&requests).await?)));
-            }
-            ControllerRequest::Reassignments { wanted, answer } => {
-                drop(answer.send(Ok(controller.reassignments(wanted.as_deref()))));
-            }
-            ControllerRequest::Elect { partitions, kind, answer } => {
-                drop(answer.send(Ok(controller.elect_leaders(&partitions, kind).await?)))
-            }
-            ControllerRequest::ProducerIds { broker, broker_epoch, answer } => {
-                drop(answer.send(controller.allocate_producer_ids(broker, broker_epoch).await))
-            }
-            ControllerRequest::Metrics { .. } => {}
-        }
-        Ok(())
     }
 
     /// Competes for /controller, and begins as controller where that succeeds. `dead`: takes it from this one.

@@ -11,7 +11,7 @@ use proto_status::history::{Entry, Event, Kind, Partitions};
 
 use super::LeaderAndIsr;
 use super::context::Partition;
-use super::election::NO_LEADER;
+use super::leader_choice::NO_LEADER;
 use super::machine::Controller;
 
 /// Reason why a broker's replica can neither lead nor be in sync.
@@ -102,7 +102,11 @@ impl Changes {
 
     /// Ends the write of a partition's state.
     pub(super) fn finish_write(&mut self, tp: &TopicPartition, is_done: bool) {
-        let changes = self.proposed.remove(tp).filter(|_| is_done);
+        let changes = self.proposed.remove(tp);
+        if !is_done {
+            return;
+        }
+
         for change in changes.into_iter().flatten() {
             let partitions = self.done.entry(change).or_default();
             partitions.add(&tp.topic, tp.partition);

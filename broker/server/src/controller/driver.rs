@@ -18,10 +18,10 @@ use proto_runtime::join_bounded::try_join_bounded;
 use proto_status::history;
 use tracing::{info, warn};
 
+use super::fenced_writer::Writer;
 use super::machine::Rules;
 use super::request::{ControllerMetrics, IsrAnswer, ShutdownAnswer};
 use super::transport::BrokerTransport;
-use super::writer::Writer;
 use super::znodes::{
     load, read_brokers, read_preferred, read_reassignments, read_states, read_topic, read_topics,
 };
@@ -96,7 +96,8 @@ impl<W: BrokerTransport> ActiveController<W> {
     /// Reads everything and begins (KafkaController.onControllerFailover). `epoch_version`: of /controller_epoch.
     pub async fn take_control(
         client: ZkClient,
-        (rules, epoch_version): (Rules, i32),
+        rules: Rules,
+        epoch_version: i32,
         metrics: Arc<Metrics>,
         transport: W,
     ) -> Result<Self, ControlLoss> {
@@ -104,11 +105,14 @@ impl<W: BrokerTransport> ActiveController<W> {
         metrics.controller.begin_task(ControllerTask::ControllerChange);
         create_all(&client, paths::FEATURE, Some(&json::encode_feature())).await?;
         let loaded = load(&client).await?;
+
         let mut effects = Vec::new();
         let writer = Writer { client, id: rules.id, epoch: rules.epoch, epoch_version };
         let controller = Controller::from_loaded_state(rules, loaded, &mut effects);
         let mut this = Self { controller, writer, metrics, transport };
         this.apply_and_record(effects).await?;
+
+        // Notifications may have arrived while there was no controller. Reading them also sets the watches.
         this.on_watch_fired(paths::ISR_CHANGES).await?;
         this.on_watch_fired(paths::LOG_DIR_EVENTS).await?;
 
@@ -119,7 +123,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(this)
     }
 
-    /// A watch has fired.
+    /// Reads the znode whose watch has fired, sets the watch again, and handles the change.
     pub async fn on_watch_fired(&mut self, path: &str) -> Result<(), ControlLoss> {
         let event = match path {
             paths::BROKER_IDS => Event::Brokers(read_brokers(&self.writer.client).await?),
@@ -171,7 +175,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.run_task(task, |controller, out| controller.on_event(event, out)).await
     }
 
-    /// Has the controller decide something, and carries it out.
+    /// Runs one decision of the state machine, and carries out its effects.
     async fn run_task<T>(
         &mut self,
         task: ControllerTask,
@@ -204,7 +208,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         Ok(Ok(self.controller.movable_leaderships(broker)))
     }
 
-    /// A leader wants other replicas in sync.
+    /// Validates and writes a leader's changes of ISRs (AlterPartition).
     pub async fn change_isr(
         &mut self,
         leader: BrokerId,
@@ -232,7 +236,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.controller.topic_names_of(ids)
     }
 
-    /// An operator wants partitions moved, or left where they were.
+    /// Starts the requested reassignments, and cancels those without a target.
     pub async fn reassign(
         &mut self,
         requests: &[(TopicPartition, Option<Vec<BrokerId>>)],
@@ -245,6 +249,8 @@ impl<W: BrokerTransport> ActiveController<W> {
         let targets: Vec<Vec<BrokerId>> = targets.collect();
         let mut begun =
             self.run_task(task, |controller, out| controller.reassign(requests, out)).await?;
+
+        // Success is reported only if the write to ZooKeeper has succeeded too.
         for (((tp, _), target), result) in requests.iter().zip(&targets).zip(&mut begun) {
             if result.is_ok() && !self.controller.has_target(tp, target) {
                 let why = "ZooKeeper has not taken it: the controller's log says why.".to_owned();
@@ -261,7 +267,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.controller.reassignments(wanted)
     }
 
-    /// An operator wants leaders elected: each partition's, or why it has no other one.
+    /// Holds the elections that an operator requests. Returns each partition's new leader, or the refusal.
     pub async fn elect_leaders(
         &mut self,
         partitions: &[TopicPartition],

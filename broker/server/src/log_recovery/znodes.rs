@@ -11,7 +11,7 @@ use bytes::Bytes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 
-use super::rules::Brokers;
+use super::elect::Brokers;
 
 /// The assignments of some topics.
 pub(super) type Topics = BTreeMap<String, TopicAssignment>;
@@ -65,7 +65,7 @@ pub(super) async fn read_brokers(client: &ZkClient) -> Result<Brokers, Error> {
         let Some((data, _)) = node else { continue };
         brokers.registered.insert(id);
         if BrokerInfo::decode(&data).is_ok_and(|info| !info.reports_logs) {
-            brokers.silent.insert(id);
+            brokers.non_reporting.insert(id);
         }
     }
     Ok(brokers)

@@ -13,9 +13,9 @@ use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::pause::pause;
 
-use super::LeaderAndIsr;
-use super::event::Write;
-use super::writes::{ops_of, split_into_batches};
+use crate::controller::LeaderAndIsr;
+use crate::controller::Write;
+use crate::controller::multi_ops::{ops_of, split_into_batches};
 
 /// Between two checks whether the controller has read the notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -126,7 +126,7 @@ async fn find_outdated(client: &ZkClient, batch: &[Write]) -> Result<Vec<TopicPa
     Ok(outdated)
 }
 
-/// Has the controller send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
+/// Asks the controller to send LeaderAndIsr to the replicas of these partitions. Java's only updates its cache for a changed
 /// state. It sends that cache to each broker that an event of log directories names.
 pub(super) async fn request_assignments(
     client: &ZkClient,

@@ -349,8 +349,15 @@ fn java_error(flags: &[Flag], error: &clap::Error) -> UsageError {
 /// The option of that name, or the only one whose name begins so.
 fn find<'a>(flags: &'a [Flag], typed: &str) -> Option<&'a Flag> {
     let exact = flags.iter().find(|flag| flag.names().any(|name| name == typed));
-    let mut begin = flags.iter().filter(|flag| flag.names().any(|name| name.starts_with(typed)));
-    exact.or_else(|| begin.next().filter(|_| begin.next().is_none()))
+    if exact.is_some() {
+        return exact;
+    }
+
+    let mut candidates =
+        flags.iter().filter(|flag| flag.names().any(|name| name.starts_with(typed)));
+    let first = candidates.next()?;
+    let is_unambiguous = candidates.next().is_none();
+    is_unambiguous.then_some(first)
 }
 
 fn unknown_option_error(flags: &[Flag], typed: &str) -> UsageError {

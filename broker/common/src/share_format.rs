@@ -48,7 +48,10 @@ impl ShareState {
     pub fn is_valid(&self) -> bool {
         let mut runs = self.runs.iter();
         let end = runs.try_fold(self.start_offset, |at, run| {
-            at.checked_add(run.len).filter(|_| at >= 0 && run.len > 0)
+            if at < 0 || run.len <= 0 {
+                return None;
+            }
+            at.checked_add(run.len)
         });
         end.is_some()
     }

@@ -168,7 +168,7 @@ impl Claim {
             fchown(&folder, Some(self.uid), Some(self.gid))?;
             former = former.or(Some(found.st_uid));
         }
-        Ok(former.filter(|_| !is_new))
+        Ok(if is_new { None } else { former })
     }
 
     /// Also enters the user's own folders, in which another image may have written meanwhile.

@@ -98,7 +98,8 @@ fn embedded_secret(value: &str) -> Option<&str> {
     };
 
     // A provider's variable names a secret, and does not have it.
-    let joined = joined.filter(|_| !(value.starts_with("${") && value.ends_with('}')));
+    let is_variable = value.starts_with("${") && value.ends_with('}');
+    let joined = if is_variable { None } else { joined };
     let secret = joined.or_else(comment).or_else(of_url);
     secret.filter(|secret| !secret.is_empty())
 }
@@ -155,7 +156,7 @@ pub fn preceding_secret<'a>(file: &'a Properties, property: &Property) -> Option
     let repeated = file.repeated().iter().map(|one| (one.ignored, &one.key));
     let lines = file.iter().map(|one| (one.line, &one.key)).chain(repeated);
     let (_, previous) = lines.filter(|(line, _)| *line < property.line).max()?;
-    file.get(previous).filter(|_| is_secret(previous))
+    if is_secret(previous) { file.get(previous) } else { None }
 }
 
 /// Whether an unknown key may be a secret, or a part of one, that has slipped onto a line of its own. Messages name only

@@ -17,7 +17,7 @@ pub const STEP_DOUBT_MS: i64 = 3_600_000;
 /// Running time for which ZooKeeper's clock counts instead of a later one. It has a limit because that clock may be wrong.
 const ZOOKEEPER_DOUBT_MS: i64 = 7 * 24 * 3_600_000;
 
-/// Doubts and steps that are remembered.
+/// Skews and steps that are remembered.
 const MAX_ENTRIES: usize = 16;
 
 const NOTE_VERSION: &str = "0";
@@ -29,9 +29,9 @@ enum Cause {
     ZooKeeper,
 }
 
-/// An earlier clock that may be the right one.
+/// A suspected skew: an earlier clock that may be the right one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Doubt {
+struct ClockSkew {
     /// its time of day minus the monotonic time
     offset_ms: i64,
     /// monotonic time
@@ -142,7 +142,7 @@ pub struct ClockGuard {
     last: Option<(i64, i64)>,
     /// monotonic time since which the clock has not gone back
     forward_since_ms: i64,
-    doubts: Vec<Doubt>,
+    skews: Vec<ClockSkew>,
     /// monotonic time at which ZooKeeper's clock no longer counts. Only clocks that agree reset it
     zookeeper_until_ms: Option<i64>,
     /// oldest first
@@ -155,13 +155,13 @@ impl ClockGuard {
         let offset_ms = wall_ms.saturating_sub(mono_ms);
         let (last_ms, former_ms) =
             self.last.replace((mono_ms, offset_ms)).unwrap_or((mono_ms, offset_ms));
-        let count = self.doubts.len();
-        let is_earlier = |doubt: &Doubt| offset_ms.saturating_sub(doubt.offset_ms) > MAX_DRIFT_MS;
-        self.doubts.retain(|doubt| doubt.until_ms > mono_ms && is_earlier(doubt));
+        let count = self.skews.len();
+        let is_earlier = |skew: &ClockSkew| offset_ms.saturating_sub(skew.offset_ms) > MAX_DRIFT_MS;
+        self.skews.retain(|skew| skew.until_ms > mono_ms && is_earlier(skew));
 
         let by_ms = offset_ms.saturating_sub(former_ms);
         if by_ms > MAX_DRIFT_MS {
-            self.add_doubt(former_ms, mono_ms + STEP_DOUBT_MS, Cause::Step);
+            self.add_skew(former_ms, mono_ms + STEP_DOUBT_MS, Cause::Step);
             let from_ms = self.forward_since_ms + former_ms - MAX_DRIFT_MS;
             self.add_step(Step { from_ms, to_ms: mono_ms + former_ms, by_ms });
             return Some(ClockChange::Forward);
@@ -172,7 +172,7 @@ impl ClockGuard {
             self.take_steps_back(by_ms, wall_ms);
             return Some(ClockChange::Back);
         }
-        (self.doubts.len() < count).then_some(ClockChange::DoubtEnded)
+        (self.skews.len() < count).then_some(ClockChange::DoubtEnded)
     }
 
     /// Shortens the steps that a step back by `by_ms` (negative) to `wall_ms` undoes.
@@ -186,15 +186,16 @@ impl ClockGuard {
         self.steps.retain(|step| step.by_ms > MAX_DRIFT_MS);
     }
 
-    fn add_doubt(&mut self, offset_ms: i64, until_ms: i64, cause: Cause) {
-        let is_full = self.doubts.len() >= MAX_ENTRIES;
-        let mut own = self.doubts.iter_mut().filter(|doubt| doubt.cause != Cause::ZooKeeper);
-        match own.next_back().filter(|_| is_full && cause != Cause::ZooKeeper) {
-            Some(last) => {
+    fn add_skew(&mut self, offset_ms: i64, until_ms: i64, cause: Cause) {
+        let is_full = self.skews.len() >= MAX_ENTRIES;
+        let must_merge = is_full && cause != Cause::ZooKeeper;
+        let mut own = self.skews.iter_mut().filter(|skew| skew.cause != Cause::ZooKeeper);
+        match own.next_back() {
+            Some(last) if must_merge => {
                 last.offset_ms = last.offset_ms.min(offset_ms);
                 last.until_ms = last.until_ms.max(until_ms);
             }
-            None => self.doubts.push(Doubt { offset_ms, until_ms, cause }),
+            _ => self.skews.push(ClockSkew { offset_ms, until_ms, cause }),
         }
     }
 
@@ -209,53 +210,53 @@ impl ClockGuard {
     pub fn compare_with_last_write(&mut self, mono_ms: i64, wall_ms: i64, written_ms: i64) -> bool {
         let is_doubted = wall_ms.saturating_sub(written_ms) > STEP_DOUBT_MS;
         if is_doubted {
-            self.add_doubt(written_ms - mono_ms, mono_ms + STEP_DOUBT_MS, Cause::Start);
+            self.add_skew(written_ms - mono_ms, mono_ms + STEP_DOUBT_MS, Cause::Start);
         }
         is_doubted
     }
 
     /// Takes ZooKeeper's time of day. Returns whether the clock is doubted for that, and was not before.
     pub fn compare_with_zookeeper(&mut self, mono_ms: i64, wall_ms: i64, other_ms: i64) -> bool {
-        let known = self.doubts.iter().position(|doubt| doubt.cause == Cause::ZooKeeper);
-        let known = known.map(|at| self.doubts.remove(at));
+        let known = self.skews.iter().position(|skew| skew.cause == Cause::ZooKeeper);
+        let known = known.map(|at| self.skews.remove(at));
         let is_ahead = wall_ms.saturating_sub(other_ms) > MAX_DRIFT_MS;
         let until_ms = self.zookeeper_until_ms.unwrap_or(mono_ms + ZOOKEEPER_DOUBT_MS);
         self.zookeeper_until_ms = is_ahead.then_some(until_ms);
         let is_doubted = is_ahead && until_ms > mono_ms;
         if is_doubted {
-            self.add_doubt(other_ms.saturating_sub(mono_ms), until_ms, Cause::ZooKeeper);
+            self.add_skew(other_ms.saturating_sub(mono_ms), until_ms, Cause::ZooKeeper);
         }
         is_doubted && known.is_none()
     }
 
     pub fn has_doubts(&self) -> bool {
-        !self.doubts.is_empty()
+        !self.skews.is_empty()
     }
 
     /// The clock for ages, after [`Self::observe`] has taken the same reading.
     pub fn age_clock(&self, mono_ms: i64, wall_ms: i64) -> AgeClock {
-        let earliest = self.doubts.iter().min_by_key(|doubt| doubt.offset_ms);
+        let earliest = self.skews.iter().min_by_key(|skew| skew.offset_ms);
         AgeClock {
             wall_ms,
             earliest_ms: earliest
-                .map_or(wall_ms, |doubt| doubt.offset_ms.saturating_add(mono_ms).min(wall_ms)),
+                .map_or(wall_ms, |skew| skew.offset_ms.saturating_add(mono_ms).min(wall_ms)),
             mono_ms,
             steps: self.steps.clone(),
-            doubt: earliest.map(|doubt| (doubt.cause, doubt.until_ms - mono_ms)),
+            doubt: earliest.map(|skew| (skew.cause, skew.until_ms - mono_ms)),
         }
     }
 
     /// Text from which the next start continues; empty if there is nothing to remember. Each start asks ZooKeeper again.
     pub fn to_note(&self, mono_ms: i64) -> String {
         let mut lines = String::new();
-        for doubt in &self.doubts {
-            let word = match doubt.cause {
+        for skew in &self.skews {
+            let word = match skew.cause {
                 Cause::Step => "jump",
                 Cause::Start => "start",
                 Cause::ZooKeeper => continue,
             };
-            let time_ms = doubt.offset_ms.saturating_add(mono_ms);
-            let _ = writeln!(lines, "{word} {time_ms} {}", doubt.until_ms - mono_ms);
+            let time_ms = skew.offset_ms.saturating_add(mono_ms);
+            let _ = writeln!(lines, "{word} {time_ms} {}", skew.until_ms - mono_ms);
         }
 
         if let Some(until_ms) = self.zookeeper_until_ms {
@@ -271,7 +272,7 @@ impl ClockGuard {
     /// Continues from a note. One that cannot be read may have had any doubt, so nothing is old for a while.
     pub fn restore(&mut self, mono_ms: i64, note: &str) {
         if self.try_restore(mono_ms, note).is_none() {
-            self.add_doubt(-mono_ms, mono_ms + STEP_DOUBT_MS, Cause::Start);
+            self.add_skew(-mono_ms, mono_ms + STEP_DOUBT_MS, Cause::Start);
         }
     }
 
@@ -288,7 +289,7 @@ impl ClockGuard {
                 ("jump" | "start", &[time_ms, left_ms]) => {
                     let cause = if word == "jump" { Cause::Step } else { Cause::Start };
                     let until_ms = mono_ms + left_ms.clamp(0, STEP_DOUBT_MS);
-                    self.add_doubt(time_ms.saturating_sub(mono_ms), until_ms, cause);
+                    self.add_skew(time_ms.saturating_sub(mono_ms), until_ms, cause);
                 }
                 ("zookeeper", &[left_ms]) => {
                     self.zookeeper_until_ms = Some(mono_ms + left_ms.clamp(0, ZOOKEEPER_DOUBT_MS));
@@ -455,7 +456,7 @@ mod tests {
             machine.set_clock(DAY);
         }
         assert_eq!(machine.age(BEGIN - DAY), DAY + 100_000);
-        assert_eq!([machine.guard.doubts.len(), machine.guard.steps.len()], [MAX_ENTRIES; 2]);
+        assert_eq!([machine.guard.skews.len(), machine.guard.steps.len()], [MAX_ENTRIES; 2]);
     }
 
     #[test]

@@ -73,9 +73,11 @@ impl AccessRules {
         let has_tls =
             ["", "authorizer."].map(|prefix| format!("{prefix}zookeeper.ssl.client.enable"));
         let has_tls = has_tls.iter().any(|key| is_word(text(key), "true"));
-        if let Some(name) = own_tls.filter(|_| has_tls) {
-            let why = "ACLs are read with the broker's own TLS: give the key without authorizer. this value";
-            return invalid(name, why.to_owned());
+        if has_tls {
+            if let Some(name) = own_tls {
+                let why = "ACLs are read with the broker's own TLS: give the key without authorizer. this value";
+                return invalid(name, why.to_owned());
+            }
         }
 
         let is_on = |key: &str| match text(key) {
@@ -97,7 +99,7 @@ impl AccessRules {
 
 /// Warnings about the value of one of [`KEYS`].
 pub(super) fn value_warnings(settings: &Settings, key: &str) -> Vec<String> {
-    let value = settings.text_in(Source::Static, key).filter(|_| key == SUPER_USERS);
+    let value = if key == SUPER_USERS { settings.text_in(Source::Static, key) } else { None };
     let users = super_users(value.map_or("", trim)).unwrap_or_default();
     let mut warnings: Vec<String> = users.iter().filter_map(super_user_warning).collect();
     warnings.sort();

@@ -473,7 +473,10 @@ impl KafkaConfig {
         let read = |pair: &'_ str| -> Option<(usize, usize)> {
             let (host, max) = pair.rsplit_once(':')?;
             let host = trim(host);
-            Some((host.len(), trim(max).parse().ok()?)).filter(|_| !host.is_empty())
+            if host.is_empty() {
+                return None;
+            }
+            Some((host.len(), trim(max).parse().ok()?))
         };
 
         pairs

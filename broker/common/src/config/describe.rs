@@ -191,7 +191,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
     let of_listener = strip_listener_prefix(name).and_then(keys::broker_key);
     let kind = of_listener.map(|key| key.kind).or(is_rate.then_some(Kind::Long));
     let is_sensitive = kind.is_none_or(|kind| kind == Kind::Password);
-    let text = |source| settings.text_in(source, name).filter(|_| !is_sensitive);
+    let text = |source| if is_sensitive { None } else { settings.text_in(source, name) };
     let layers = [Source::DynamicBroker, Source::DynamicDefault, Source::Static];
     let set = layers.into_iter().filter(|source| settings.text_in(*source, name).is_some());
     let synonyms: Vec<Synonym> = set

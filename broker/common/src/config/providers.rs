@@ -141,7 +141,10 @@ impl Provider {
             )),
             Kind::Environment => {
                 let is_allowed = self.names.as_ref().is_none_or(|names| names.is_match(key));
-                Ok(proto_runtime::process::console::env_var(key).filter(|_| is_allowed))
+                if !is_allowed {
+                    return Ok(None);
+                }
+                Ok(proto_runtime::process::console::env_var(key))
             }
             Kind::File | Kind::Directory if path.is_empty() || !self.allows(Path::new(path)) => {
                 Ok(None)

@@ -332,8 +332,10 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
-        let note = key.status.no_effect_reason().filter(|_| key.default != Some(text));
-        found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
+        if key.default != Some(text) {
+            let note = key.status.no_effect_reason();
+            found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
+        }
         found
     }
 

@@ -160,8 +160,11 @@ impl Settings {
 
     /// Whether this is `ssl.client.auth` of a listener with logins, which does not inherit the general value.
     fn is_client_auth_of_sasl(&self, name: &str) -> bool {
-        let listener = listener_of(name).filter(|_| name.ends_with(".ssl.client.auth"));
-        listener.is_some_and(|listener| {
+        if !name.ends_with(".ssl.client.auth") {
+            return false;
+        }
+
+        listener_of(name).is_some_and(|listener| {
             let map = self.text("listener.security.protocol.map");
             let pairs = map.into_iter().flat_map(|(map, _)| map.split(','));
             let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
@@ -178,8 +181,11 @@ impl Settings {
         value: Option<&str>,
     ) -> Result<(), NeedsRestart> {
         let forms = forms_of(name);
-        let general = forms[1..].iter().find_map(|form| self.protection_text(form));
-        let general = general.filter(|_| !self.is_client_auth_of_sasl(name));
+        let general = if self.is_client_auth_of_sasl(name) {
+            None
+        } else {
+            forms[1..].iter().find_map(|form| self.protection_text(form))
+        };
         let default = self.text_in(Source::Default, strip_listener_prefix(name).unwrap_or(name));
         let inherited = general.or(default);
         let now = self.protection_text(name).or(inherited);
@@ -219,10 +225,12 @@ impl KafkaConfig {
         for (name, text) in configs {
             let is_in_clear = is_password(name) && !password_encoder::is_encoded(text);
             if is_in_clear || is_ignored(name) {
-                let why = match is_in_clear {
-                    true => "it is not encrypted, so delete it and choose a new password",
-                    false if needs_listener(name) => "it needs listener.name.NAME. in front",
-                    false => "it applies only in server.properties",
+                let why = if is_in_clear {
+                    "it is not encrypted, so delete it and choose a new password"
+                } else if needs_listener(name) {
+                    "it needs listener.name.NAME. in front"
+                } else {
+                    "it applies only in server.properties"
                 };
                 warnings.push(format!("the stored {name} has no effect: {why}"));
                 continue;

@@ -46,8 +46,10 @@ fn read(
         let name = effective_key_name(settings, &listener.name, key);
         // clients with a login need no certificate, unless the listener itself asks for one
         let is_for_others = listener.protocol.has_sasl() && key == CLIENT_AUTH && name == key;
-        let text = settings.protection_text(&name).map(str::to_owned);
-        text.filter(|_| !is_for_others)
+        if is_for_others {
+            return None;
+        }
+        settings.protection_text(&name).map(str::to_owned)
     };
 
     let invalid = |key: &str, why: String| {

@@ -223,9 +223,11 @@ impl Authorizer {
     /// The ACL that denies an operation, with its resource.
     pub fn find_denying_acl(
         &self,
-        (principal, host): (&Principal, &str),
+        principal: &Principal,
+        host: &str,
         operation: Operation,
-        (resource_type, name): (ResourceType, &str),
+        resource_type: ResourceType,
+        name: &str,
     ) -> Option<(Resource, AclEntry)> {
         let found = self.acls.find(&AclFilter {
             resource_type,

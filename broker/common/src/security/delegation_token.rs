@@ -61,7 +61,8 @@ impl TokenRules {
     pub fn issue(
         &self,
         random: &[u8; 16],
-        (owner, requester): (Principal, Principal),
+        owner: Principal,
+        requester: Principal,
         renewers: Vec<Principal>,
         lifetime_ms: i64,
         now_ms: i64,
@@ -190,7 +191,7 @@ mod tests {
 
     fn token(requester: &str, lifetime_ms: i64) -> DelegationToken {
         let [owner, requester, renewer] = ["CN=ä b", requester, "r"].map(Principal::user);
-        rules().issue(&[7; 16], (owner, requester), vec![renewer], lifetime_ms, 1000)
+        rules().issue(&[7; 16], owner, requester, vec![renewer], lifetime_ms, 1000)
     }
 
     #[test]

@@ -73,7 +73,8 @@ impl PeerAccess {
         &self,
         is_allowed: bool,
         operation: Operation,
-        (resource_type, name): (ResourceType, &str),
+        resource_type: ResourceType,
+        name: &str,
         request: &str,
         references: usize,
     ) -> String {

@@ -73,7 +73,7 @@ pub fn grant_advice(
         return "no ACL can be for this name alone".to_owned();
     }
 
-    match authorizer.find_denying_acl((principal, host), operation, (resource_type, name)) {
+    match authorizer.find_denying_acl(principal, host, operation, resource_type, name) {
         Some((resource, entry)) => {
             let AclEntry { principal, host, .. } = &entry;
             format!(

@@ -80,7 +80,7 @@ fn a_connection_remembers_until_acls_change() {
     for n in 0..5000 {
         access.allowed_operations(&all, TOPIC, &n.to_string());
     }
-    let line = access.log_line(false, Operation::Write, (TOPIC, "t"), "PRODUCE", 1);
+    let line = access.log_line(false, Operation::Write, TOPIC, "t", "PRODUCE", 1);
     let expected = "Principal = User:a is Denied Operation = Write from host = 0:0:0:0:0:0:0:1 \
                     on resource = Topic:LITERAL:t for request = PRODUCE with resourceRefCount = 1";
     assert_eq!(line, expected);

@@ -26,7 +26,7 @@ pub async fn set(
             return results;
         }
 
-        let ops: Vec<Op> = chunk.iter().map(set_op).collect();
+        let ops: Vec<Op> = chunk.iter().map(|(path, offset)| set_op(path, *offset)).collect();
         if client.multi(&ops).await.is_ok() {
             results.extend(chunk.iter().map(|_| Ok(())));
             continue;
@@ -39,8 +39,8 @@ pub async fn set(
     }
 }
 
-fn set_op((path, offset): &(String, i64)) -> Op {
-    Op::SetData { path: path.clone(), data: Some(encode(*offset).into()), version: -1 }
+fn set_op(path: &str, offset: i64) -> Op {
+    Op::SetData { path: path.to_owned(), data: Some(encode(offset).into()), version: -1 }
 }
 
 async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(), Error> {

@@ -138,10 +138,12 @@ async fn find_empty_znodes(
         };
 
         let below = access::children(client, &path, false).await?;
-        match is_own {
-            true if !below.is_empty() => return Ok(None),
-            false if below.len() > 1 || !json::decode_config(&data).is_empty() => break,
-            _ => {}
+        if is_own {
+            if !below.is_empty() {
+                return Ok(None);
+            }
+        } else if below.len() > 1 || !json::decode_config(&data).is_empty() {
+            break;
         }
 
         let above = path.rsplit_once('/').map(|(above, _)| above.to_owned());

@@ -33,10 +33,14 @@ impl Group {
         let results: Vec<ErrorCode> = request
             .offsets
             .iter()
-            .map(|(at, o)| match o.metadata.encode_utf16().count() > limit {
-                true => ErrorCode::OFFSET_METADATA_TOO_LARGE,
-                false if deleted.contains(at) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                false => ErrorCode::NONE,
+            .map(|(at, o)| {
+                if o.metadata.encode_utf16().count() > limit {
+                    ErrorCode::OFFSET_METADATA_TOO_LARGE
+                } else if deleted.contains(at) {
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+                } else {
+                    ErrorCode::NONE
+                }
             })
             .collect();
 

@@ -60,7 +60,11 @@ impl Offsets {
     /// Applies or discards the offsets of the producer's transaction.
     pub(super) fn end_transaction(&mut self, producer_id: i64, commit: bool) {
         let offsets = self.transactional.remove(&producer_id);
-        for (at, entry) in offsets.into_iter().flatten().filter(|_| commit) {
+        if !commit {
+            return;
+        }
+
+        for (at, entry) in offsets.into_iter().flatten() {
             self.store(at, entry.value, entry.log_offset);
         }
     }

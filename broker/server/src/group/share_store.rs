@@ -235,7 +235,8 @@ impl GroupCoordinator {
         let code = checked.err().unwrap_or(ErrorCode::NONE);
         let mut records = Vec::new();
         let mut results = Vec::new();
-        if let Some(group) = self.groups.get_mut(group_id).filter(|_| checked.is_ok()) {
+        let group = if checked.is_ok() { self.groups.get_mut(group_id) } else { None };
+        if let Some(group) = group {
             results = change(group, &mut self.ctx, &mut records);
             if !records.is_empty() {
                 group.append_share_states(records, Some(token), &mut self.ctx);

@@ -175,22 +175,18 @@ impl Call {
         &self,
         is_allowed: bool,
         operation: Operation,
-        (resource_type, name): (ResourceType, &str),
+        resource_type: ResourceType,
+        name: &str,
         references: usize,
     ) -> String {
         let request = self.api_key.name();
-        self.peer.access().log_line(
-            is_allowed,
-            operation,
-            (resource_type, name),
-            request,
-            references,
-        )
+        self.peer.access().log_line(is_allowed, operation, resource_type, name, request, references)
     }
 
     fn log_grant(&self, operation: Operation, resource: (ResourceType, &str), references: usize) {
         if enabled!(Level::DEBUG) {
-            debug!("{}", self.log_line(true, operation, resource, references));
+            let (resource_type, name) = resource;
+            debug!("{}", self.log_line(true, operation, resource_type, name, references));
         }
     }
 
@@ -202,7 +198,8 @@ impl Call {
         resource: (ResourceType, &str),
         references: usize,
     ) {
-        let line = self.log_line(false, operation, resource, references);
+        let (resource_type, name) = resource;
+        let line = self.log_line(false, operation, resource_type, name, references);
         if !control.is_dry_run {
             info!("{line}");
         }

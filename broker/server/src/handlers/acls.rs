@@ -45,7 +45,10 @@ pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     };
     call.answer_now(&match found {
         Ok(found) => DescribeAclsResponse {
-            resources: found.iter().map(describe_resource).collect(),
+            resources: found
+                .iter()
+                .map(|(resource, entries)| describe_resource(resource, entries))
+                .collect(),
             ..DescribeAclsResponse::default()
         },
         Err(refusal) => DescribeAclsResponse {
@@ -56,7 +59,7 @@ pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     })
 }
 
-fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> DescribeAclsResource {
+fn describe_resource(resource: &Resource, entries: &[AclEntry]) -> DescribeAclsResource {
     let acls = entries.iter().map(|entry| AclDescription {
         principal: entry.principal.as_str().into(),
         host: (&*entry.host).into(),

@@ -214,7 +214,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     }
 
     let operation = security::Operation::AlterConfigs;
-    check_allowed(call, operation, (change.kind, change.name))?;
+    check_allowed(call, operation, change.kind, change.name)?;
     let Replacement { entity, before, configs } = match change.kind {
         TOPIC => new_topic_config(call, change).await?,
         BROKER => new_broker_config(call, change).await?,

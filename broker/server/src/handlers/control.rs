@@ -256,10 +256,10 @@ fn parse_isr_change(
     partition: RequestPartitionData,
     api_version: i16,
 ) -> SubmittedIsrChange {
-    let with_epochs = partition.new_isr_with_epochs.iter();
+    let with_epochs = &partition.new_isr_with_epochs;
     let mut isr = partition.new_isr;
-    isr.extend(with_epochs.clone().map(|replica| replica.broker_id));
-    let isr_epochs = with_epochs.map(|replica| BrokerEpoch(replica.broker_epoch));
+    isr.extend(with_epochs.iter().map(|replica| replica.broker_id));
+    let isr_epochs = with_epochs.iter().map(|replica| BrokerEpoch(replica.broker_epoch));
     SubmittedIsrChange {
         tp: TopicPartition::new(topic, partition.partition_index),
         leader_epoch: LeaderEpoch(partition.leader_epoch),

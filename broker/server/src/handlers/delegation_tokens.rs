@@ -86,8 +86,9 @@ pub(super) fn create(call: Call, request: CreateDelegationTokenRequest) -> Handl
         };
 
         if call.api_version >= REQUESTER_SINCE {
-            (response.token_requester_principal_type, response.token_requester_principal_name) =
-                type_and_name(&call.peer.principal);
+            let (principal_type, name) = type_and_name(&call.peer.principal);
+            response.token_requester_principal_type = principal_type;
+            response.token_requester_principal_name = name;
         }
 
         match issue_token(&call, owner, &request).await {
@@ -128,9 +129,8 @@ async fn issue_token(
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
 
-    let parties = (owner, requester);
     let lifetime = request.max_lifetime_ms;
-    let token = store.rules.issue(&random, parties, renewers, lifetime, now_ms());
+    let token = store.rules.issue(&random, owner, requester, renewers, lifetime, now_ms());
     if token.encode().len() > MAX_TOKEN_BYTES {
         return Err(ErrorCode::INVALID_REQUEST);
     }

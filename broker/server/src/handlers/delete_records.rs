@@ -31,8 +31,9 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
         let mut starts = Vec::new();
         for topic in &request.topics {
             for asked in &topic.partitions {
-                let at = (&*topic.name, asked.partition_index);
-                starts.push(delete(&call, &denied, at, asked.offset).await);
+                let start =
+                    delete(&call, &denied, &topic.name, asked.partition_index, asked.offset).await;
+                starts.push(start);
             }
         }
 
@@ -96,7 +97,8 @@ async fn wait_for_low_watermark(
 async fn delete(
     call: &Call,
     denied: &DeniedNames,
-    (topic, index): (&str, i32),
+    topic: &str,
+    index: i32,
     offset: i64,
 ) -> Result<i64, ErrorCode> {
     check_allowed(denied, &call.broker.metadata.load(), topic, index)?;

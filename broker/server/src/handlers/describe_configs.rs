@@ -137,7 +137,8 @@ fn describe_loggers() -> Vec<DescribedKey> {
 pub(super) fn check_allowed(
     call: &Call,
     operation: Operation,
-    (resource_type, name): (i8, &str),
+    resource_type: i8,
+    name: &str,
 ) -> Result<(), ErrorCode> {
     let (is_allowed, code) = match resource_type {
         TOPIC => (
@@ -157,8 +158,13 @@ fn config_entries(
     call: &Call,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<DescribedKey>, Refusal> {
-    let asked = (resource.resource_type, &*resource.resource_name);
-    check_allowed(call, Operation::DescribeConfigs, asked).map_err(|code| {
+    let allowed = check_allowed(
+        call,
+        Operation::DescribeConfigs,
+        resource.resource_type,
+        &resource.resource_name,
+    );
+    allowed.map_err(|code| {
         let why = match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => "Topic authorization failed.",
             ErrorCode::GROUP_AUTHORIZATION_FAILED => "Group authorization failed.",

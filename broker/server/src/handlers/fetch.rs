@@ -249,8 +249,8 @@ impl Fetch {
         let results = self.context.order_results(reading, results);
         let bytes = || {
             let mut budget = budget;
-            let found = results.iter();
-            let found = found.filter_map(|(one, found)| Some((one, found.result.as_ref().ok()?)));
+            let found =
+                results.iter().filter_map(|(one, found)| Some((one, found.result.as_ref().ok()?)));
             let taken = found.map(|(one, plan)| {
                 budget.grant_bytes(plan.len, plan.first_batch_len, size(one.max_bytes))
             });

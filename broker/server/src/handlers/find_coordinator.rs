@@ -262,7 +262,11 @@ fn warn_of_dead_coordinator(
     // an election is under way otherwise
     let dead = known.isr.iter().copied();
     let dead: Vec<i32> = dead.filter(|id| !image.nodes.contains_key(id)).collect();
-    let first = dead.first().filter(|_| dead.len() == known.isr.len())?;
+    if dead.len() != known.isr.len() {
+        return None;
+    }
+
+    let first = dead.first()?;
     let why = format!(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );

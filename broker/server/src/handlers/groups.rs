@@ -15,8 +15,11 @@ pub(super) const WITH_TOPIC_IDS: i16 = 10;
 
 /// The coordinator, with the topics of this moment; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
-    let groups = call.broker.groups.get();
-    let groups = groups.filter(|_| call.broker.may_coordinate(OFFSETS_TOPIC))?;
+    let groups = call.broker.groups.get()?;
+    if !call.broker.may_coordinate(OFFSETS_TOPIC) {
+        return None;
+    }
+
     // Until then the metadata may have the brokers and no topics, and members would lose their partitions.
     if call.broker.cluster_known.is_open() {
         let metadata = call.broker.metadata.load();
@@ -56,7 +59,7 @@ pub(super) async fn await_reply<R>(
     let reply = reply.await.ok();
     let broker = &call.broker;
     let may_answer = broker.lease.wait_until(|| broker.may_coordinate(topic)).await;
-    reply.filter(|_| may_answer)
+    if may_answer { reply } else { None }
 }
 
 /// Answers with what `respond` makes of the reply: at once when it is there already, and otherwise

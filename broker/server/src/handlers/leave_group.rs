@@ -42,14 +42,18 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
             ..LeaveGroupResponse::default()
         },
         Ok(codes) => LeaveGroupResponse {
-            members: members.into_iter().zip(codes).map(member_response).collect(),
+            members: members
+                .into_iter()
+                .zip(codes)
+                .map(|(member, code)| member_response(member, code))
+                .collect(),
             ..LeaveGroupResponse::default()
         },
     };
     call.answer_now(&response)
 }
 
-fn member_response((member, error_code): (MemberIdentity, ErrorCode)) -> MemberResponse {
+fn member_response(member: MemberIdentity, error_code: ErrorCode) -> MemberResponse {
     MemberResponse {
         member_id: member.member_id,
         group_instance_id: member.group_instance_id,

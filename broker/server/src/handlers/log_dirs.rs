@@ -79,7 +79,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         let has_tags = call.api_version >= FIRST_VERSION_WITH_TAGS;
         let dirs = dirs
             .into_iter()
-            .map(|dir| LogDir { shortage: dir.shortage.filter(|_| has_tags), ..dir });
+            .map(|dir| if has_tags { dir } else { LogDir { shortage: None, ..dir } });
         let results = dirs.map(|dir| {
             let scrub = scrubs.get(&dir.name);
             let mut result = dir_result(outlooks.get(&dir.name), dir, wanted.as_ref());

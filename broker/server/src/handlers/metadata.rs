@@ -122,7 +122,10 @@ fn topics_to_create(
     known: &mut Known,
 ) -> Vec<Str> {
     let allowed = call.api_version < 4 || request.allow_auto_topic_creation;
-    let Some(asked) = request.topics.as_ref().filter(|_| allowed) else {
+    if !allowed {
+        return Vec::new();
+    }
+    let Some(asked) = &request.topics else {
         return Vec::new();
     };
 
@@ -166,8 +169,10 @@ fn respond(
 ) -> MetadataResponse {
     let view = View { call, image, has_operations: request.include_topic_authorized_operations };
     let lists_brokers = !withholds_vouch(call, image);
-    let nodes = image.nodes.values().filter(|_| lists_brokers);
-    let brokers = nodes.filter_map(|node| {
+    let brokers = image.nodes.values().filter_map(|node| {
+        if !lists_brokers {
+            return None;
+        }
         let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {
             node_id: node.id,

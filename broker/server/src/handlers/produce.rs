@@ -115,7 +115,8 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
     }
 
     let verifies = produce.call.broker.config().transaction_partition_verification_enable;
-    let transactional_id = transactional_id.filter(|_| verifies && transactions::has_any(&items));
+    let must_verify = transactional_id.is_some() && verifies && transactions::has_any(&items);
+    let transactional_id = if must_verify { transactional_id } else { None };
     let takes_long = items.iter().any(|item| offload::is_slow_to_decompress(&item.records));
     if !takes_long && transactional_id.is_none() {
         return submit(produce, items);
@@ -222,7 +223,7 @@ impl Produce {
             for data in topic.partition_data {
                 let mut error_code = ErrorCode::NONE;
                 let mut error_message = None;
-                match self.check((&denied, &image), &topic.name, &data, transactional_id) {
+                match self.check(&denied, &image, &topic.name, &data, transactional_id) {
                     // Up to version 2 these are no error, and a megabyte names a hundred thousand partitions with none.
                     Ok(records) if records.is_empty() => {}
                     Ok(records) => {
@@ -292,7 +293,8 @@ impl Produce {
 
     fn check(
         &self,
-        (denied, image): (&DeniedNames, &ClusterImage),
+        denied: &DeniedNames,
+        image: &ClusterImage,
         topic: &str,
         data: &PartitionProduceData,
         transactional_id: bool,

@@ -26,8 +26,8 @@ use crate::txn::effect::{Description, Filter, Producer};
 
 /// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
-    let transactions = call.broker.transactions.get();
-    transactions.filter(|_| call.broker.may_coordinate(TRANSACTIONS_TOPIC)).cloned()
+    let transactions = call.broker.transactions.get()?;
+    call.broker.may_coordinate(TRANSACTIONS_TOPIC).then(|| transactions.clone())
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.
@@ -97,13 +97,12 @@ pub(super) async fn verify(
     };
     let unknown = items.iter().enumerate().filter(|(at, _)| is_outside(*at));
     let unknown: Vec<TopicPartition> = unknown.map(|(_, item)| item.partition.clone()).collect();
-    let mut codes = match unknown.is_empty() {
-        true => Vec::new(),
-        false => {
-            service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
-        }
-    }
-    .into_iter();
+    let codes = if unknown.is_empty() {
+        Vec::new()
+    } else {
+        service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
+    };
+    let mut codes = codes.into_iter();
 
     let one = |(at, mut item): (usize, AppendItem)| {
         match producers[at] {

@@ -42,9 +42,9 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         check_allowed(&denied, &image, topic, one.partition_index)
     };
     let checked: Vec<Result<(), ErrorCode>> = all.clone().map(|one| check(&one)).collect();
-    let coordinator = group_coordinator(&call).filter(|_| checked.iter().any(Result::is_ok));
-    let Some(coordinator) = coordinator else {
-        return call.answer_now(&response(&call, &request, &checked, Vec::new()));
+    let coordinator = match group_coordinator(&call) {
+        Some(coordinator) if checked.iter().any(Result::is_ok) => coordinator,
+        _ => return call.answer_now(&response(&call, &request, &checked, Vec::new())),
     };
 
     let now_ms = coordinator.now().wall_ms;
@@ -96,7 +96,8 @@ async fn commit_verified(
     mut commit: CommitRequest,
 ) -> Vec<ErrorCode> {
     let verifies = call.broker.config().transaction_partition_verification_enable;
-    if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
+    let to_verify = if verifies { commit.producer.as_mut() } else { None };
+    if let Some(committer) = to_verify {
         let producer = committer.producer;
         let group = &commit.group_id;
         let (status, partition) = coordinator.with_machine(|machine, _| {

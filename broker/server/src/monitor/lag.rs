@@ -109,12 +109,16 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             progress.committed.into_iter().flatten().collect();
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
         let known = topics.into_iter().filter_map(|topic| Some((topic, image.topic(topic)?)));
-        let topics: Vec<_> = known.collect();
+        let mut topics: Vec<_> = known.collect();
         let count = topics.iter().map(|(_, known)| known.partitions.len()).sum();
         let fits = count <= room;
-        room -= if fits { count } else { 0 };
+        if fits {
+            room -= count;
+        } else {
+            topics.clear();
+        }
 
-        let topics = topics.into_iter().filter(|_| fits).map(|(topic, known)| {
+        let topics = topics.into_iter().map(|(topic, known)| {
             let partitions = known.partitions.keys().map(|&partition| PartitionLag {
                 partition,
                 committed: committed

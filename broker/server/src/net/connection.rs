@@ -205,11 +205,12 @@ impl Connection {
             })
             .await;
 
-            let session = self.session.take();
-            let Some(session) = session.filter(|_| matches!(end, CloseReason::Reauthenticates))
-            else {
+            let Some(session) = self.session.take() else {
                 break end;
             };
+            if !matches!(end, CloseReason::Reauthenticates) {
+                break end;
+            }
 
             let wire =
                 Wire { stream: &self.stream, tls: self.outbox.tls(), received: &mut self.buf };
@@ -392,7 +393,8 @@ impl Connection {
             }
 
             self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
-            let window = self.window.as_mut().filter(|_| self.last_key == ApiKey::Produce as i16);
+            let is_produce = self.last_key == ApiKey::Produce as i16;
+            let window = if is_produce { self.window.as_mut() } else { None };
             self.last_span = window.map(|window| window.begin(size, self.read_at));
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             if let Some(max) = self.rules.max_read_ahead.filter(|max| size > *max) {
@@ -464,7 +466,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Memory is kept for a request that is not here yet.
+    /// Starts the deadline for the rest of a request that has reserved memory.
     fn start_body_deadline(&mut self, size: usize) {
         let is_kept = matches!(self.reserved, Some(Some(_)));
         if is_kept && !self.expects {
@@ -490,7 +492,7 @@ impl Connection {
         self.reserved.is_some()
     }
 
-    /// Reads once; whether anything came.
+    /// Reads once, and returns whether any bytes arrived.
     fn read(&mut self) -> Result<bool, CloseReason> {
         let here = self.buf.bytes.len();
         let missing = match frames::peek_size(&self.buf.bytes, self.rules.max_request)? {
@@ -529,8 +531,8 @@ impl Connection {
         }
     }
 
-    /// One call of the system. What did not fill the room was all there was: the socket counts as empty until the
-    /// system reports more, and is not asked a second time only to find nothing.
+    /// Makes one system call. A short read has drained the socket, so it clears the socket's readiness. That saves a second
+    /// call that would find nothing.
     fn read_some(&mut self, spare: usize) -> io::Result<usize> {
         let Self { stream, buf, .. } = self;
         if let Some(tls) = self.outbox.tls() {

@@ -68,10 +68,11 @@ pub struct Protection {
 pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityError> {
     let mut found = Protection::default();
     let entrances = load_entrances(config)?;
-    // without any secured listener the line has no news
-    let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
-    let plain = plain.filter(|point| !entrances.contains_key(&point.name));
-    found.users.extend(plain.map(|point| open_listener(&point.name)));
+    // Open listeners are worth a line only if another listener is secured.
+    if !entrances.is_empty() {
+        let plain = config.listeners.iter().filter(|point| !entrances.contains_key(&point.name));
+        found.users.extend(plain.map(|point| open_listener(&point.name)));
+    }
 
     let mut warn = |kind: ProblemKind, lines: Vec<String>| {
         found.warnings.extend(lines.iter().map(|line| kind.on_machine(line)));

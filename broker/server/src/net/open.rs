@@ -123,9 +123,8 @@ impl OpenConnections {
     /// Closes `excess` connections, counting those that are already signalled to close.
     pub(super) fn evict(&self, excess: usize) {
         let going = |a: &&Arc<Activity>| a.going.load(Ordering::Relaxed);
-        let all = self.open.values();
-        let more = excess.saturating_sub(all.clone().filter(going).count());
-        let mut stay: Vec<_> = all.filter(|a| !a.protected && !going(a)).collect();
+        let more = excess.saturating_sub(self.open.values().filter(going).count());
+        let mut stay: Vec<_> = self.open.values().filter(|a| !a.protected && !going(a)).collect();
         stay.sort_unstable_by_key(|activity| activity.last_active());
         for activity in stay.into_iter().take(more) {
             activity.going.store(true, Ordering::Relaxed);

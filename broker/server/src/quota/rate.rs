@@ -141,10 +141,12 @@ impl Bucket {
     /// Time until the rate is within the limit again.
     pub fn excess_ms(&mut self, window: Window, limit: f64, now_ms: u64) -> u64 {
         let tokens = self.tokens(window, limit, now_ms);
-        match limit > 0.0 {
-            _ if tokens >= 0.0 => 0,
-            true => round_half_up(-tokens / limit * 1000.0).max(1),
-            false => window.all_ms(),
+        if tokens >= 0.0 {
+            0
+        } else if limit > 0.0 {
+            round_half_up(-tokens / limit * 1000.0).max(1)
+        } else {
+            window.all_ms()
         }
     }
 }

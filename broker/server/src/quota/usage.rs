@@ -191,8 +191,11 @@ impl Usage {
             for (user, of_user) in &mut self.accounts[kind as usize] {
                 for (id, account) in of_user {
                     let client = Client { user, id };
-                    let limit = self.table.limit(kind, client);
-                    let limit = limit.filter(|_| kind == Kind::ControllerMutation);
+                    let limit = if kind == Kind::ControllerMutation {
+                        self.table.limit(kind, client)
+                    } else {
+                        None
+                    };
                     all.push(QuotaMetrics {
                         kind,
                         user: user.clone(),

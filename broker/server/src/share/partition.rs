@@ -199,14 +199,17 @@ impl SharePartition {
         limit: AcquireLimit,
         ctx: &mut Context,
     ) -> Option<(Vec<Acquired>, Ticket)> {
-        let is_open = self.is_open();
-        let window = self.window.as_mut().filter(|_| is_open)?;
+        if !self.is_open() {
+            return None;
+        }
+
+        let window = self.window.as_mut()?;
         let number = ctx.next_number();
         if window.advance_to(slice.log_start) | window.skip_gaps(slice) {
             self.wanted = number;
         }
 
-        let acquired = window.reserve(slice, limit, (member, number), &self.settings);
+        let acquired = window.reserve(slice, limit, member, number, &self.settings);
         if acquired.is_empty() {
             return None;
         }
@@ -263,8 +266,10 @@ impl SharePartition {
             }
             let number = waiter.ticket;
             debug_assert!(result.is_err() || number < self.confirmed, "a later write is committed");
-            if let Some(window) = window.as_mut().filter(|_| result.is_err()) {
-                window.cancel(number);
+            if result.is_err() {
+                if let Some(window) = window.as_mut() {
+                    window.cancel(number);
+                }
             }
             let ticket = Ticket { key, number };
             ctx.effects.push(Effect::Confirmed(ticket, result.clone()));

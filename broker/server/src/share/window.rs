@@ -282,7 +282,8 @@ impl Window {
         &mut self,
         slice: &LogSlice,
         limit: AcquireLimit,
-        (member, ticket): (&Arc<str>, u64),
+        member: &Arc<str>,
+        ticket: u64,
         settings: &ShareSettings,
     ) -> Vec<Acquired> {
         let acquired = self.select(slice, limit, settings);
@@ -330,8 +331,12 @@ impl Window {
                     return acquired;
                 }
 
-                let suspects = isolated_len(run.end - first, count, settings);
-                if let Some(len) = suspects.filter(|_| !is_isolating) {
+                let suspects = if is_isolating {
+                    None
+                } else {
+                    isolated_len(run.end - first, count, settings)
+                };
+                if let Some(len) = suspects {
                     // Records that have failed often get their own fetch, so that the earlier ones do not fail with them.
                     if !acquired.is_empty() {
                         return acquired;

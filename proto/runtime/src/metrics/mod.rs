@@ -101,7 +101,10 @@ impl Summary {
 
     /// The standard deviation; 0 for fewer than two values.
     pub fn deviation(&self) -> f64 {
-        let Some(buckets) = self.buckets.as_ref().filter(|_| self.count > 1) else {
+        if self.count <= 1 {
+            return 0.0;
+        }
+        let Some(buckets) = &self.buckets else {
             return 0.0;
         };
         let squares = buckets.iter().enumerate().filter(|(_, n)| **n > 0).map(|(at, n)| {

@@ -27,8 +27,8 @@ pub fn raise_open_files() -> nix::Result<OpenFiles> {
     }
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     #[allow(clippy::useless_conversion, reason = "32-bit systems count in u32")]
-    let (soft, hard) = (soft.into(), hard.into());
-    Ok(OpenFiles { soft, hard })
+    let limits = OpenFiles { soft: soft.into(), hard: hard.into() };
+    Ok(limits)
 }
 
 /// The least that is kept: a server without clients has about thirty open.

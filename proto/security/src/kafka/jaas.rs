@@ -26,7 +26,7 @@ pub fn read_login_modules(sections: &[&str]) -> Result<Option<Vec<LoginModule>>,
     };
     let bytes = std::fs::read(&path)
         .map_err(|error| JaasFileError::Unreadable { path: path.clone(), error })?;
-    let home = |name: &str| env_var("HOME").filter(|_| name == "user.home");
+    let home = |name: &str| if name == "user.home" { env_var("HOME") } else { None };
     let value = |name: &str| property(&options, name).or_else(|| home(name));
     let file = JaasFile::parse(&path, &decode(&bytes), value)?;
     let found = sections.iter().find_map(|name| file.section(name));

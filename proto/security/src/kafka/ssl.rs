@@ -81,14 +81,16 @@ pub fn settings_without_java_options(
     let trusted_pem = text("ssl.truststore.certificates");
     let key_password = password(text("ssl.key.password"));
     let key_store = store_settings(
-        ("ssl.keystore.key", key_pem),
+        "ssl.keystore.key",
+        key_pem,
         text("ssl.keystore.location"),
         password(text("ssl.keystore.password")),
         key_password,
     );
 
     let trust_store = store_settings(
-        ("ssl.truststore.certificates", trusted_pem),
+        "ssl.truststore.certificates",
+        trusted_pem,
         text("ssl.truststore.location"),
         password(text("ssl.truststore.password")),
         Password::None,
@@ -156,7 +158,8 @@ fn password(text: Option<String>) -> Password {
 
 /// PEM in the configuration counts more than a file.
 fn store_settings(
-    (key, pem): (&str, Option<String>),
+    key: &str,
+    pem: Option<String>,
     location: Option<String>,
     password: Password,
     key_password: Password,

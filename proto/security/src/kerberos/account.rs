@@ -36,7 +36,7 @@ impl Account {
     fn read(module: &LoginModule) -> Self {
         let is_on = |name| module.option(name).is_some_and(|word| is_word(word, "true"));
         let principal = module.option("principal").filter(|name| *name != "*");
-        let keytab = module.option("keyTab").filter(|_| is_on("useKeyTab"));
+        let keytab = if is_on("useKeyTab") { module.option("keyTab") } else { None };
         Self {
             principal: principal.map(str::to_owned),
             keytab: keytab.map(|path| without_scheme(path).to_owned()),

@@ -66,10 +66,12 @@ impl KeySet {
         let is_meant = |key: &&Key| takes_any || key.id.as_deref() == id;
         let mut keys = self.0.iter().filter(is_meant).peekable();
         let is_known = id.is_some() && keys.peek().is_some();
-        match keys.any(|key| key.verifies(&algorithm, token)) {
-            true => Ok(()),
-            false if is_known => Err(SignatureError::Wrong),
-            false => Err(SignatureError::UnknownKey),
+        if keys.any(|key| key.verifies(&algorithm, token)) {
+            Ok(())
+        } else if is_known {
+            Err(SignatureError::Wrong)
+        } else {
+            Err(SignatureError::UnknownKey)
         }
     }
 }

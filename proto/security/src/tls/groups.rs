@@ -88,9 +88,12 @@ struct P521Exchange {
 
 impl ActiveKeyExchange for P521Exchange {
     fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, Error> {
-        let key = p521::PublicKey::from_sec1_bytes(peer).ok();
-        let key = key.filter(|_| peer.first() == Some(&UNCOMPRESSED));
-        let key = key.ok_or(PeerMisbehaved::InvalidKeyShare)?;
+        if peer.first() != Some(&UNCOMPRESSED) {
+            return Err(PeerMisbehaved::InvalidKeyShare.into());
+        }
+
+        let key =
+            p521::PublicKey::from_sec1_bytes(peer).map_err(|_| PeerMisbehaved::InvalidKeyShare)?;
         let shared = self.secret.diffie_hellman(&key);
         Ok(SharedSecret::from(&shared.raw_secret_bytes()[..]))
     }

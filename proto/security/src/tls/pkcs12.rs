@@ -150,10 +150,10 @@ impl Bags {
         }
 
         for certificate in self.certificates {
-            match certificate.is_trusted {
-                true => store.trusted.push(certificate.der),
-                false if store.trusted.contains(&certificate.der) => {}
-                false => store.unmarked.push(certificate.der),
+            if certificate.is_trusted {
+                store.trusted.push(certificate.der);
+            } else if !store.trusted.contains(&certificate.der) {
+                store.unmarked.push(certificate.der);
             }
         }
         store

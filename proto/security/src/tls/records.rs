@@ -329,7 +329,7 @@ fn encode(
     })
 }
 
-/// Has bytes written behind those of `out`, with more room where that does not do.
+/// Appends to `out`, and grows it if necessary.
 fn append(
     out: &mut Vec<u8>,
     mut room: usize,

@@ -260,30 +260,24 @@ impl Settings {
             Some(settings) => {
                 let store = settings.read().map_err(TlsError::TrustStore)?;
                 let name = settings.source.name();
-                let trusted = match store.trusted.is_empty() {
-                    false
-                        if store.unmarked.is_empty() || store.trusted.len() > store.keys.len() =>
-                    {
-                        store.trusted
-                    }
-                    false => {
+                let trusted = if !store.trusted.is_empty() {
+                    let trusts_only_own_keys = store.trusted.len() <= store.keys.len();
+                    if trusts_only_own_keys && !store.unmarked.is_empty() {
                         notes.push(format!(
                             "{name} trusts only the certificate of its own key, as in Java: to trust its \
                              authority too, add that with keytool -importcert"
                         ));
-                        store.trusted
                     }
-                    true if store.unmarked.is_empty() => {
-                        return Err(TlsError::NothingTrusted { store: name });
-                    }
-                    true => {
-                        notes.push(format!(
-                            "{name} marks no certificate as trusted, so all {} of it are; Java's servers trust none \
-                             of them: write the file with keytool -importcert for both",
-                            store.unmarked.len()
-                        ));
-                        store.unmarked
-                    }
+                    store.trusted
+                } else if store.unmarked.is_empty() {
+                    return Err(TlsError::NothingTrusted { store: name });
+                } else {
+                    notes.push(format!(
+                        "{name} marks no certificate as trusted, so all {} of it are; Java's servers trust none \
+                         of them: write the file with keytool -importcert for both",
+                        store.unmarked.len()
+                    ));
+                    store.unmarked
                 };
                 Some(trusted)
             }

@@ -128,7 +128,10 @@ impl PeerCheck {
         chain: &[CertificateDer<'static>],
         usage: Usage,
     ) -> Result<(), Error> {
-        let Some(fetcher) = self.fetcher.as_ref().filter(|_| !chain.is_empty()) else {
+        if chain.is_empty() {
+            return Ok(());
+        }
+        let Some(fetcher) = &self.fetcher else {
             return Ok(());
         };
 

@@ -60,7 +60,8 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
         Shape::Folders => value.split(',').map(str::trim).any(is_for_a_shell),
         _ => key.ends_with("Dir") && is_for_a_shell(value),
     };
-    if let Some(variable) = find_shell_variable(value).filter(|_| !is_explained) {
+    let variable = if is_explained { None } else { find_shell_variable(value) };
+    if let Some(variable) = variable {
         all.push(format!(
             "no shell reads this file, so {variable} is not replaced: write its value"
         ));
@@ -191,8 +192,8 @@ impl Stray {
 
         let is_ascii = |c: char| c.is_ascii() || ascii_lookalike(c).is_some();
         first(is_invisible).or_else(|| {
-            let found = first(|c| ascii_lookalike(c).is_some());
-            found.filter(|_| seen.chars().all(is_ascii))
+            let found = first(|c| ascii_lookalike(c).is_some())?;
+            seen.chars().all(is_ascii).then_some(found)
         })
     }
 }

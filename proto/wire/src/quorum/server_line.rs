@@ -56,13 +56,14 @@ impl QuorumServer {
         // What ends in a separator has nothing behind it, here and below, as in Java.
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
-        let mut client = || match parts.next() {
+        let mut next_client = || match parts.next() {
             Some(client) if !client.is_empty() => {
                 parse_client_address(client).ok_or_else(|| bad(FORM)).map(Some)
             }
             _ => Ok(None),
         };
-        let (client, secure_client) = (client()?, client()?);
+        let client = next_client()?;
+        let secure_client = next_client()?;
         if parts.next().is_some() {
             return Err(bad(FORM));
         }

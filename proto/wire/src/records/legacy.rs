@@ -147,7 +147,9 @@ fn read_key_value<'a>(message: &Batch<'a>) -> Result<KeyValue<'a>, RecordsError>
 fn write_message(
     out: &mut Vec<u8>,
     offset: i64,
-    (magic, attributes, timestamp): (u8, u8, i64),
+    magic: u8,
+    attributes: u8,
+    timestamp: i64,
     key: Option<&[u8]>,
     value: Option<&[u8]>,
 ) {
@@ -234,7 +236,7 @@ impl MessageSetBuilder {
             offset
         };
         let attributes = self.attributes(Compression::None);
-        write_message(&mut self.messages, written, (self.magic, attributes, timestamp), key, value);
+        write_message(&mut self.messages, written, self.magic, attributes, timestamp, key, value);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -254,7 +256,9 @@ impl MessageSetBuilder {
         write_message(
             out,
             self.last,
-            (self.magic, attributes, self.max_timestamp),
+            self.magic,
+            attributes,
+            self.max_timestamp,
             None,
             Some(&value),
         );

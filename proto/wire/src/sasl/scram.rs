@@ -385,7 +385,10 @@ fn parse_server_first(message: &str) -> Option<(&str, Vec<u8>, u32)> {
     let iterations = parts.take_value("i")?;
     parts.extensions()?;
     let is_number = iterations.bytes().all(|b| b.is_ascii_digit());
-    let iterations = iterations.parse().ok().filter(|_| is_number)?;
+    if !is_number {
+        return None;
+    }
+    let iterations = iterations.parse().ok()?;
     Some((nonce, salt, iterations))
 }
 

@@ -24,9 +24,9 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };
-    let Some(file) =
-        arguments.file.filter(|_| arguments.check || !arguments.json).map(PathBuf::from)
-    else {
+    let has_valid_flags = arguments.check || !arguments.json;
+    let file = if has_valid_flags { arguments.file } else { None };
+    let Some(file) = file.map(PathBuf::from) else {
         print_error(&format_args!("USAGE: {USAGE}"));
         return ExitCode::FAILURE;
     };

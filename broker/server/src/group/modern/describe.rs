@@ -110,13 +110,13 @@ impl ModernGroup {
     /// Returns the bytes of the subscriptions if each member has its own copy.
     pub(super) fn measure_subscriptions(&self, has_matches: bool) -> usize {
         let named = self.members.values().map(|one| &one.named_topics);
-        let matched = self.members.values().filter(|_| has_matches).map(|one| &one.matched_topics);
+        let matched = has_matches.then(|| self.members.values().map(|one| &one.matched_topics));
         let mut sizes: HashMap<_, usize> = HashMap::new();
         let size_of_set = |set: &Arc<TopicNames>| -> usize {
             let measure = || set.iter().map(|name| name.len() + DESCRIBED_NAME_BYTES).sum();
             *sizes.entry(Arc::as_ptr(set)).or_insert_with(measure)
         };
-        named.chain(matched).map(size_of_set).fold(0, usize::saturating_add)
+        named.chain(matched.into_iter().flatten()).map(size_of_set).fold(0, usize::saturating_add)
     }
 
     /// Returns each member with its encoded subscription. Equal subscriptions share their bytes.

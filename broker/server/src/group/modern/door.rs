@@ -58,8 +58,10 @@ impl GroupCoordinator {
         let is_first = running
             .as_ref()
             .is_none_or(|group| group.members.values().all(|one| one.classic.is_some()));
-        if let Some(why) = request.cluster_refusal.as_ref().filter(|_| is_first) {
-            return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
+        if is_first {
+            if let Some(why) = &request.cluster_refusal {
+                return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
+            }
         }
         if let Some(running) = running {
             return running.heartbeat(token, request, ctx);
@@ -74,7 +76,7 @@ impl GroupCoordinator {
             return Ok(());
         };
 
-        let classic = group.classic_mut().filter(|_| request.kind == GroupKind::Consumer);
+        let classic = if request.kind == GroupKind::Consumer { group.classic_mut() } else { None };
         let classic = classic.ok_or_else(|| other_kind(group_id, request.kind))?;
         let mut converted = ModernGroup::upgrade(classic, ctx)
             .inspect_err(|refusal| classic.warn_of_refusal(refusal, ctx))?;

@@ -116,10 +116,11 @@ impl GroupCoordinator {
         request: &HeartbeatRequest,
         refusal: &Refusal,
     ) -> Option<HeartbeatRequest> {
-        let why = refusal
-            .message
-            .as_ref()
-            .filter(|_| refusal.code == ErrorCode::GROUP_MAX_SIZE_REACHED)?;
+        if refusal.code != ErrorCode::GROUP_MAX_SIZE_REACHED {
+            return None;
+        }
+
+        let why = refusal.message.as_ref()?;
         let group = self.groups.get(request.group_id.as_str())?.modern()?;
         let member = group.members.get(request.member_id.as_str())?;
         let mut smaller = request.clone();

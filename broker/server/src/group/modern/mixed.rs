@@ -289,7 +289,11 @@ impl ModernGroup {
         let is_accepted = (policy.allows_upgrade() || policy.allows_downgrade())
             && request.protocol_type == PROTOCOL_TYPE
             && request.protocols.iter().any(|(name, _)| is_common(name));
-        let first = request.protocols.first().filter(|_| is_accepted);
+        if !is_accepted {
+            return Err(inconsistent);
+        }
+
+        let first = request.protocols.first();
         first.and_then(|(_, bytes)| read_subscription(bytes)).ok_or(inconsistent)
     }
 

@@ -320,8 +320,10 @@ impl ModernGroup {
         request: &CommitRequest,
         metadata: &ClusterImage,
     ) -> HashSet<TopicPartition> {
-        let member = self.members.get(request.member.member_id.as_str());
-        let Some(member) = member.filter(|_| metadata.generation > 0) else {
+        if metadata.generation == 0 {
+            return HashSet::new();
+        }
+        let Some(member) = self.members.get(request.member.member_id.as_str()) else {
             return HashSet::new();
         };
 

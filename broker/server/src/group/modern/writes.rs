@@ -173,7 +173,11 @@ impl ModernGroup {
 
     /// Returns the changes since the last write, with their size. `None`: the whole record is due.
     fn next_changes(&mut self, ctx: &mut GroupContext) -> Option<(Record, usize)> {
-        let mut journal = self.writes.journal.take().filter(|_| !self.members.is_empty())?;
+        let mut journal = self.writes.journal.take()?;
+        if self.members.is_empty() {
+            return None;
+        }
+
         let changes = journal.written.catch_up(self, self.writes.committed_change)?;
         let bytes = FIXED_CHANGES_BYTES + self.id.len() + changes.len();
         journal.room = journal.room.checked_sub(bytes)?;

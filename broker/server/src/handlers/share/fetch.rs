@@ -135,12 +135,16 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
 
     for (key, refusal) in outcome.errors {
         let data = partitions.entry(key);
-        (data.error_code, data.error_message) = to_wire_error(Err(refusal));
+        let (code, message) = to_wire_error(Err(refusal));
+        data.error_code = code;
+        data.error_message = message;
     }
 
     for (key, outcome) in outcome.acks.outcomes().await {
         let data = partitions.entry(key);
-        (data.acknowledge_error_code, data.acknowledge_error_message) = to_wire_error(outcome);
+        let (code, message) = to_wire_error(outcome);
+        data.acknowledge_error_code = code;
+        data.acknowledge_error_message = message;
     }
 
     for delivery in outcome.deliveries {

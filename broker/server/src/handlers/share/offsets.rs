@@ -138,7 +138,7 @@ fn describe_group(
         let is_denied = denied.contains(name);
         let partition = |&partition_index: &i32| {
             let found = states.get(&TopicPartition::new(name, partition_index));
-            let (leader_epoch, state) = found.filter(|_| !is_denied).unwrap_or(&absent);
+            let (leader_epoch, state) = if is_denied { &absent } else { found.unwrap_or(&absent) };
             describe::ResponsePartition {
                 partition_index,
                 start_offset: state.start_offset,

@@ -24,8 +24,8 @@ pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest)
     });
     let results = read_local(&call.broker, &request.group_id, partitions);
     Handled::pending(async move {
-        let results = results.await.into_iter();
-        call.answer(&read_response(&request, results, None))
+        let results = results.await;
+        call.answer(&read_response(&request, results.into_iter(), None))
     })
 }
 
@@ -93,8 +93,8 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
 
     let results = write_local(&call.broker, &request.group_id, states);
     Handled::pending(async move {
-        let results = results.await.into_iter();
-        call.answer(&write_response(&request, results, None))
+        let results = results.await;
+        call.answer(&write_response(&request, results.into_iter(), None))
     })
 }
 

@@ -17,17 +17,17 @@ pub(super) fn export_cleaner<'a>(
     out: &mut MetricsBuilder<'_>,
 ) {
     let cleaner = broker.shards().cleaner_metrics();
-    let last = cleaner.last.iter();
+    let last = &cleaner.last;
     let most = |values: &mut dyn Iterator<Item = f64>| values.fold(0.0, f64::max).floor();
     let (read, written) = last
-        .clone()
+        .iter()
         .fold((0, 0), |(read, written), (stats, _)| (read + stats.read, written + stats.written));
     for (group, name, help, value) in [
         (
             LOG_CLEANER,
             "max-buffer-utilization-percent",
             "How full the map of keys of any thread was in its last compaction",
-            most(&mut last.clone().map(|(stats, _)| 100.0 * stats.map_utilization)),
+            most(&mut last.iter().map(|(stats, _)| 100.0 * stats.map_utilization)),
         ),
         (
             LOG_CLEANER,
@@ -39,7 +39,7 @@ pub(super) fn export_cleaner<'a>(
             LOG_CLEANER,
             "max-clean-time-secs",
             "Seconds of the longest last compaction of a thread",
-            most(&mut last.clone().map(|(_, took)| took.as_secs_f64())),
+            most(&mut last.iter().map(|(_, took)| took.as_secs_f64())),
         ),
         (
             LOG_CLEANER,

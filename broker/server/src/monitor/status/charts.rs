@@ -31,7 +31,8 @@ impl Charts {
         &self,
         page: &mut Page,
         subject: &Subject,
-        (asker, cluster): (&Asker, &Cluster),
+        asker: &Asker,
+        cluster: &Cluster,
     ) {
         let mut ids: Vec<i32> = cluster.brokers.keys().copied().collect();
         let inquiry = match subject {

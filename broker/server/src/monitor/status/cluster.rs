@@ -256,9 +256,12 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
 
 /// Reads the time of the last change of the partitions with problems from their znodes.
 async fn add_change_times(broker: &Broker, cluster: &mut Cluster) {
-    let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
+    let Ok(client) = broker.zk.client() else {
         return;
     };
+    if !broker.zk.is_connected() {
+        return;
+    }
 
     let mut troubled = Vec::new();
     for (name, topic) in &cluster.topics {

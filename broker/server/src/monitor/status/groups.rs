@@ -230,7 +230,8 @@ pub(super) async fn group_page(
 ) -> Page {
     let title = format!("Group {name}");
     // A longer name does not fit into a request.
-    let id = coordinator(cluster, name).filter(|_| i16::try_from(name.len()).is_ok());
+    let name_fits = i16::try_from(name.len()).is_ok();
+    let id = if name_fits { coordinator(cluster, name) } else { None };
     let found =
         Groups::ask_coordinators(asker, cluster, id.into_iter().collect(), Some(name.into())).await;
     let (Some(group), ends) = (found.all.first(), &found.ends) else {

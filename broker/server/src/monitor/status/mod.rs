@@ -118,8 +118,7 @@ impl StatusPage {
                 let mut page = self.page(&query).await;
                 let cluster = self.cached_cluster().await;
                 if query.shows_curves() && !page.is_missing {
-                    let sources = (&self.asker, &*cluster);
-                    self.charts.add_to(&mut page, &query.subject, sources).await;
+                    self.charts.add_to(&mut page, &query.subject, &self.asker, &cluster).await;
                 }
                 self.add_history(&query, &cluster, &mut page).await;
                 self.site.respond(&query, page)
@@ -159,8 +158,8 @@ impl StatusPage {
         let cluster = self.cached_cluster().await;
         let mut page = match (&query.subject, cluster.topics.get(name)) {
             (Subject::Records(_), Some(topic)) => {
-                let sources = (&self.asker, &*cluster);
-                records::page(&self.records, (&self.site, query), sources, (name, topic)).await
+                records::page(&self.records, &self.site, query, &self.asker, &cluster, name, topic)
+                    .await
             }
             (Subject::Settings(_), Some(_)) => {
                 settings::settings_page(query, &self.asker.broker, name).await

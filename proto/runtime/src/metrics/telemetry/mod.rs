@@ -48,9 +48,15 @@ pub fn retain_named(families: &mut Vec<MetricFamily>, names: &[&str]) {
         let mut summaries = false;
         for summary in family.metric.iter_mut().filter_map(|m| m.summary.as_mut()) {
             summaries = true;
-            summary.quantile.retain(|_| own);
-            summary.sample_count = summary.sample_count.filter(|_| count);
-            summary.sample_sum = summary.sample_sum.filter(|_| sum);
+            if !own {
+                summary.quantile.clear();
+            }
+            if !count {
+                summary.sample_count = None;
+            }
+            if !sum {
+                summary.sample_sum = None;
+            }
         }
         own || summaries && (count || sum)
     });

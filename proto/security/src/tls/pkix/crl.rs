@@ -68,8 +68,9 @@ impl Crl {
         let mut lists = Vec::new();
         let mut rest = bytes;
         while rest.first() == Some(&SEQUENCE) {
-            let list;
-            (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
+            let (remaining, list) =
+                CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
+            rest = remaining;
             lists.push(Self::new(place, &list)?);
         }
 
@@ -104,10 +105,12 @@ impl Crl {
     /// A sentence from the last tenth of the list's lifetime on.
     pub fn expiry_warning(&self, now: i64) -> Option<String> {
         let end = self.next_update?;
-        let state = match now > end {
-            true => "is out of date since",
-            false if end - now <= (end - self.this_update) / 10 => "ends on",
-            false => return None,
+        let state = if now > end {
+            "is out of date since"
+        } else if end - now <= (end - self.this_update) / 10 {
+            "ends on"
+        } else {
+            return None;
         };
         Some(format!(
             "the list of {} in {} {state} {}: renew it, because peers are refused without a current list",

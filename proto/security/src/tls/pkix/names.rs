@@ -46,7 +46,8 @@ impl Attribute {
         let bytes = attribute.value.content;
         let is_text =
             matches!(tag, UTF8_STRING | PRINTABLE_STRING) && attribute.keyword().is_some();
-        let Some(text) = std::str::from_utf8(bytes).ok().filter(|_| is_text) else {
+        let text = if is_text { std::str::from_utf8(bytes).ok() } else { None };
+        let Some(text) = text else {
             return Self { oid, tag: Some(tag), value: bytes.to_vec() };
         };
 

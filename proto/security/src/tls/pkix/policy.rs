@@ -41,7 +41,8 @@ impl<'a> Policies<'a> {
         let no_mapping_in = constraints.and_then(|c| c.inhibit_policy_mapping);
 
         // RFC 5280 wants this extension to be critical, and Java ignores it otherwise.
-        let inhibit = extension!(link, InhibitAnyPolicy).filter(|_| link.is_critical(INHIBIT_ANY));
+        let inhibit =
+            if link.is_critical(INHIBIT_ANY) { extension!(link, InhibitAnyPolicy) } else { None };
         let no_any_in = inhibit.map(|inhibit| inhibit.skip_certs);
         for (counter, limit) in [
             (&mut self.until_required, required_in),
@@ -69,7 +70,8 @@ impl<'a> Policies<'a> {
         is_leaf: bool,
     ) -> Result<BTreeSet<&'a [u8]>, Cause> {
         let mut valid = BTreeSet::new();
-        let listed = extension!(link, CertificatePolicies).filter(|_| !self.expected.is_empty());
+        let listed =
+            if self.expected.is_empty() { None } else { extension!(link, CertificatePolicies) };
         let is_critical = link.is_critical(CERTIFICATE_POLICIES);
         let mut has_any = false;
         for policy in listed.into_iter().flatten() {

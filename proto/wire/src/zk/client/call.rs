@@ -256,7 +256,9 @@ impl Calls {
 
         let server_path = self.chroot.to_server(path);
         let acl = self.effective_acl(path, acl);
-        let (path, acl, flags): (&str, _, _) = (&server_path, borrow_acl(&acl), mode.flag());
+        let path: &str = &server_path;
+        let acl = borrow_acl(&acl);
+        let flags = mode.flag();
         Ok(if mode.is_ttl() {
             CreateTtlRequest { path, data, acl, flags, ttl }.to_vec()
         } else {

@@ -108,7 +108,9 @@ impl Op {
         match self {
             Self::Create { data, acl, mode, ttl, .. } => {
                 let acl = calls.effective_acl(self.path(), acl);
-                let (data, acl, flags) = (data.as_deref(), borrow_acl(&acl), mode.flag());
+                let data = data.as_deref();
+                let acl = borrow_acl(&acl);
+                let flags = mode.flag();
                 if mode.is_ttl() {
                     let ttl = *ttl;
                     CreateTtlRequest { path, data, acl, flags, ttl }.write(out);

@@ -131,8 +131,9 @@ impl Queue {
     }
 }
 
-impl From<(u64, &mut Request)> for Then {
-    fn from((id, request): (u64, &mut Request)) -> Self {
+impl Then {
+    /// Takes the watch registration out of a request whose caller waits for the reply.
+    pub(super) fn reply_to(id: u64, request: &mut Request) -> Self {
         Self::Reply { id, registration: request.registration.take() }
     }
 }

@@ -155,12 +155,12 @@ impl Session {
     /// Sends a request; its answer comes as [`Event::Reply`] with this `id`, whatever happens.
     pub fn submit(&mut self, now: u64, id: u64, mut request: Request) {
         if let Some(code) = self.rejection_code() {
-            let then = Then::from((id, &mut request));
+            let then = Then::reply_to(id, &mut request);
             self.fail_request(then, code);
             return;
         }
 
-        let then = Then::from((id, &mut request));
+        let then = Then::reply_to(id, &mut request);
         if self.phase == Phase::Established {
             self.last_sent = now;
             self.queue.send(request.op, &request.body, then);

@@ -20,9 +20,12 @@ const ANY: i8 = 1;
 
 pub(super) async fn page(
     records: &Records,
-    (site, query): (&Site, &Query),
-    (asker, cluster): (&Asker, &Cluster),
-    (name, topic): (&str, &Topic),
+    site: &Site,
+    query: &Query,
+    asker: &Asker,
+    cluster: &Cluster,
+    name: &str,
+    topic: &Topic,
 ) -> Page {
     let allowed =
         access::check(&asker.broker.config(), &query.viewer, site.tunnel_command().as_deref());

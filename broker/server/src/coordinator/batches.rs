@@ -19,7 +19,7 @@ const DECOMPRESSED_MAX: usize = 256 << 20;
 /// group's name, which may be long, so a small request could make gigabytes.
 const BATCH_MAX: usize = 64 << 20;
 
-/// Java ends there, and goes back to what was written before.
+/// Logs that a load skips damaged records. Java stops loading at the damage.
 pub(super) fn warn_of_damage(
     topic: &str,
     partition: i32,
@@ -32,7 +32,7 @@ pub(super) fn warn_of_damage(
     );
 }
 
-/// The records of whole batches with these offsets, and the offset after them. Damaged batches are left out.
+/// Returns the records of the whole batches within `offsets`, and the offset after them. Skips damaged batches.
 pub fn decode<M: Machine>(
     bytes: &[u8],
     partition: i32,
@@ -45,26 +45,28 @@ pub fn decode<M: Machine>(
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let last = batch.header.last_offset();
         // the checksum does not cover a batch's own offset
-        let sound = if (end..offsets.end).contains(&last) {
+        let is_in_range = (end..offsets.end).contains(&last);
+        let checked = if is_in_range {
             batch.check_crc()
         } else {
             let why = format!("a batch cannot end at offset {last}");
             Err(RecordsError::Corrupt(why))
         };
-        let read = sound.and_then(|()| records_of::<M>(&batch, offsets.start, &mut scratch));
+        let read = checked.and_then(|()| decode_batch::<M>(&batch, offsets.start, &mut scratch));
         match read {
             Ok(found) => stored.extend(found),
             Err(e) => warn_of_damage(M::TOPIC, partition, end, &e),
         }
 
-        if (end..offsets.end).contains(&last) {
+        if is_in_range {
             end = last + 1;
         }
     }
     (stored, end)
 }
 
-fn records_of<M: Machine>(
+/// Decodes the records and transaction markers of a batch, from offset `from` on.
+fn decode_batch<M: Machine>(
     batch: &Batch<'_>,
     from: i64,
     scratch: &mut Vec<u8>,
@@ -80,7 +82,10 @@ fn records_of<M: Machine>(
 
         if header.is_control() {
             if let Some(marker) = EndTxnMarker::from_record(&record)? {
-                stored.push(Stored::Marker(header.producer_id, marker.commit));
+                stored.push(Stored::Marker {
+                    producer_id: header.producer_id,
+                    is_commit: marker.commit,
+                });
             }
             continue;
         }
@@ -91,7 +96,11 @@ fn records_of<M: Machine>(
 
         let value = record.value.map(Bytes::copy_from_slice);
         match M::decode(&key, value.as_ref()) {
-            Ok(Some(decoded)) => stored.push(Stored::Record(decoded, record.offset, producer)),
+            Ok(Some(decoded)) => stored.push(Stored::Record {
+                record: decoded,
+                offset: record.offset,
+                producer_id: producer,
+            }),
             Ok(None) => {} // of a later version
             Err(e) => {
                 warn!("{}: the record at offset {} is left out: {e}", M::TOPIC, record.offset)
@@ -101,7 +110,7 @@ fn records_of<M: Machine>(
     Ok(stored)
 }
 
-/// One batch.
+/// Encodes the content of an append as one batch.
 pub fn encode<M: Machine>(
     content: &Content<M::Record>,
     timestamp: i64,

@@ -54,10 +54,10 @@ pub enum Content<R> {
 /// Content of the topic, as read at load.
 #[derive(Debug)]
 pub enum Stored<R> {
-    /// with its offset, and the producer id of a transaction's
-    Record(R, i64, Option<i64>),
-    /// the end of a producer's transaction, and whether it is committed
-    Marker(i64, bool),
+    /// `producer_id` is set if the record belongs to a transaction.
+    Record { record: R, offset: i64, producer_id: Option<i64> },
+    /// The end of a producer's transaction.
+    Marker { producer_id: i64, is_commit: bool },
 }
 
 #[derive(Debug)]
@@ -85,9 +85,9 @@ pub trait Machine: Debug + Send + Sized + 'static {
     const TOPIC: &'static str;
     /// Description of the topic's content, for log lines.
     const CONTENT: &'static str;
-    /// The key that says how many bytes of it are read at once.
+    /// The configuration key for the number of bytes that a load reads at once.
     const LOAD_BUFFER: &'static str;
-    /// Whether it acts on what it has read, which then has to be committed: another leader may not have it.
+    /// Whether loaded records cause actions. A load then waits until they are replicated, because the next leader may not have them.
     const ACTS_ON_RECORDS: bool;
 
     fn encode(record: &Self::Record) -> Result<KeyValue, EncodeError>;
@@ -106,14 +106,14 @@ pub trait Machine: Debug + Send + Sized + 'static {
     /// Starts to load a partition that this broker leads now: its records follow through
     /// [`Self::load`].
     fn begin_load(&mut self, partition: i32, epoch: LeaderEpoch);
-    /// The next records in the log's order. `false`: they are not wanted any more.
+    /// Takes the next records in the log's order. Returns false if this load was cancelled.
     fn load(
         &mut self,
         partition: i32,
         epoch: LeaderEpoch,
         stored: Vec<Stored<Self::Record>>,
     ) -> bool;
-    /// All up to the log's end was read.
+    /// Starts to serve a partition whose log has been read to its end.
     fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch);
     /// Another broker leads the partition, or it is gone: every waiting request gets an error.
     fn unload(&mut self, partition: i32);

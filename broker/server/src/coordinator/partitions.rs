@@ -33,7 +33,7 @@ impl<L: Default> Partitions<L> {
         self.count = count;
     }
 
-    /// The partition that has what belongs to this name, once the topic exists.
+    /// Returns the partition of a group or transactional id, once the topic exists.
     pub(crate) fn partition_for(&self, name: &str) -> Option<i32> {
         (self.count > 0).then(|| partition_for(name, self.count))
     }
@@ -58,7 +58,7 @@ impl<L: Default> Partitions<L> {
         self.ours.insert(partition, Ownership::Loading { epoch, loading });
     }
 
-    /// The collector of a load that is under way in this epoch.
+    /// Returns the state that was loaded so far, if a load is running in this epoch.
     pub(crate) fn load_in_progress(
         &mut self,
         partition: i32,
@@ -90,7 +90,7 @@ impl<L: Default> Partitions<L> {
         })
     }
 
-    /// Whether some of what belongs here is not read yet.
+    /// Whether any partition is still being loaded.
     pub(crate) fn is_loading(&self) -> bool {
         let mut ours = self.ours.values();
         ours.any(|o| matches!(o, Ownership::Loading { .. }))

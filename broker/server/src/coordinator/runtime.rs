@@ -53,6 +53,12 @@ pub struct Coordinator<M: Machine> {
     changed: Notify,
 }
 
+struct QueuedAppend<R> {
+    id: AppendId,
+    led: LedPartition,
+    content: Content<R>,
+}
+
 struct State<M: Machine> {
     machine: M,
     waiting: HashMap<Token, oneshot::Sender<M::Reply>>,
@@ -60,7 +66,7 @@ struct State<M: Machine> {
     /// when the timer's task wakes; `u64::MAX` while it is awake
     wakes_at_ms: u64,
     /// for the log, in the order in which the machine has decided
-    appends: VecDeque<(AppendId, LedPartition, Content<M::Record>)>,
+    appends: VecDeque<QueuedAppend<M::Record>>,
     /// a task is submitting the appends
     is_appending: bool,
 }
@@ -103,10 +109,12 @@ impl<M: Machine> Coordinator<M> {
         coordinator
     }
 
+    /// Returns the machine's time. After [`Self::stop_clock_for`], its monotonic part stands still and never goes back.
     pub fn now(&self) -> Now {
         let now = now_since(self.started);
         let mono_ms = now.mono_ms.saturating_sub(self.stopped_ms.load(Ordering::Relaxed));
-        Now { mono_ms: self.shown_ms.fetch_max(mono_ms, Ordering::Relaxed).max(mono_ms), ..now }
+        let shown_ms = self.shown_ms.fetch_max(mono_ms, Ordering::Relaxed);
+        Now { mono_ms: shown_ms.max(mono_ms), ..now }
     }
 
     /// Stops the machine's monotonic clock for a while, so that each of its deadlines is that much later.
@@ -115,7 +123,7 @@ impl<M: Machine> Coordinator<M> {
         self.stopped_ms.fetch_add(time.as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// A request that is answered at once.
+    /// Calls the machine under its lock, and then carries out the effects of that call.
     pub fn with_machine<T>(self: &Arc<Self>, ask: impl FnOnce(&mut M, Now) -> T) -> T {
         let now = self.now();
         let mut state = self.lock();
@@ -124,7 +132,7 @@ impl<M: Machine> Coordinator<M> {
         answer
     }
 
-    /// A request that may have to wait; the reply may be there already.
+    /// Submits a request that the machine may answer later, and returns the receiver of its reply.
     pub fn submit_request(
         self: &Arc<Self>,
         call: impl FnOnce(&mut M, Now, Token),
@@ -154,18 +162,19 @@ impl<M: Machine> Coordinator<M> {
                     replies.extend(state.waiting.remove(&token).map(|waiting| (waiting, reply)));
                 }
                 Effect::Append { id, partition, content } => {
-                    // none where it was given up in the same moment: the log refuses it
+                    // The same input may have unloaded the partition. The log refuses an append without an epoch.
                     let epoch = state.machine.epoch_of(partition).unwrap_or(LeaderEpoch::NONE);
                     let led = LedPartition { partition, epoch };
-                    state.appends.push_back((id, led, content));
+                    state.appends.push_back(QueuedAppend { id, led, content });
                 }
                 Effect::Other(other) => (self.others)(other),
             }
         }
 
-        let earlier = state.machine.next_deadline_ms().is_some_and(|due| due < state.wakes_at_ms);
-        let begins = !state.appends.is_empty() && !state.is_appending;
-        state.is_appending |= begins;
+        let has_earlier_deadline =
+            state.machine.next_deadline_ms().is_some_and(|due| due < state.wakes_at_ms);
+        let starts_appending = !state.appends.is_empty() && !state.is_appending;
+        state.is_appending |= starts_appending;
         drop(state);
 
         // This thread may write the answer to its socket, and other requests must not wait for that.
@@ -174,20 +183,20 @@ impl<M: Machine> Coordinator<M> {
             let _ = waiting.send(reply);
         }
 
-        if earlier {
+        if has_earlier_deadline {
             self.changed.notify_one();
         }
-        if begins {
+        if starts_appending {
             self.append_all();
         }
     }
 
-    /// Hands appends to the log, those of others too that come meanwhile: two at a time could get
-    /// there in another order, and a restart would know another offset than was committed last.
+    /// Submits the queued appends to the log, including those that other threads queue meanwhile. Only one thread does this at
+    /// a time. Two could reorder the appends, and a restart would then load an older offset than the last committed one.
     fn append_all(self: &Arc<Self>) {
         loop {
             let mut state = self.lock();
-            let Some((id, led, content)) = state.appends.pop_front() else {
+            let Some(QueuedAppend { id, led, content }) = state.appends.pop_front() else {
                 state.is_appending = false;
                 return;
             };
@@ -214,7 +223,7 @@ fn now_since(started: Instant) -> Now {
 
 /// Ticks the machine when a deadline is due, until the last handle is gone.
 async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
-    /// The longest sleep between two looks whether the broker still lives.
+    /// The longest time for which this task keeps an unused coordinator alive.
     const MAX_SLEEP: Duration = Duration::from_secs(5);
 
     loop {

@@ -31,7 +31,7 @@ const REPAIR_POLL: Duration = Duration::from_millis(50);
 pub struct Loader<M: Machine> {
     pub coordinator: Arc<Coordinator<M>>,
     pub shards: Shards,
-    /// the controller's request may come on a thread that is given up
+    /// Runs the loads. The thread of the controller's request may end before they do.
     pub runtime: Handle,
     /// bytes that are read at once ([`Machine::LOAD_BUFFER`])
     pub buffer: usize,
@@ -89,8 +89,8 @@ impl<M: Machine> Loader<M> {
     }
 }
 
-/// Names are spread over the partitions that the topic really has, whatever the configuration has: follows the
-/// metadata as long as the broker runs.
+/// Passes each change of the topic's partition count to the coordinator, as long as the broker runs. Names are spread over
+/// the actual partitions, whose number may differ from the configured one.
 pub async fn follow_partition_count<M: Machine>(
     coordinator: Arc<Coordinator<M>>,
     metadata: &MetadataCache,
@@ -124,6 +124,18 @@ enum LoadError {
     Gone,
 }
 
+/// Whether a load stops waiting for the repair of missing records.
+fn is_repair_stalled(state: RepairState, waited: Duration) -> bool {
+    match state {
+        RepairState::Pending | RepairState::Accepted => false,
+        RepairState::Lost => true,
+        RepairState::WaitsForReplica | RepairState::WaitsForRoom | RepairState::Failed => {
+            waited >= MAX_REPAIR_WAIT
+        }
+    }
+}
+
+/// Replays a partition's log into the machine, up to the end that the log has now.
 async fn load<M: Machine>(
     coordinator: &Arc<Coordinator<M>>,
     shards: &Shards,
@@ -135,6 +147,7 @@ async fn load<M: Machine>(
     let offsets =
         shards.run_on(name.clone(), |hosted| Ok((hosted.log.first_offset(), hosted.log.offsets())));
     let (mut next, offsets) = offsets.await.map_err(|_| LoadError::Gone)??;
+
     let mut largest = buffer;
     let mut repair_wait = Duration::ZERO;
     while next < offsets.log_end {
@@ -145,15 +158,7 @@ async fn load<M: Machine>(
             Err(LogError::Missing { missing, .. }) => {
                 // Without the missing records the coordinator would serve an older state. So it waits for their repair, unless
                 // that may never come: its groups or transactions would have no coordinator.
-                let is_stalled = match missing.state {
-                    RepairState::Pending | RepairState::Accepted => false,
-                    RepairState::Lost => true,
-                    RepairState::WaitsForReplica
-                    | RepairState::WaitsForRoom
-                    | RepairState::Failed => repair_wait >= MAX_REPAIR_WAIT,
-                };
-
-                if is_stalled {
+                if is_repair_stalled(missing.state, repair_wait) {
                     warn_of_damage(
                         M::TOPIC,
                         partition,
@@ -176,7 +181,7 @@ async fn load<M: Machine>(
         };
 
         let Some(file) = plan.file else {
-            break; // nothing but what compaction took away
+            break; // Compaction has removed all remaining records.
         };
 
         let position = plan.position;
@@ -194,8 +199,9 @@ async fn load<M: Machine>(
         });
         let (stored, end) = read.await.map_err(|_| LoadError::Gone)??;
         next = end.max(next + 1);
+
         if !coordinator.with_machine(|machine, _| machine.load(partition, epoch, stored)) {
-            return Ok(()); // a later epoch loads for itself
+            return Ok(()); // The partition was unloaded, or a later epoch has its own load.
         }
     }
 
@@ -205,8 +211,8 @@ async fn load<M: Machine>(
     Ok(())
 }
 
-/// All that are in sync have the log up to `end`. What only this broker has may be lost with it: a transaction that was
-/// being committed would be ended twice, by the next coordinator as aborted.
+/// Waits until all in-sync replicas have the log up to `end`. Records that only this broker has may be lost with it. This
+/// coordinator would then have committed a transaction that the next one aborts.
 ///
 /// Different from Java on purpose, whose coordinator writes markers at once.
 async fn wait_until_replicated(
@@ -223,7 +229,7 @@ async fn wait_until_replicated(
             return Ok(());
         }
 
-        // answered when there is more
+        // This read only waits for the high watermark to rise.
         let wait = ReadWait { min_bytes: 1, max_wait: Duration::from_secs(1) };
         let next = read_item(partition, committed, 1, Isolation::HighWatermark);
         let read = shards.read(vec![next], Some(wait)).await;
@@ -251,9 +257,9 @@ fn read_item(
     }
 }
 
-/// Appends for which a shard's queue had no room, in the order of their coming. The first is away while it waits
-/// there.
-type Line = Arc<Mutex<VecDeque<Option<CoordinatorAppend>>>>;
+/// Appends that wait for space in a shard's queue, oldest first. The first entry is `None` while its append is being
+/// submitted, so that later appends still queue behind it.
+type Backlog = Arc<Mutex<VecDeque<Option<CoordinatorAppend>>>>;
 
 /// Appends through the shards, which answer once a batch is committed.
 pub struct ShardLog {
@@ -261,21 +267,28 @@ pub struct ShardLog {
     shards: Shards,
     runtime: Handle,
     /// longest wait for the replicas that are in sync
-    limit: Duration,
+    commit_timeout: Duration,
     /// later appends queue up here while an earlier one waits
-    line: Line,
+    backlog: Backlog,
     metrics: Arc<Metrics>,
 }
 
 impl ShardLog {
-    /// Within a tokio runtime, which it keeps using.
+    /// Must be called within a tokio runtime, which then submits the backlog.
     pub fn new(
         topic: &'static str,
         shards: Shards,
-        limit: Duration,
+        commit_timeout: Duration,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { topic, shards, runtime: Handle::current(), limit, line: Arc::default(), metrics }
+        Self {
+            topic,
+            shards,
+            runtime: Handle::current(),
+            commit_timeout,
+            backlog: Arc::default(),
+            metrics,
+        }
     }
 }
 
@@ -287,27 +300,29 @@ impl CoordinatorLog for ShardLog {
         let bytes = batch.len() as u64;
         let done = Box::new(move |appended: Vec<Appended>| {
             count_append(&metrics, &name, &appended, bytes);
-            done(end_of(&name, appended));
+            done(committed_offset(&name, appended));
         });
 
-        let append = CoordinatorAppend::new(partition, led.epoch, batch, self.limit, done);
-        let mut line = lock(&self.line);
-        if !line.is_empty() {
-            line.push_back(Some(append));
+        let append = CoordinatorAppend::new(partition, led.epoch, batch, self.commit_timeout, done);
+        let mut backlog = lock(&self.backlog);
+        if !backlog.is_empty() {
+            backlog.push_back(Some(append));
             return;
         }
+
         if let Err(full) = self.shards.try_append(append) {
-            line.push_back(Some(full));
-            let shards = self.shards.clone();
-            let line = self.line.clone();
-            self.runtime.spawn(async move {
-                while let Some(append) = take_first_append(&line) {
-                    shards.append_for_coordinator(append).await;
-                    // only now, so that no later append overtakes this one
-                    lock(&line).pop_front();
-                }
-            });
+            backlog.push_back(Some(full));
+            self.runtime.spawn(drain_backlog(self.shards.clone(), self.backlog.clone()));
         }
+    }
+}
+
+/// Submits the waiting appends in order.
+async fn drain_backlog(shards: Shards, backlog: Backlog) {
+    while let Some(append) = take_first_append(&backlog) {
+        shards.append_for_coordinator(append).await;
+        // only now, so that no later append overtakes this one
+        lock(&backlog).pop_front();
     }
 }
 
@@ -322,24 +337,27 @@ fn count_append(metrics: &Metrics, partition: &TopicPartition, appended: &[Appen
     metrics.topics.record_produce(&partition.topic, outcome);
 }
 
-fn lock(line: &Line) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {
-    line.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(backlog: &Backlog) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {
+    backlog.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The first in line, whose place stays taken.
-fn take_first_append(line: &Line) -> Option<CoordinatorAppend> {
-    lock(line).front_mut()?.take()
+/// Takes the oldest append, and leaves `None` in its place.
+fn take_first_append(backlog: &Backlog) -> Option<CoordinatorAppend> {
+    lock(backlog).front_mut()?.take()
 }
 
-/// Where the batch is, if all that are in sync have it.
-fn end_of(partition: &TopicPartition, mut appended: Vec<Appended>) -> Result<i64, ErrorCode> {
+/// Returns the first offset of an appended batch if it is committed, or else the error for the coordinator.
+fn committed_offset(
+    partition: &TopicPartition,
+    mut appended: Vec<Appended>,
+) -> Result<i64, ErrorCode> {
     // without an answer the broker is shutting down, and another one leads next: clients and Java's coordinators retry
     let appended = appended.pop().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
     match (appended.result, appended.uncommitted) {
         (Ok(info), None) => Ok(info.first_offset),
         (Ok(_), Some(why)) => Err(why),
         (Err(e), _) => {
-            // that replicas are missing is logged by the partition
+            // The partition logs a shortage of replicas itself.
             if !matches!(e, LogError::NotEnoughReplicas { .. }) {
                 warn!("[{partition}] append failed: {e}");
             }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-/// Which entry it is.
+/// The handle of a timer. Timers with equal deadlines fire in the order in which they were set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
     deadline_ms: u64,
@@ -35,7 +35,7 @@ impl<T> Timers<T> {
         entry
     }
 
-    /// Sets one in the place of `last`, which may have come due.
+    /// Cancels the timer `last` unless it has fired, sets a new one, and stores its handle in `last`.
     pub(crate) fn replace(&mut self, last: &mut Option<Entry>, deadline_ms: u64, timer: T) {
         self.remove(last);
         *last = Some(self.insert(deadline_ms, timer));

@@ -30,8 +30,12 @@ impl Loading {
     /// Applies the next content of the log.
     pub(super) fn apply_stored(&mut self, stored: Stored<Record>) {
         match stored {
-            Stored::Record(record, offset, producer) => self.record(record, offset, producer),
-            Stored::Marker(producer, committed) => self.end_transaction(producer, committed),
+            Stored::Record { record, offset, producer_id: producer } => {
+                self.record(record, offset, producer)
+            }
+            Stored::Marker { producer_id: producer, is_commit: committed } => {
+                self.end_transaction(producer, committed)
+            }
         }
     }
 

@@ -566,7 +566,8 @@ fn a_new_coordinator_knows_what_is_in_the_log() {
         "a load does not cost a session"
     );
     let stored = (0..).zip(log);
-    let stored = stored.map(|(offset, record)| Stored::Record(record, offset, None));
+    let stored =
+        stored.map(|(offset, record)| Stored::Record { record, offset, producer_id: None });
     assert!(fresh.coordinator.load(0, LeaderEpoch(1), stored.collect()));
     fresh.coordinator.finish_load(fresh.now, 0, LeaderEpoch(1));
     assert_eq!(fresh.state(), "Stable");
@@ -600,10 +601,10 @@ fn offsets_of_an_open_transaction_wait_for_its_marker() {
     let record =
         || Record::Offset { group: "g".into(), at: at.clone(), value: Some(value.clone()) };
     for stored in [
-        Stored::Record(record(), 1, Some(9)),
-        Stored::Marker(9, true),
-        Stored::Record(record(), 2, Some(10)),
-        Stored::Marker(10, false),
+        Stored::Record { record: record(), offset: 1, producer_id: Some(9) },
+        Stored::Marker { producer_id: 9, is_commit: true },
+        Stored::Record { record: record(), offset: 2, producer_id: Some(10) },
+        Stored::Marker { producer_id: 10, is_commit: false },
     ] {
         loading.apply_stored(stored);
     }

@@ -18,7 +18,8 @@ use super::fork_search::{Comparison, compare_batches};
 /// One thing to do to one log.
 #[derive(Debug)]
 pub(super) enum Work {
-    Look,
+    /// Reads the log's bounds and last epoch, before the first fetch of a role.
+    ReadState,
     /// changes nothing: the disk may have filled, or have room again
     CheckRoom,
     /// what the leader sent from this offset on, with the bounds of its own log
@@ -57,7 +58,7 @@ pub(super) enum Work {
 pub(super) struct Done {
     pub(super) log: OwnLog,
     /// after a cut: what is left is the leader's too
-    pub(super) compared: bool,
+    /// After a truncation: the remaining records are known to match the leader's.
     /// after a comparison: its result, if the log has a batch to compare
     pub(super) comparison: Option<Comparison>,
     pub(super) has_room: bool,
@@ -65,12 +66,8 @@ pub(super) struct Done {
     pub(super) later_epoch: Option<LeaderEpoch>,
 }
 
-pub(super) fn apply(
-    partition: &mut Partition,
-    leader_epoch: LeaderEpoch,
-    work: Work,
-    now_ms: i64,
-) -> Result<Done, LogError> {
+/// Refuses work that was decided for another role or leader epoch.
+fn check_follower_epoch(partition: &Partition, leader_epoch: LeaderEpoch) -> Result<(), LogError> {
     let current = match partition.role() {
         Role::Follower { epoch, .. } => *epoch,
         _ => {
@@ -84,6 +81,17 @@ pub(super) fn apply(
             current,
         });
     }
+    Ok(())
+}
+
+/// Applies one piece of work to a follower's log, and returns the log's new state.
+pub(super) fn apply(
+    partition: &mut Partition,
+    leader_epoch: LeaderEpoch,
+    work: Work,
+    now_ms: i64,
+) -> Result<Done, LogError> {
+    check_follower_epoch(partition, leader_epoch)?;
 
     let mut compared = true;
     let mut comparison = None;
@@ -95,13 +103,16 @@ pub(super) fn apply(
         Work::Append { .. } | Work::CheckRoom | Work::NoteRequested(_) => None,
         _ => later_epoch(log.last_record_epoch(), leader_epoch),
     };
+
     match work {
         _ if later_epoch.is_some() => compared = false,
         // An epoch in which this broker led and wrote nothing is unknown to the leader, which would refuse each fetch.
-        Work::Look if log.latest_epoch() > Some(leader_epoch) => truncate(log, i64::MAX, now_ms)?,
+        Work::ReadState if log.latest_epoch() > Some(leader_epoch) => {
+            truncate(log, i64::MAX, now_ms)?
+        }
         // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
-        Work::Look | Work::CheckRoom => {}
+        Work::ReadState | Work::CheckRoom => {}
         Work::NoteRequested(offset) => log.note_requested(offset),
         Work::Skip { offsets, .. } if log.log_end() != offsets.start => {}
         Work::Skip { offsets, epochs } => log.skip_missing(offsets.end, &epochs, now_ms)?,
@@ -120,14 +131,7 @@ pub(super) fn apply(
             comparison = own.map(|own| compare_batches(offset, &own, &leaders));
         }
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
-        Work::BeginAt(offset) => {
-            match log.truncate_to(log.log_start(), now_ms) {
-                // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
-                Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
-                set_aside => _ = set_aside?,
-            }
-            log.begin_at_leaders_start(offset, now_ms)?;
-        }
+        Work::BeginAt(offset) => restart_log_at(log, offset, now_ms)?,
         Work::CutByEpoch(leader) => {
             let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
             let cut = cut_by_epoch(leader, own_end, log.log_end(), log.high_watermark());
@@ -162,6 +166,17 @@ pub(super) fn apply(
         has_room: partition.has_room(),
         later_epoch,
     })
+}
+
+/// Sets all records aside, and continues with an empty log at `offset`.
+fn restart_log_at(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
+    match log.truncate_to(log.log_start(), now_ms) {
+        // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
+        Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
+        set_aside => _ = set_aside?,
+    }
+    log.begin_at_leaders_start(offset, now_ms)?;
+    Ok(())
 }
 
 /// Reads the header of the first batch that ends at `offset` or later.

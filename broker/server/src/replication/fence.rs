@@ -1,5 +1,5 @@
-//! Which of the controllers' requests count, partition by partition: they come late, twice, and from controllers that
-//! are none any more. Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
+//! Checks the controllers' requests, partition by partition. They may arrive late, twice, or from a former controller.
+//! Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,6 +29,27 @@ pub struct HostedReplica {
     pub leads: bool,
 }
 
+/// The last assignment of a partition that has no role now.
+#[derive(Debug, Clone, Copy)]
+struct LastAssignment {
+    leader_epoch: LeaderEpoch,
+    topic_id: Uuid,
+}
+
+impl LastAssignment {
+    fn from_role(assigned: &AssignedRole) -> Self {
+        Self { leader_epoch: assigned.state.leader_epoch, topic_id: assigned.topic_id }
+    }
+
+    /// Whether `assigned` is an older assignment of the same topic. The epochs of a topic that was created again start at 0.
+    fn supersedes(self, assigned: &AssignedRole) -> bool {
+        let may_be_same_topic = self.topic_id.is_zero()
+            || assigned.topic_id.is_zero()
+            || self.topic_id == assigned.topic_id;
+        may_be_same_topic && assigned.state.leader_epoch < self.leader_epoch
+    }
+}
+
 /// Assignment of a partition by the controller.
 #[derive(Debug, Clone)]
 pub struct AssignedRole {
@@ -55,7 +76,7 @@ impl AssignedRole {
         }
     }
 
-    /// All partitions of a request of any version, those without topics first.
+    /// Returns the assignments in a request of any version. Those that are not grouped by topic are first.
     pub fn from_request(request: &LeaderAndIsrRequest) -> Vec<Self> {
         let mut all: Vec<Self> = request
             .ungrouped_partition_states
@@ -75,9 +96,11 @@ impl AssignedRole {
 /// Action that an assignment asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssignmentAction {
-    /// its log has to be opened
+    /// The log has to be opened, or gets its topic id.
     Opens,
+    /// An open log gets a later leader epoch.
     Changes,
+    /// The replica already has this leader epoch.
     Repeats,
 }
 
@@ -132,8 +155,8 @@ pub struct Fence {
     waiting: HashMap<TopicPartition, AssignedRole>,
     /// leader epochs of those whose logs a full disk has refused
     refused_logs: HashMap<TopicPartition, LeaderEpoch>,
-    /// leader epochs and topic ids of those that were stopped and keep their logs: an older assignment may still be on its way
-    stopped: HashMap<TopicPartition, (LeaderEpoch, Uuid)>,
+    /// Partitions that were stopped and keep their logs. An older assignment may still be on its way.
+    stopped: HashMap<TopicPartition, LastAssignment>,
     /// Topic ids of the partitions that the controller has listed with a replica here, or zero if it gave no id. A
     /// StopReplica has no topic ids.
     listed: HashMap<TopicPartition, Uuid>,
@@ -182,19 +205,7 @@ impl Fence {
         }
 
         let Some(known) = self.hosted.get(partition) else {
-            let waiting = self.waiting.get(partition);
-            let last = waiting.map(|last| (last.state.leader_epoch, last.topic_id));
-            let last = last.or_else(|| self.stopped.get(partition).copied());
-            // the epochs of a topic that was created again start at 0
-            let last = last.filter(|(_, id)| id.is_zero() || topic_id.is_zero() || id == topic_id);
-            if last.is_some_and(|(last, _)| state.leader_epoch < last) {
-                return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
-            }
-
-            let is_here = state.replicas.contains(&self.id);
-            return is_here
-                .then_some(AssignmentAction::Opens)
-                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            return self.check_unhosted(assigned);
         };
 
         let gives_id = !topic_id.is_zero() && known.topic_id.is_zero();
@@ -215,17 +226,34 @@ impl Fence {
         Ok(if gives_id { AssignmentAction::Opens } else { AssignmentAction::Changes })
     }
 
-    /// A controller that has learnt of topic ids repeats its last assignment, with the id.
-    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
-        let known = self.hosted.get_mut(&assigned.partition);
-        let known = known.filter(|known| known.leader_epoch == assigned.state.leader_epoch);
-        known.is_some_and(|known| {
-            known.topic_id = assigned.topic_id;
-            true
-        })
+    /// Checks the assignment of a partition that has no role here.
+    fn check_unhosted(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
+        let deferred = self.waiting.get(&assigned.partition).map(LastAssignment::from_role);
+        let last = deferred.or_else(|| self.stopped.get(&assigned.partition).copied());
+        if last.is_some_and(|last| last.supersedes(assigned)) {
+            return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+        }
+        if !assigned.state.replicas.contains(&self.id) {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        Ok(AssignmentAction::Opens)
     }
 
-    /// A partition has taken the role that it was assigned.
+    /// Records the topic id and returns true if the assignment has the current leader epoch. A controller that has learnt of
+    /// topic ids repeats its last assignment, with the id.
+    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
+        let Some(known) = self.hosted.get_mut(&assigned.partition) else {
+            return false;
+        };
+        if known.leader_epoch != assigned.state.leader_epoch {
+            return false;
+        }
+
+        known.topic_id = assigned.topic_id;
+        true
+    }
+
+    /// Records that a partition has taken its assigned role.
     pub fn record_role(&mut self, assigned: &AssignedRole) {
         let hosted = HostedReplica {
             leader_epoch: assigned.state.leader_epoch,
@@ -256,7 +284,7 @@ impl Fence {
         &self.reassigned
     }
 
-    /// A partition takes its role once its log is ready.
+    /// Keeps an assignment until its log is ready. See [`Self::take_due`].
     pub fn defer(&mut self, assigned: AssignedRole) {
         self.listed.insert(assigned.partition.clone(), assigned.topic_id);
         self.waiting.insert(assigned.partition.clone(), assigned);
@@ -309,7 +337,7 @@ impl Fence {
         self.listed.get(partition).copied()
     }
 
-    /// Forgets a partition whose folder has lost its name.
+    /// Forgets a partition whose folder was deleted or set aside.
     pub fn record_deleted(&mut self, partition: &TopicPartition) {
         self.listed.remove(partition);
     }
@@ -325,6 +353,8 @@ impl Fence {
         let waiting = self.waiting.get(partition);
         let current = known.map(|known| known.leader_epoch);
         let current = current.or_else(|| Some(waiting?.state.leader_epoch));
+
+        // A negative epoch stands for a deletion or for a request without epochs, and is never fenced.
         if let Some(current) = current.filter(|now| (LeaderEpoch(0)..*now).contains(leader_epoch)) {
             warn!("{partition}: StopReplica of leader epoch {leader_epoch} ignored, now {current}");
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -332,13 +362,20 @@ impl Fence {
         Ok(known)
     }
 
+    /// Forgets a partition's role. If its log stays, so does its last epoch, which fences late assignments.
     pub fn record_stopped(&mut self, stopped: &StopOrder) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
-        let known = self.hosted.remove(partition).map(|one| (one.leader_epoch, one.topic_id));
+        let known = self.hosted.remove(partition);
         let waiting = self.waiting.remove(partition);
         self.refused_logs.remove(partition);
-        let last = known.or_else(|| waiting.map(|one| (one.state.leader_epoch, one.topic_id)));
+
+        let last = match known {
+            Some(HostedReplica { leader_epoch, topic_id, .. }) => {
+                Some(LastAssignment { leader_epoch, topic_id })
+            }
+            None => waiting.as_ref().map(LastAssignment::from_role),
+        };
         if stopped.delete {
             self.stopped.remove(partition);
         } else if let Some(last) = last {

@@ -8,9 +8,9 @@ use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, Fo
 use proto::kafka::{ErrorCode, Str, Uuid};
 
 /// Ends a session where there is one, and begins another.
-const FULL: i32 = 0;
+const INITIAL_EPOCH: i32 = 0;
 /// No session at all.
-const NONE: i32 = -1;
+const SESSIONLESS_EPOCH: i32 = -1;
 
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
@@ -29,20 +29,20 @@ pub(super) struct Changes {
 
 impl Changes {
     pub(super) fn add_partition(&mut self, topic: &Arc<str>, id: Uuid, partition: FetchPartition) {
-        let of_topic = self.wanted.entry(topic.clone());
-        of_topic.or_insert((id, Vec::new())).1.push(partition);
+        let (_, partitions) = self.wanted.entry(topic.clone()).or_insert((id, Vec::new()));
+        partitions.push(partition);
     }
 
     pub(super) fn forget_partition(&mut self, topic: &Arc<str>, id: Uuid, partition: i32) {
-        let of_topic = self.forgotten.entry(topic.clone());
-        of_topic.or_insert((id, Vec::new())).1.push(partition);
+        let (_, partitions) = self.forgotten.entry(topic.clone()).or_insert((id, Vec::new()));
+        partitions.push(partition);
     }
 }
 
 impl FetchSession {
     /// Whether the next request has to name all partitions: the leader knows none.
     pub(super) fn is_new(&self) -> bool {
-        self.epoch == FULL || self.id == 0
+        self.epoch == INITIAL_EPOCH || self.id == 0
     }
 
     /// Puts the changes into a request of this version.
@@ -52,7 +52,7 @@ impl FetchSession {
             request.session_id = self.id;
             request.session_epoch = self.epoch;
         } else {
-            request.session_epoch = NONE;
+            request.session_epoch = SESSIONLESS_EPOCH;
         }
 
         for (topic, (topic_id, partitions)) in changes.wanted {
@@ -85,7 +85,7 @@ impl FetchSession {
                 self.id = id;
                 // after the largest number comes 1: 0 would begin a new session
                 self.epoch = match id {
-                    0 => FULL,
+                    0 => INITIAL_EPOCH,
                     _ => self.epoch.checked_add(1).unwrap_or(1),
                 };
                 Ok(())
@@ -103,7 +103,7 @@ impl FetchSession {
 
     /// Makes the next request end this session, because it is unknown what has reached the leader.
     pub(super) fn reset(&mut self) {
-        self.epoch = FULL;
+        self.epoch = INITIAL_EPOCH;
     }
 }
 

@@ -31,21 +31,21 @@ use tracing::{debug, info, warn};
 use super::apply::{Work, apply};
 use super::fetch_session::Changes;
 use super::followers::{Followers, Step, backoff_after};
-use super::lag_diagnosis::{Behind, Line};
-use super::offset_queries::{self, Asked};
+use super::lag_diagnosis::{LagMonitor, Line};
+use super::offset_queries::{self, Asked, QueryVersions};
 use super::versions::{Protocol, request_version};
 
 /// Time that a pending answer gets to arrive when there are new partitions to fetch.
 const PENDING_ANSWER_GRACE: Duration = Duration::from_millis(10);
 /// From this version of Fetch on topics are named by their ids.
-const BY_ID: i16 = 13;
+const FIRST_TOPIC_ID_VERSION: i16 = 13;
 /// From this version of Fetch on the leader compares epochs.
 const FIRST_EPOCH_CHECK_VERSION: i16 = 12;
 /// A leader that lists this version of Fetch ignores the offset of a fetch that diverges. Kafka 2.7.0, 2.7.1 and 2.8.0
 /// count it as replicated, and then acknowledge records that the follower lacks (KAFKA-13141).
 const IGNORES_DIVERGING_OFFSET: i16 = 13;
 /// From this version of Fetch on a follower names its broker's registration.
-const WITH_BROKER_EPOCH: i16 = 15;
+const FIRST_BROKER_EPOCH_VERSION: i16 = 15;
 
 /// More partitions than this are left to the shards' threads, which work at the same time.
 const MAX_INLINE_PARTITIONS: usize = 8;
@@ -102,12 +102,11 @@ pub(super) struct Identity {
 /// A leader that has been reached, with the versions of its requests.
 struct Link {
     connection: Connection,
-    fetch: i16,
-    epochs: Option<i16>,
-    offsets: i16,
+    fetch_version: i16,
+    query_versions: QueryVersions,
 }
 
-/// Before the next round.
+/// The wait before the next round.
 enum Wait {
     No,
     /// unless there are orders
@@ -116,7 +115,7 @@ enum Wait {
     ForOrders,
 }
 
-/// Why a round came to nothing.
+/// The reason why a round has failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
     #[error("it has no listener {0}, which this broker connects to, or is not registered yet")]
@@ -129,12 +128,12 @@ enum FetchError {
     #[error("interrupted")]
     Interrupted,
     #[error("this broker is shutting down")]
-    Over,
+    ShuttingDown,
 }
 
 impl From<ShardGone> for FetchError {
     fn from(_: ShardGone) -> Self {
-        Self::Over
+        Self::ShuttingDown
     }
 }
 
@@ -147,14 +146,14 @@ pub(super) struct Fetcher {
     run_by: RunBy,
     orders: mpsc::UnboundedReceiver<Vec<Order>>,
     followers: Followers,
-    behind: Behind,
+    lag_monitor: LagMonitor,
     rate: Rate,
     link: Option<Link>,
     failures: u32,
-    /// the last fetch, for new partitions
+    /// The last fetch was abandoned because partitions were added.
     was_interrupted: bool,
     /// partitions were added or removed since the last round
-    has_new_partitions: bool,
+    have_partitions_changed: bool,
 }
 
 /// Requests a second; each counts less as it gets older (Java: `Meter.oneMinuteRate`).
@@ -196,12 +195,12 @@ impl Fetcher {
             shards,
             run_by,
             orders,
-            behind: Behind::default(),
+            lag_monitor: LagMonitor::default(),
             rate: Rate { value: 0.0, at: Instant::now() },
             link: None,
             failures: 0,
             was_interrupted: false,
-            has_new_partitions: false,
+            have_partitions_changed: false,
         }
     }
 
@@ -217,7 +216,7 @@ impl Fetcher {
                     Wait::No
                 }
                 Ok(false) => Wait::ForOrders,
-                Err(FetchError::Over) => return,
+                Err(FetchError::ShuttingDown) => return,
                 Err(FetchError::Interrupted) => {
                     self.link = None;
                     self.was_interrupted = true;
@@ -228,15 +227,16 @@ impl Fetcher {
         }
     }
 
+    /// Logs a failed round, drops the connection unless only the session has failed, and returns the backoff.
     fn on_failure(&mut self, error: &FetchError) -> Duration {
         self.failures = self.failures.saturating_add(1);
         if !matches!(error, FetchError::Session(_)) {
             self.link = None;
-            // the time without a leader has lines of its own
-            self.behind = Behind::default();
+            // An unreachable leader is logged below, and does not count as lag.
+            self.lag_monitor = LagMonitor::default();
         }
 
-        // the first may come from a leader that has just gone, and the controller will send the next one
+        // A single failure is normal: the leader may have just stopped, and the controller will name the next one.
         match self.failures {
             2 => warn!("{} cannot fetch: {error}; retrying", self.name),
             _ => debug!("{} cannot fetch: {error}", self.name),
@@ -244,7 +244,8 @@ impl Fetcher {
         backoff_after(self.failures, self.followers.longest_pause)
     }
 
-    /// Takes all orders that are there, and resumes partitions whose pause is over. False at the end.
+    /// Waits as `wait` says, applies all queued orders, and resumes partitions whose pause is over. Returns false if the
+    /// channel of orders is closed.
     async fn next_orders(&mut self, wait: Wait) -> bool {
         let first = match (wait, self.followers.next_resumes()) {
             (Wait::No, _) => Ok(Some(Vec::new())),
@@ -273,19 +274,19 @@ impl Fetcher {
         true
     }
 
-    /// Whether there is a partition more.
+    /// Applies the orders, and returns whether they have added a partition.
     fn apply_orders(&mut self, orders: Vec<Order>) -> bool {
-        let mut come = false;
-        let mut gone = false;
+        let mut has_added = false;
+        let mut has_removed = false;
         for order in orders {
             match order {
                 Order::Follow { partition, topic_id, leader_epoch } => {
                     self.followers.follow(partition, topic_id, leader_epoch);
-                    come = true;
+                    has_added = true;
                 }
                 Order::Leave(partition) => {
                     self.followers.leave(&partition);
-                    gone = true;
+                    has_removed = true;
                 }
                 Order::Report(to) => {
                     // the caller may have gone
@@ -298,19 +299,19 @@ impl Fetcher {
             }
         }
 
-        self.has_new_partitions |= come || gone;
-        come
+        self.have_partitions_changed |= has_added || has_removed;
+        has_added
     }
 
-    /// Asks everything that is to be asked, and fetches once. False where there is nothing to fetch.
+    /// Prepares the logs that cannot fetch yet, and then fetches once. Returns false if there is nothing to fetch.
     async fn run_round(&mut self) -> Result<bool, FetchError> {
-        if std::mem::take(&mut self.has_new_partitions) {
+        if std::mem::take(&mut self.have_partitions_changed) {
             self.followers.refresh_topic_ids();
         }
 
         if self.followers.is_empty() {
             self.link = None;
-            self.behind = Behind::default();
+            self.lag_monitor = LagMonitor::default();
             return Ok(false);
         }
 
@@ -337,14 +338,14 @@ impl Fetcher {
     /// Tells the operator of replicas that stay behind.
     fn report_lag(&mut self) {
         let now = Instant::now();
-        if !self.behind.is_due(now) {
+        if !self.lag_monitor.is_due(now) {
             return;
         }
 
         let longest = self.peers.config().replica_lag_time_max_ms;
         let longest = Duration::from_millis(u64::try_from(longest).unwrap_or(0));
         let lacking = self.followers.lag_summary(&self.shards.throttles().follower);
-        match self.behind.diagnose(now, longest, lacking.as_ref()) {
+        match self.lag_monitor.diagnose(now, longest, lacking.as_ref()) {
             Some(Line::Behind(line)) => warn!("{} {line}", self.name),
             Some(Line::CaughtUp(line)) => info!("{} {line}", self.name),
             None => {}
@@ -358,9 +359,9 @@ impl Fetcher {
         };
         let listed = link.connection.version_of::<FetchRequest>()?;
         let abilities = LeaderFeatures {
-            compares_on_fetch: link.fetch >= FIRST_EPOCH_CHECK_VERSION
+            compares_on_fetch: link.fetch_version >= FIRST_EPOCH_CHECK_VERSION
                 && listed >= IGNORES_DIVERGING_OFFSET,
-            knows_epochs: link.epochs.is_some(),
+            knows_epochs: link.query_versions.offset_for_leader_epoch.is_some(),
         };
         self.link = Some(link);
         Ok(abilities)
@@ -387,24 +388,34 @@ impl Fetcher {
         let connection = Connection::connect(&host, port, options).await?;
         let protocol = Protocol::from_config(&config);
         Ok(Link {
-            fetch: request_version::<FetchRequest>(protocol, &connection)?,
-            epochs: request_version::<OffsetForLeaderEpochRequest>(protocol, &connection).ok(),
-            offsets: request_version::<ListOffsetsRequest>(protocol, &connection)?,
+            fetch_version: request_version::<FetchRequest>(protocol, &connection)?,
+            query_versions: QueryVersions {
+                offset_for_leader_epoch: request_version::<OffsetForLeaderEpochRequest>(
+                    protocol,
+                    &connection,
+                )
+                .ok(),
+                list_offsets: request_version::<ListOffsetsRequest>(protocol, &connection)?,
+            },
             connection,
         })
     }
 
+    /// Asks the leader for offsets, and adds the resulting truncations to `works`. Pauses each partition that gets an error.
     async fn query_offsets(
         &mut self,
         asked: Vec<Asked>,
         works: &mut Vec<(TopicPartition, Work)>,
     ) -> Result<(), FetchError> {
-        let Some(link) = self.link.as_ref().filter(|_| !asked.is_empty()) else {
+        if asked.is_empty() {
+            return Ok(());
+        }
+        let Some(link) = &self.link else {
             return Ok(());
         };
 
         let replica = self.identity.replica;
-        let versions = (link.epochs, link.offsets);
+        let versions = link.query_versions;
         let answers =
             offset_queries::query_leader(&link.connection, versions, replica, asked).await?;
         let now = Instant::now();
@@ -417,16 +428,7 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn fetch(&mut self, changes: Changes) -> Result<(), FetchError> {
-        let Some(link) = &self.link else {
-            return Ok(());
-        };
-
-        let version = if self.followers.all_have_topic_ids() {
-            link.fetch
-        } else {
-            link.fetch.min(BY_ID - 1)
-        };
+    fn build_request(&self, version: i16, changes: Changes) -> FetchRequest {
         let config = self.peers.config();
         let mut request = FetchRequest {
             max_wait_ms: config.replica_fetch_wait_max_ms,
@@ -435,7 +437,7 @@ impl Fetcher {
             ..FetchRequest::default()
         };
 
-        if version >= WITH_BROKER_EPOCH {
+        if version >= FIRST_BROKER_EPOCH_VERSION {
             request.replica_state = ReplicaState {
                 replica_id: self.identity.replica.get(),
                 replica_epoch: self.peers.broker_epoch().get(),
@@ -445,8 +447,23 @@ impl Fetcher {
             request.replica_id = self.identity.replica.get();
         }
 
-        let session = &self.followers.session;
-        session.fill_request(version, changes, &mut request);
+        self.followers.session.fill_request(version, changes, &mut request);
+        request
+    }
+
+    /// Sends one fetch, and applies its answer to the logs.
+    async fn fetch(&mut self, changes: Changes) -> Result<(), FetchError> {
+        let Some(link) = &self.link else {
+            return Ok(());
+        };
+
+        let version = if self.followers.all_have_topic_ids() {
+            link.fetch_version
+        } else {
+            link.fetch_version.min(FIRST_TOPIC_ID_VERSION - 1)
+        };
+        let request = self.build_request(version, changes);
+
         let connection = link.connection.clone();
         let asked = Instant::now();
         let answer = self
@@ -460,9 +477,9 @@ impl Fetcher {
         let continued = session.on_response(answer.error_code, answer.session_id);
         continued.map_err(FetchError::Session)?;
 
-        let works = self.read(answer, version);
+        let works = self.read_response(answer, version);
         self.apply(works).await?;
-        self.behind.record_fetch(answered - asked, answered.elapsed());
+        self.lag_monitor.record_fetch(answered - asked, answered.elapsed());
         Ok(())
     }
 
@@ -478,9 +495,9 @@ impl Fetcher {
                 biased;
                 answer = &mut call => return Ok(answer?),
                 orders = self.orders.recv() => {
-                    let is_more = self.apply_orders(orders.ok_or(FetchError::Over)?);
-                    // every other fetch ends, however many partitions come
-                    if is_more && until.is_none() && !self.was_interrupted {
+                    let has_added = self.apply_orders(orders.ok_or(FetchError::ShuttingDown)?);
+                    // Two fetches in a row are never abandoned, so a stream of new partitions cannot starve the others.
+                    if has_added && until.is_none() && !self.was_interrupted {
                         until = Some(Instant::now() + PENDING_ANSWER_GRACE);
                     }
                 }
@@ -491,12 +508,17 @@ impl Fetcher {
         }
     }
 
-    fn read(&mut self, answer: FetchResponse, version: i16) -> Vec<(TopicPartition, Work)> {
+    /// Turns the answer to a fetch into work on the logs.
+    fn read_response(
+        &mut self,
+        answer: FetchResponse,
+        version: i16,
+    ) -> Vec<(TopicPartition, Work)> {
         let now = Instant::now();
         let mut works = Vec::new();
         for topic in answer.responses {
             let name = match version {
-                BY_ID.. => self.followers.topic_name(&topic.topic_id),
+                FIRST_TOPIC_ID_VERSION.. => self.followers.topic_name(&topic.topic_id),
                 _ => Some((*topic.topic).into()),
             };
             let Some(name) = name else { continue };
@@ -507,7 +529,7 @@ impl Fetcher {
                     continue;
                 };
                 if let Work::Append { records, .. } = &work {
-                    self.count(&partition, records.len());
+                    self.record_received(&partition, records.len());
                 }
                 works.push((partition, work));
             }
@@ -517,7 +539,7 @@ impl Fetcher {
 
     /// Counts received bytes against the replication quota. Replicas in sync are counted too, but
     /// never throttled.
-    fn count(&self, partition: &TopicPartition, bytes: usize) {
+    fn record_received(&self, partition: &TopicPartition, bytes: usize) {
         self.peers.replicated(partition, bytes);
         let throttle = &self.shards.throttles().follower;
         if throttle.applies_to(&partition.topic, partition.partition) {
@@ -525,7 +547,7 @@ impl Fetcher {
         }
     }
 
-    /// Has the shards do all of it, and remembers where the logs end then.
+    /// Runs the work on the logs, and reports each result to the followers.
     async fn apply(&mut self, works: Vec<(TopicPartition, Work)>) -> Result<(), FetchError> {
         if works.is_empty() {
             return Ok(());
@@ -565,7 +587,7 @@ impl Fetcher {
 
         let mut done = self.shards.run_on_each(items, run).await?;
         if syncs_first {
-            // the next fetch tells the leader what is safe here
+            // The next fetch acknowledges these records, so they must be on the disk first.
             let names = steps.iter().map(|(partition, _)| partition.clone());
             let synced = self.shards.sync(names.collect()).await?;
             let both = done.into_iter().zip(synced);

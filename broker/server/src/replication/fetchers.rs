@@ -30,13 +30,17 @@ pub(crate) struct Following {
 }
 
 /// All fetchers report within this time, or count as stalled.
-const REPORT: Duration = Duration::from_millis(500);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The thread of a fetcher, which may wait for the disk. Its blocking threads sync logs, look up names and log in.
 const THREAD: Purpose = Purpose { name: "fetcher", sockets: true, blocking: 16 };
 
-/// The leader, and which of its fetchers.
-type Place = (BrokerId, usize);
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct FetcherId {
+    leader: BrokerId,
+    /// Less than `num.replica.fetchers`.
+    index: usize,
+}
 
 /// All fetchers of this broker.
 pub(crate) struct Fetchers {
@@ -51,18 +55,18 @@ pub(crate) struct Fetchers {
 #[derive(Default)]
 struct State {
     followed: HashMap<TopicPartition, Following>,
-    /// number of followed partitions in each place that has any
-    sizes: HashMap<Place, usize>,
+    /// The number of partitions of each fetcher that has any.
+    sizes: HashMap<FetcherId, usize>,
     /// A fetcher takes its orders at once, so they do not pile up.
-    fetchers: HashMap<Place, mpsc::UnboundedSender<Vec<Order>>>,
+    fetchers: HashMap<FetcherId, mpsc::UnboundedSender<Vec<Order>>>,
     last_reports: HashMap<String, Report>,
     /// num.replica.fetchers
     count: usize,
-    is_over: bool,
+    is_closed: bool,
 }
 
 /// Orders for each fetcher.
-type Orders = HashMap<Place, Vec<Order>>;
+type Orders = HashMap<FetcherId, Vec<Order>>;
 
 impl Fetchers {
     /// `threads` have sockets.
@@ -72,7 +76,7 @@ impl Fetchers {
         shards: Shards,
         threads: Arc<Threads>,
     ) -> Self {
-        let count = count_of(&*peers);
+        let count = fetchers_per_leader(&*peers);
         Self {
             replica,
             peers,
@@ -99,7 +103,7 @@ impl Fetchers {
         self.send(&mut state, orders);
     }
 
-    /// Nothing is fetched for these any more. What is on its way is refused by their shards.
+    /// Stops fetching these partitions. Their shards refuse records that are still in flight.
     pub(crate) fn leave<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicPartition>) {
         let mut state = self.lock();
         let mut orders = Orders::new();
@@ -111,9 +115,9 @@ impl Fetchers {
 
     /// Redistributes the partitions if num.replica.fetchers has changed.
     pub(crate) fn resize(&self) {
-        let count = count_of(&*self.peers);
+        let count = fetchers_per_leader(&*self.peers);
         let mut state = self.lock();
-        if state.count == count || state.is_over {
+        if state.count == count || state.is_closed {
             return;
         }
 
@@ -134,16 +138,15 @@ impl Fetchers {
     pub(crate) async fn reports(&self) -> Vec<(String, Report)> {
         let asked: Vec<_> = {
             let state = self.lock();
-            let fetchers = state.fetchers.iter();
-            let ask = |((leader, fetcher), orders): (&Place, &mpsc::UnboundedSender<_>)| {
+            let ask = |(id, orders): (&FetcherId, &mpsc::UnboundedSender<_>)| {
                 let (to, report) = oneshot::channel();
                 let _ = orders.send(vec![Order::Report(to)]);
-                (format!("ReplicaFetcherThread-{fetcher}-{leader}"), report)
+                (format!("ReplicaFetcherThread-{}-{}", id.index, id.leader), report)
             };
-            fetchers.map(ask).collect()
+            state.fetchers.iter().map(ask).collect()
         };
 
-        let until = Instant::now() + REPORT;
+        let until = Instant::now() + REPORT_TIMEOUT;
         let mut reports = Vec::new();
         for (name, report) in asked {
             let report = match timeout_at(until, report).await {
@@ -163,7 +166,7 @@ impl Fetchers {
     /// Stops all fetchers for good.
     pub(crate) fn close(&self) {
         let mut state = self.lock();
-        state.is_over = true;
+        state.is_closed = true;
         state.fetchers.clear();
         state.followed.clear();
         state.sizes.clear();
@@ -173,24 +176,25 @@ impl Fetchers {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts fetchers that are needed, and ends those that are not.
+    /// Sends the orders. Starts the fetchers that are missing, and ends those without partitions.
     fn send(&self, state: &mut State, orders: Orders) {
-        if state.is_over {
+        if state.is_closed {
             return;
         }
-        for (place, orders) in orders {
-            let fetcher = state.fetchers.entry(place);
-            let fetcher = fetcher.or_insert_with(|| self.start(place));
+        for (id, orders) in orders {
+            let fetcher = state.fetchers.entry(id);
+            let fetcher = fetcher.or_insert_with(|| self.start(id));
             let _ = fetcher.send(orders);
         }
-        state.fetchers.retain(|place, _| state.sizes.contains_key(place));
+        state.fetchers.retain(|id, _| state.sizes.contains_key(id));
     }
 
-    fn start(&self, (leader, fetcher): Place) -> mpsc::UnboundedSender<Vec<Order>> {
+    fn start(&self, id: FetcherId) -> mpsc::UnboundedSender<Vec<Order>> {
+        let FetcherId { leader, index: fetcher } = id;
         let (sender, orders) = mpsc::unbounded_channel();
         let identity = Identity { replica: self.replica, leader, fetcher };
-        let (seat, run_by) = match ThreadSlot::on_new_thread(THREAD, fetcher) {
-            Ok(seat) => (Some(seat), RunBy::ShardOrCaller),
+        let (slot, run_by) = match ThreadSlot::on_new_thread(THREAD, fetcher) {
+            Ok(slot) => (Some(slot), RunBy::ShardOrCaller),
             Err(e) => {
                 warn!(
                     "The fetcher from broker {leader} shares a network thread, as none can be started for it: {e}"
@@ -203,8 +207,8 @@ impl Fetchers {
         let shards = self.shards.clone();
         let fetcher = Fetcher::new(identity, peers, shards, run_by, orders);
         // a thread is missing only when the broker has ended
-        if let Some(seat) = seat {
-            seat.spawn(fetcher.run());
+        if let Some(slot) = slot {
+            slot.spawn(fetcher.run());
         }
         sender
     }
@@ -212,37 +216,37 @@ impl Fetchers {
 
 impl State {
     /// Partitions of a topic are spread evenly.
-    fn fetcher_for(&self, partition: &TopicPartition, following: &Following) -> Place {
+    fn fetcher_for(&self, partition: &TopicPartition, following: &Following) -> FetcherId {
         let start = proto::checksum::crc32c(partition.topic.as_bytes()) as usize;
         let number = start.wrapping_add(partition.partition as usize);
-        (following.leader, number % self.count.max(1))
+        FetcherId { leader: following.leader, index: number % self.count.max(1) }
     }
 
     fn join(&mut self, partition: TopicPartition, following: Following, orders: &mut Orders) {
-        let place = self.fetcher_for(&partition, &following);
-        orders.entry(place).or_default().push(Order::Follow {
+        let id = self.fetcher_for(&partition, &following);
+        orders.entry(id).or_default().push(Order::Follow {
             partition: partition.clone(),
             topic_id: following.topic_id,
             leader_epoch: following.leader_epoch,
         });
         self.followed.insert(partition, following);
-        *self.sizes.entry(place).or_default() += 1;
+        *self.sizes.entry(id).or_default() += 1;
     }
 
     fn leave(&mut self, partition: &TopicPartition, orders: &mut Orders) {
         if let Some(following) = self.followed.remove(partition) {
-            let place = self.fetcher_for(partition, &following);
+            let id = self.fetcher_for(partition, &following);
             let order = Order::Leave(partition.clone());
-            orders.entry(place).or_default().push(order);
+            orders.entry(id).or_default().push(order);
 
-            let size = self.sizes.remove(&place).unwrap_or(0);
+            let size = self.sizes.remove(&id).unwrap_or(0);
             if size > 1 {
-                self.sizes.insert(place, size - 1);
+                self.sizes.insert(id, size - 1);
             }
         }
     }
 }
 
-fn count_of(peers: &dyn Peers) -> usize {
+fn fetchers_per_leader(peers: &dyn Peers) -> usize {
     usize::try_from(peers.config().num_replica_fetchers).map_or(1, |count| count.max(1))
 }

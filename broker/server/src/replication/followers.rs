@@ -1,4 +1,4 @@
-//! The followers that one fetcher drives: which are to be looked at, which are left alone for a while, and what was
+//! The followers that one fetcher drives: which need work, which are paused, and what was
 //! requested of the leader for each in this session. No I/O; time is an argument. Mirrors the partition states of
 //! kafka.server.AbstractFetcherThread.
 
@@ -31,10 +31,10 @@ use super::offset_queries::{Asked, Question};
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 /// Delay until a partition that the replication quota holds back is checked again.
-const HELD_BACK: Duration = Duration::from_millis(200);
+const THROTTLE_DELAY: Duration = Duration::from_millis(200);
 
 /// Interval of the fetches of a partition that is behind and has no room.
-const NO_ROOM: Duration = Duration::from_secs(1);
+const FULL_DISK_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of consecutive failures that the spread of an election's result no longer explains.
 const PERSISTENT_FAILURES: u32 = 5;
@@ -48,18 +48,28 @@ pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     grown.min(most)
 }
 
+/// The offsets of the leader's log in its last answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct LeaderOffsets {
+    high_watermark: i64,
+    log_start: i64,
+}
+
+impl LeaderOffsets {
+    const UNKNOWN: Self = Self { high_watermark: -1, log_start: -1 };
+}
+
 #[derive(Debug)]
 struct FollowedPartition {
     leader_epoch: LeaderEpoch,
     topic_id: Uuid,
-    /// none until its log was looked at
+    /// `None` until the state of the log has been read.
     follower: Option<Follower>,
     /// until its records are known to be the leader's, after a jump of the leader epoch
     search: Option<ForkSearch>,
     /// what was last requested of the leader in this session; none: it does not know this partition
     requested: Option<FetchPartition>,
-    /// high watermark and log start of the leader
-    seen: (i64, i64),
+    leader_offsets: LeaderOffsets,
     /// the log start in this leader's first answer
     first_start: Option<i64>,
     failures: u32,
@@ -73,6 +83,24 @@ struct FollowedPartition {
 }
 
 impl FollowedPartition {
+    fn new(topic_id: Uuid, leader_epoch: LeaderEpoch) -> Self {
+        Self {
+            leader_epoch,
+            topic_id,
+            follower: None,
+            search: None,
+            requested: None,
+            leader_offsets: LeaderOffsets::UNKNOWN,
+            first_start: None,
+            failures: 0,
+            paused: false,
+            has_room: true,
+            is_room_check_due: false,
+            is_missing_records: false,
+            is_ahead: false,
+        }
+    }
+
     fn search_step(&self) -> SearchStep {
         self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
     }
@@ -98,17 +126,71 @@ impl FollowedPartition {
         notes.requested_start.unwrap_or(if has_risen_while_leading { leaders_start } else { 0 })
     }
 
-    /// Committed records that are not here, by the leader's last answer.
+    /// Returns the number of committed records that this replica is missing, by the leader's last answer.
     fn lag(&self) -> Option<i64> {
         let end = self.follower.as_ref()?.log().end;
-        (self.seen.0 >= 0).then_some(self.seen.0 - end)
+        let high_watermark = self.leader_offsets.high_watermark;
+        (high_watermark >= 0).then_some(high_watermark - end)
+    }
+
+    /// Returns the size limit of the next fetch. One value signals a full disk, so a configured limit must avoid it.
+    fn fetch_limit(&self, configured: i32) -> i32 {
+        if !self.has_room {
+            NO_ROOM_MAX_BYTES
+        } else if configured == NO_ROOM_MAX_BYTES {
+            NO_ROOM_MAX_BYTES + 1
+        } else {
+            configured
+        }
+    }
+
+    /// Advances the fork search and the follower after a successful step.
+    fn record_step(&mut self, step: Step, done: &Done) {
+        self.has_room = done.has_room;
+        self.is_room_check_due = false;
+        self.is_missing_records &= !done.has_room;
+
+        match (step, &mut self.search) {
+            (Step::Compare(offset), Some(search)) => {
+                search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
+                self.failures = 0;
+            }
+            (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
+                *search = ForkSearch::begin(done.log, self.leader_epoch);
+            }
+            _ => {}
+        }
+        self.drop_finished_search();
+
+        match (step, &mut self.follower) {
+            (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
+            (Step::Append, Some(follower)) => {
+                follower.on_fetched(done.log);
+                self.failures = 0;
+            }
+            (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
+            (_, follower) => *follower = Some(Follower::new(self.leader_epoch, done.log)),
+        }
+    }
+
+    fn drop_finished_search(&mut self) {
+        self.search.take_if(|search| search.next_step() == SearchStep::Finish);
+    }
+
+    /// Whether the leader would answer the next fetch at once, with records that the full disk drops. The fetch that reports
+    /// the full disk to the leader must not wait.
+    fn must_wait_for_room(&self) -> bool {
+        let is_behind = self.is_missing_records || self.lag().is_some_and(|lag| lag > 0);
+        let requested = self.requested.as_ref();
+        let is_reported = requested.is_some_and(|one| one.partition_max_bytes == NO_ROOM_MAX_BYTES);
+        !self.has_room && is_behind && is_reported
     }
 }
 
 /// Finished change of a log.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
-    Look,
+    ReadState,
     CheckRoom,
     Append,
     Compare(i64),
@@ -118,7 +200,7 @@ pub(super) enum Step {
 impl Step {
     pub(super) fn from_work(work: &Work) -> Self {
         match work {
-            Work::Look => Self::Look,
+            Work::ReadState => Self::ReadState,
             Work::CheckRoom | Work::NoteRequested(_) => Self::CheckRoom,
             Work::Append { .. } | Work::Skip { .. } => Self::Append,
             Work::Compare(offset, _) => Self::Compare(*offset),
@@ -140,23 +222,23 @@ pub(super) struct Todo {
 
 #[derive(Debug)]
 pub(super) struct Followers {
-    /// how log lines begin
+    /// The prefix of log lines.
     name: String,
     /// replica.fetch.backoff.ms
     pub(super) longest_pause: Duration,
     partitions: HashMap<TopicPartition, FollowedPartition>,
-    /// to be looked at before the next request
+    /// Partitions whose next action has to be decided before the next request.
     due: Vec<TopicPartition>,
-    /// where to fetch from is known, and the leader has to be sent it
+    /// Partitions whose fetch offset is known, and has yet to be sent to the leader.
     ready: Vec<TopicPartition>,
-    /// left alone until then
+    /// Paused partitions, by the end of their pause.
     paused: BTreeSet<(Instant, TopicPartition)>,
     pub(super) session: FetchSession,
     /// partitions that the leader knows in this session
     in_session: usize,
-    /// partitions that it need not know any more
+    /// Partitions that the next request removes from the session.
     forgotten: Vec<(TopicPartition, Uuid)>,
-    /// by their ids
+    /// The names of the topics.
     topics: HashMap<Uuid, Arc<str>>,
     /// of the last call of [`Self::watch_room`]
     room_generation: u64,
@@ -193,21 +275,7 @@ impl Followers {
         leader_epoch: LeaderEpoch,
     ) {
         self.leave(&partition);
-        let followed = FollowedPartition {
-            leader_epoch,
-            topic_id,
-            follower: None,
-            search: None,
-            requested: None,
-            seen: (-1, -1),
-            first_start: None,
-            failures: 0,
-            paused: false,
-            has_room: true,
-            is_room_check_due: false,
-            is_missing_records: false,
-            is_ahead: false,
-        };
+        let followed = FollowedPartition::new(topic_id, leader_epoch);
         self.partitions.insert(partition.clone(), followed);
         self.due.push(partition);
     }
@@ -217,14 +285,16 @@ impl Followers {
         self.partitions.remove(partition);
     }
 
-    /// To be called when partitions have come or gone.
+    /// Rebuilds the map of topic ids after partitions were added or removed, and frees unused memory.
     pub(super) fn refresh_topic_ids(&mut self) {
-        let names_were_ids = self.all_have_topic_ids();
+        let used_topic_ids = self.all_have_topic_ids();
         self.partitions.shrink_to(self.partitions.len() * 2);
         self.due.shrink_to_fit();
         self.ready.shrink_to_fit();
+
         self.topics = self.partitions.iter().map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
-        if self.all_have_topic_ids() != names_were_ids {
+        // A session cannot change between topic names and topic ids.
+        if self.all_have_topic_ids() != used_topic_ids {
             self.session.reset();
         }
     }
@@ -242,7 +312,7 @@ impl Followers {
         Some(self.partitions.get(partition)?.leader_epoch)
     }
 
-    /// The leader is not to send anything of it.
+    /// Makes the next request remove a partition from the fetch session.
     fn remove_from_session(&mut self, partition: &TopicPartition) {
         if let Some(followed) = self.partitions.get_mut(partition) {
             if followed.requested.take().is_some() {
@@ -252,14 +322,14 @@ impl Followers {
         }
     }
 
-    /// Whether a replica had all that its leader had committed by the last answer.
-    fn has_all(&self, partition: &TopicPartition) -> bool {
+    /// Whether a replica has reached the high watermark of the leader's last answer.
+    fn is_caught_up(&self, partition: &TopicPartition) -> bool {
         let followed = self.partitions.get(partition);
-        let lacks = followed.and_then(FollowedPartition::lag);
-        lacks.is_some_and(|records| records <= 0)
+        let lag = followed.and_then(FollowedPartition::lag);
+        lag.is_some_and(|records| records <= 0)
     }
 
-    /// Not fetched until then, though nothing has failed.
+    /// Pauses a partition without counting a failure.
     fn delay_until(&mut self, partition: &TopicPartition, until: Instant) {
         self.remove_from_session(partition);
         if let Some(followed) = self.partitions.get_mut(partition) {
@@ -268,7 +338,7 @@ impl Followers {
         }
     }
 
-    /// Leaves a partition alone for a while; the others continue.
+    /// Counts and logs a failure of a partition, and pauses it with exponential backoff.
     pub(super) fn pause(&mut self, partition: &TopicPartition, why: &dyn Display, now: Instant) {
         self.remove_from_session(partition);
         let Some(followed) = self.partitions.get_mut(partition) else {
@@ -287,7 +357,7 @@ impl Followers {
         self.paused.insert((until, partition.clone()));
     }
 
-    /// Has the room of all logs checked if `generation` has changed. An idle partition would not notice a full disk.
+    /// Schedules a check of the free space of all logs if `generation` has changed. An idle partition would not notice a full disk.
     pub(super) fn watch_room(&mut self, generation: u64) {
         if std::mem::replace(&mut self.room_generation, generation) == generation {
             return;
@@ -299,9 +369,10 @@ impl Followers {
         }
     }
 
+    /// Pauses a partition on a full disk. All such partitions resume together, so they share one fetch.
     fn delay_for_room(&mut self, partition: &TopicPartition, now: Instant) {
         let next = self.next_full_fetch.filter(|next| *next > now);
-        let next = *self.next_full_fetch.insert(next.unwrap_or(now + NO_ROOM));
+        let next = *self.next_full_fetch.insert(next.unwrap_or(now + FULL_DISK_FETCH_INTERVAL));
         self.delay_until(partition, next);
     }
 
@@ -322,7 +393,7 @@ impl Followers {
         }
     }
 
-    /// A leader that knows nothing is sent everything.
+    /// Makes all partitions due if the session is new, because its first request has to list them all.
     pub(super) fn begin_session(&mut self) {
         if self.session.is_new() {
             self.in_session = 0;
@@ -351,7 +422,7 @@ impl Followers {
 
             let question = match followed.next_action(leader) {
                 None => {
-                    todo.works.push((partition, Work::Look));
+                    todo.works.push((partition, Work::ReadState));
                     continue;
                 }
                 Some(Next::Fetch { .. }) if followed.is_room_check_due => {
@@ -389,9 +460,9 @@ impl Followers {
         let mut changes = Changes::default();
         let mut ready = std::mem::take(&mut self.ready);
         for partition in ready.drain(..) {
-            let concerned = throttle.applies_to(&partition.topic, partition.partition);
-            if concerned && throttle.is_exceeded() && !self.has_all(&partition) {
-                self.delay_until(&partition, now + HELD_BACK);
+            let is_throttled = throttle.applies_to(&partition.topic, partition.partition);
+            if is_throttled && throttle.is_exceeded() && !self.is_caught_up(&partition) {
+                self.delay_until(&partition, now + THROTTLE_DELAY);
             } else {
                 self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
@@ -403,17 +474,25 @@ impl Followers {
             return None;
         }
 
-        let by_id = self.all_have_topic_ids();
-        for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
-            let back = self.partitions.get(&partition);
-            let back = back.filter(|f| !by_id || f.topic_id == topic_id);
-            if back.is_none_or(|f| f.requested.is_none()) {
-                changes.forget_partition(&partition.topic, topic_id, partition.partition);
-            }
-        }
+        self.add_forgotten(&mut changes);
         Some(changes)
     }
 
+    /// Adds the partitions that have left the session to `changes`, except those that have joined it again.
+    fn add_forgotten(&mut self, changes: &mut Changes) {
+        let by_id = self.all_have_topic_ids();
+        for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
+            let has_rejoined = self.partitions.get(&partition).is_some_and(|followed| {
+                let is_same_topic = !by_id || followed.topic_id == topic_id;
+                is_same_topic && followed.requested.is_some()
+            });
+            if !has_rejoined {
+                changes.forget_partition(&partition.topic, topic_id, partition.partition);
+            }
+        }
+    }
+
+    /// Adds a partition to `changes`, unless the session already has the same request for it.
     fn add_to_fetch(
         &mut self,
         partition: &TopicPartition,
@@ -430,11 +509,7 @@ impl Followers {
             return;
         };
 
-        let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
-            (false, _) => NO_ROOM_MAX_BYTES,
-            (true, NO_ROOM_MAX_BYTES) => NO_ROOM_MAX_BYTES + 1,
-            (true, configured) => configured,
-        };
+        let partition_max_bytes = followed.fetch_limit(partition_max_bytes);
         let request = FetchPartition {
             partition: partition.partition,
             current_leader_epoch: followed.leader_epoch.get(),
@@ -454,7 +529,7 @@ impl Followers {
         changes.add_partition(&partition.topic, followed.topic_id, request);
     }
 
-    /// Applies the leader's answer for one partition.
+    /// Reads the leader's answer for one partition, and returns the work that follows for its log.
     pub(super) fn read(
         &mut self,
         partition: &TopicPartition,
@@ -462,7 +537,7 @@ impl Followers {
         now: Instant,
     ) -> Option<Work> {
         let followed = self.partitions.get_mut(partition)?;
-        // for one that has come back meanwhile nothing is requested yet
+        // A partition that was added again during the fetch has no request, so this answer is stale.
         let asked = followed.requested.as_ref()?.fetch_offset;
         if followed.search_step() == SearchStep::Compare(asked) {
             return self.read_for_search(partition, asked, &data, now);
@@ -514,15 +589,16 @@ impl Followers {
             }
         };
 
-        let seen = (data.high_watermark, data.log_start_offset);
+        let leader_offsets =
+            LeaderOffsets { high_watermark: data.high_watermark, log_start: data.log_start_offset };
         let requested_start = followed.requested_start(&notes, data.log_start_offset);
         followed.is_missing_records |= !fetched.is_empty();
-        if followed.has_room && records.is_empty() && followed.seen == seen {
+        if followed.has_room && records.is_empty() && followed.leader_offsets == leader_offsets {
             followed.failures = 0;
             return None;
         }
 
-        followed.seen = seen;
+        followed.leader_offsets = leader_offsets;
         Some(Work::Append {
             from: asked,
             records,
@@ -560,13 +636,13 @@ impl Followers {
             }
         }
 
-        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
+        followed.drop_finished_search();
         // A session would leave out a second answer without records.
         self.delay_until(partition, now);
         None
     }
 
-    /// Something was done to a log, which ends there then.
+    /// Takes the result of a step on a log, and schedules the partition's next one.
     pub(super) fn on_step_done(
         &mut self,
         partition: TopicPartition,
@@ -580,31 +656,7 @@ impl Followers {
 
         let done = match done {
             Ok(done) => done,
-            Err(LogError::DiskFull { .. }) => {
-                // its log is looked at before anything is fetched for it again
-                followed.follower = None;
-                return self.delay_for_room(&partition, now);
-            }
-            Err(error @ LogError::Missing { .. }) => {
-                // The step is repeated when the damage is inspected or repaired.
-                followed.follower = None;
-                return self.pause(&partition, &error, now);
-            }
-            Err(error) if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
-                warn!(
-                    "{} partition {partition} is not fetched until it is assigned again: {error}",
-                    self.name
-                );
-                followed.paused = true;
-                followed.failures = PERSISTENT_FAILURES;
-                return self.remove_from_session(&partition);
-            }
-            Err(error) => {
-                // what the log holds is not known any more
-                followed.follower = None;
-                followed.seen = (-1, -1);
-                return self.pause(&partition, &error, now);
-            }
+            Err(error) => return self.on_step_failed(&partition, &error, now),
         };
 
         if let Some(later) = done.later_epoch {
@@ -622,73 +674,80 @@ impl Followers {
             return self.remove_from_session(&partition);
         }
 
-        followed.has_room = done.has_room;
-        followed.is_room_check_due = false;
-        followed.is_missing_records &= !done.has_room;
-
-        match (step, &mut followed.search) {
-            (Step::Compare(offset), Some(search)) => {
-                search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
-                followed.failures = 0;
-            }
-            (Step::Look, search) | (Step::Cut, search @ Some(_)) => {
-                *search = ForkSearch::begin(done.log, followed.leader_epoch);
-            }
-            _ => {}
-        }
-
-        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
-        match (step, &mut followed.follower) {
-            (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
-            (Step::Append, Some(follower)) => {
-                follower.on_fetched(done.log);
-                followed.failures = 0;
-            }
-            (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
-            (_, follower) => *follower = Some(Follower::new(followed.leader_epoch, done.log)),
-        }
-
-        // The leader would answer at once, with records that are dropped. It first has to learn that there is no room.
-        let is_behind = followed.is_missing_records || followed.lag().is_some_and(|lag| lag > 0);
-        let requested = followed.requested.as_ref();
-        let is_reported = requested.is_some_and(|one| one.partition_max_bytes == NO_ROOM_MAX_BYTES);
-        if matches!(step, Step::Append) && !done.has_room && is_behind && is_reported {
+        followed.record_step(step, &done);
+        if matches!(step, Step::Append) && followed.must_wait_for_room() {
             return self.delay_for_room(&partition, now);
         }
         self.due.push(partition);
+    }
+
+    /// Pauses a partition after an error of its log. Clearing `follower` makes it read the log's state before it fetches again.
+    fn on_step_failed(&mut self, partition: &TopicPartition, error: &LogError, now: Instant) {
+        let Some(followed) = self.partitions.get_mut(partition) else {
+            return;
+        };
+
+        match error {
+            LogError::DiskFull { .. } => {
+                followed.follower = None;
+                self.delay_for_room(partition, now);
+            }
+            LogError::Missing { .. } => {
+                // The step is repeated when the damage is inspected or repaired.
+                followed.follower = None;
+                self.pause(partition, error, now);
+            }
+            _ if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
+                warn!(
+                    "{} partition {partition} is not fetched until it is assigned again: {error}",
+                    self.name
+                );
+                followed.paused = true;
+                followed.failures = PERSISTENT_FAILURES;
+                self.remove_from_session(partition);
+            }
+            _ => {
+                // The content of the log is no longer known.
+                followed.follower = None;
+                followed.leader_offsets = LeaderOffsets::UNKNOWN;
+                self.pause(partition, error, now);
+            }
+        }
     }
 
     /// Records that each partition is missing, by its leader's last answer.
     pub(super) fn lags(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
         self.partitions.iter().filter_map(|(partition, followed)| {
             followed.follower.as_ref()?;
-            let lacks = followed.lag().unwrap_or(0);
-            Some((partition.clone(), lacks.max(0)))
+            let lag = followed.lag().unwrap_or(0);
+            Some((partition.clone(), lag.max(0)))
         })
     }
 
     /// Partitions that lack committed records; `None`: there are none.
     pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<LagSummary> {
         let all = self.partitions.iter().filter_map(|(partition, followed)| {
-            // a full disk has a line of its own
+            // A full disk is logged elsewhere.
             let records = followed.lag().filter(|lag| *lag > 0 && followed.has_room)?;
             Some((partition.clone(), records))
         });
-        let mut lacking: Option<LagSummary> = None;
-        for worst in all {
-            let is_held_back = throttle.applies_to(&worst.0.topic, worst.0.partition);
-            let lacking = lacking.get_or_insert_with(|| LagSummary {
+        let mut summary: Option<LagSummary> = None;
+        for (partition, lag) in all {
+            let is_throttled = throttle.applies_to(&partition.topic, partition.partition);
+            let summary = summary.get_or_insert_with(|| LagSummary {
                 partitions: 0,
-                worst: worst.clone(),
+                worst_partition: partition.clone(),
+                max_lag: lag,
                 is_held_back: false,
             });
-            lacking.partitions += 1;
-            lacking.is_held_back |= is_held_back && throttle.is_exceeded();
-            if worst.1 > lacking.worst.1 {
-                lacking.worst = worst;
+            summary.partitions += 1;
+            summary.is_held_back |= is_throttled && throttle.is_exceeded();
+            if lag > summary.max_lag {
+                summary.worst_partition = partition;
+                summary.max_lag = lag;
             }
         }
-        lacking
+        summary
     }
 
     /// Partitions that fail again and again.

@@ -74,18 +74,31 @@ impl ForkSearch {
             return SearchStep::Compare(hole.end);
         }
 
-        match (self.low < self.high, self.high < self.log.end) {
-            (true, false) => SearchStep::Compare(self.high - 1),
-            (true, true) => SearchStep::Compare(self.low + (self.high - self.low) / 2),
-            // Each replica compacts for itself, so a missing batch alone proves nothing.
-            (false, true) if !self.has_other_record => SearchStep::Finish,
-            // The follower would take the leader's start, and so delete records that the leader may never have had.
-            (false, _) if self.is_low_deleted => SearchStep::BeginAt(self.low),
-            (false, true) => SearchStep::Cut(self.high),
-            (false, false) => SearchStep::Finish,
+        // The last batch is compared first. If it matches, no bisection is needed.
+        let has_unmatched_tail = self.high < self.log.end;
+        if self.low < self.high {
+            let offset = if has_unmatched_tail {
+                self.low + (self.high - self.low) / 2
+            } else {
+                self.high - 1
+            };
+            return SearchStep::Compare(offset);
         }
+
+        // Each replica compacts for itself, so a missing batch alone proves nothing.
+        if has_unmatched_tail && !self.has_other_record {
+            return SearchStep::Finish;
+        }
+
+        // The follower would take the leader's start, and so delete records that the leader may never have had.
+        if self.is_low_deleted {
+            return SearchStep::BeginAt(self.low);
+        }
+
+        if has_unmatched_tail { SearchStep::Cut(self.high) } else { SearchStep::Finish }
     }
 
+    /// Narrows the search by the result of the comparison at `offset`.
     pub(super) fn on_compared(&mut self, offset: i64, comparison: Comparison) {
         debug_assert!((self.low..self.high).contains(&offset), "{offset} in {self:?}");
         let first = self.hole.take().map_or(offset, |hole| hole.start);
@@ -128,6 +141,8 @@ pub(super) fn compare_batches(offset: i64, own: &BatchHeader, leaders: &BatchHea
         let offsets = (batch.offset, batch.last_offset_delta);
         (offsets, batch.leader_epoch, batch.producer_id, batch.base_sequence)
     };
+
+    // Checksums are comparable only if compaction has changed neither batch.
     let is_as_written =
         |batch: &BatchHeader| batch.count > batch.last_offset_delta && !batch.has_delete_horizon();
     let has_other_records = is_as_written(own) && is_as_written(leaders) && own.crc != leaders.crc;

@@ -6,16 +6,17 @@ use std::time::Duration;
 use broker_common::names::TopicPartition;
 use tokio::time::Instant;
 
-/// Each look goes over all partitions.
+/// Each check visits all partitions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Records that the replicas of one fetcher lack.
 #[derive(Debug)]
 pub(super) struct LagSummary {
     pub(super) partitions: usize,
-    /// the partition with the largest lag, and that lag in records
-    pub(super) worst: (TopicPartition, i64),
-    /// they wait since replication takes more than this broker's limit
+    pub(super) worst_partition: TopicPartition,
+    /// The lag of `worst_partition`, in records.
+    pub(super) max_lag: i64,
+    /// This broker's replication quota delays at least one of the partitions.
     pub(super) is_held_back: bool,
 }
 
@@ -27,15 +28,15 @@ pub(super) enum Line {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Behind {
+pub(super) struct LagMonitor {
     since: Option<Instant>,
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
     is_reported: bool,
     waiting: Duration,
     writing: Duration,
 }
 
-impl Behind {
+impl LagMonitor {
     /// Adds the times of one fetch: the wait for the answer, and the write.
     pub(super) fn record_fetch(&mut self, waiting: Duration, writing: Duration) {
         self.waiting += waiting;
@@ -43,7 +44,7 @@ impl Behind {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.looked.is_none_or(|looked| now >= looked + CHECK_INTERVAL)
+        self.checked_at.is_none_or(|checked_at| now >= checked_at + CHECK_INTERVAL)
     }
 
     /// Returns the lines to log for replicas that have lagged for `longest`
@@ -54,11 +55,15 @@ impl Behind {
         longest: Duration,
         lacking: Option<&LagSummary>,
     ) -> Option<Line> {
-        self.looked = Some(now);
+        self.checked_at = Some(now);
         let Some(lacking) = lacking else {
             let was = std::mem::take(self);
-            self.looked = Some(now);
-            let since = was.since.filter(|_| was.is_reported)?;
+            self.checked_at = Some(now);
+            if !was.is_reported {
+                return None;
+            }
+
+            let since = was.since?;
             let seconds = now.duration_since(since).as_secs();
             return Some(Line::CaughtUp(format!("has caught up after {seconds} s")));
         };
@@ -69,7 +74,8 @@ impl Behind {
         }
 
         self.is_reported = true;
-        let (partition, most) = &lacking.worst;
+        let partition = &lacking.worst_partition;
+        let most = lacking.max_lag;
         let lacks = match lacking.partitions {
             1 => format!("{partition} lacks {most} records"),
             count => format!("{count} partitions lack up to {most} records ({partition})"),
@@ -110,12 +116,17 @@ mod tests {
     const MAX_LAG_TIME: Duration = Duration::from_secs(30);
 
     fn lacking(partitions: usize, is_held_back: bool) -> LagSummary {
-        LagSummary { partitions, worst: (TopicPartition::new("t", 3), 700), is_held_back }
+        LagSummary {
+            partitions,
+            worst_partition: TopicPartition::new("t", 3),
+            max_lag: 700,
+            is_held_back,
+        }
     }
 
     /// The line that is logged 30 seconds later.
     fn said(waiting: u64, writing: u64, lacking: &LagSummary) -> String {
-        let mut behind = Behind::default();
+        let mut behind = LagMonitor::default();
         let begin = Instant::now();
         assert!(behind.is_due(begin));
         assert_eq!(behind.diagnose(begin, MAX_LAG_TIME, Some(lacking)), None);
@@ -149,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_moment_behind_is_no_news() {
-        let mut behind = Behind::default();
+        let mut behind = LagMonitor::default();
         let begin = Instant::now();
         for second in 0..100 {
             let now = begin + Duration::from_secs(second);

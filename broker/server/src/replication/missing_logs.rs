@@ -1,7 +1,5 @@
 //! Assignments of partitions whose logs are missing from this broker's disks, and the record that tells them from new ones.
 
-use std::sync::Arc;
-
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
@@ -63,8 +61,10 @@ impl ReplicaManager {
         change: fn(&Inventory, &[TopicPartition]),
         partitions: Vec<TopicPartition>,
     ) {
-        if let Some(inventory) = self.inventory().filter(|_| !partitions.is_empty()).map(Arc::clone)
-        {
+        if partitions.is_empty() {
+            return;
+        }
+        if let Some(inventory) = self.inventory().cloned() {
             let _ = tokio::task::spawn_blocking(move || change(&inventory, &partitions)).await;
         }
     }

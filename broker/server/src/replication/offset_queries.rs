@@ -38,21 +38,32 @@ pub(super) struct Asked {
 
 type Answers = Vec<(TopicPartition, Result<Work, ErrorCode>)>;
 
-/// Asks all of it; versions are those of OffsetForLeaderEpoch and ListOffsets.
+/// The versions of the requests to one leader.
+#[derive(Clone, Copy)]
+pub(super) struct QueryVersions {
+    /// `None` if the leader does not serve this request.
+    pub(super) offset_for_leader_epoch: Option<i16>,
+    pub(super) list_offsets: i16,
+}
+
+/// Sends the questions to the leader, and returns the truncation or the error of each partition.
 pub(super) async fn query_leader(
     connection: &Connection,
-    (epochs, offsets): (Option<i16>, i16),
+    versions: QueryVersions,
     replica: BrokerId,
     asked: Vec<Asked>,
 ) -> Result<Answers, CallError> {
     let (bounds, ends): (Vec<_>, Vec<_>) =
         asked.into_iter().partition(|asked| asked.question == Question::Bounds);
+
     let mut answers = Vec::new();
-    if let Some(version) = epochs.filter(|_| !ends.is_empty()) {
-        answers = ask_epochs(connection, version, replica, &ends).await?;
+    if !ends.is_empty() {
+        if let Some(version) = versions.offset_for_leader_epoch {
+            answers = ask_epochs(connection, version, replica, &ends).await?;
+        }
     }
     if !bounds.is_empty() {
-        answers.extend(ask_bounds(connection, offsets, replica, &bounds).await?);
+        answers.extend(ask_bounds(connection, versions.list_offsets, replica, &bounds).await?);
     }
     Ok(answers)
 }
@@ -165,7 +176,7 @@ async fn list_offsets(
     Ok(found)
 }
 
-/// A partition that is missing in the leader's answer is asked for again.
+/// Adds an error for each partition that is missing in the leader's answer, so that it is retried.
 fn fill_missing_answers(asked: &[Asked], mut answers: Answers) -> Answers {
     let answered: HashSet<TopicPartition> = answers.iter().map(|(p, _)| p.clone()).collect();
     let missing = asked.iter().filter(|one| !answered.contains(&one.partition));

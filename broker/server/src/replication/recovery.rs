@@ -43,6 +43,7 @@ impl Assigned {
         (!self.topic_id.is_zero()).then(|| self.topic_id.to_string())
     }
 
+    /// Whether a stored log belongs to another topic with this name. A late id proves nothing: see [`super::topic_ids`].
     fn is_other_topic(&self, stored: &StoredLog) -> bool {
         if self.topic_id.is_zero() || stored.topic_id == self.id_text() {
             return false;
@@ -101,6 +102,7 @@ impl ReplicaManager {
         Ok(copies)
     }
 
+    /// Opens or creates the partition's log, after it has set aside a folder of another topic.
     /// See [`Order::EnsureLog`](broker_common::recovery::Order::EnsureLog).
     pub(crate) async fn ensure_log(
         &self,
@@ -116,6 +118,7 @@ impl ReplicaManager {
         self.open_unassigned(logs, assigned, config).await
     }
 
+    /// Makes the folder with the topic id `source` the partition's log, and sets the current folder aside.
     /// See [`Order::UseFolder`](broker_common::recovery::Order::UseFolder).
     pub(crate) async fn use_folder(
         &self,
@@ -127,6 +130,7 @@ impl ReplicaManager {
         let _changing = self.lock_roles().await;
         let logs = self.logs().await;
         let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+
         let partition = &assigned.partition;
         let stray = logs.find_set_aside(partition, &source.to_string()).await?;
         let stored = logs.read_stored_log(partition).await??;
@@ -136,7 +140,8 @@ impl ReplicaManager {
         });
         let is_in_place = stray.is_none() && stored_id == Some(source);
 
-        if let (Some(stored_id), false) = (stored_id, is_in_place) {
+        let displaced_id = if is_in_place { None } else { stored_id };
+        if let Some(stored_id) = displaced_id {
             // A folder that is set aside with the topic's id would count as this topic's log.
             if stored_id == assigned.topic_id || stored_id == source {
                 logs.set_topic_id(partition, &spare_id.to_string()).await??;
@@ -148,10 +153,13 @@ impl ReplicaManager {
         if let Some(stray) = stray {
             logs.take_back(partition, stray).await??;
         }
-        if let (Some(id), true) = (assigned.id_text(), has_folder) {
-            self.forget_role(partition);
-            logs.set_topic_id(partition, &id).await??;
+        if has_folder {
+            if let Some(id) = assigned.id_text() {
+                self.forget_role(partition);
+                logs.set_topic_id(partition, &id).await??;
+            }
         }
+
         self.open_unassigned(logs, assigned, config).await
     }
 

@@ -2,7 +2,7 @@
 //! to their leaders, data removed. All partitions of a request go through each step together. Mirrors the control
 //! side of kafka.server.ReplicaManager.
 //!
-//! The shards know the leaders. The [`Fence`] knows which requests count.
+//! The shards know the leaders. The [`Fence`] refuses stale requests.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -36,6 +36,27 @@ pub trait LeadershipListener: Send + Sync {
 
 /// The log's configuration of a topic.
 pub type ConfigOf<'a> = dyn Fn(&str) -> LogConfig + Send + Sync + 'a;
+
+/// An assignment, with the index of its error code in the answer.
+struct IndexedRole {
+    at: usize,
+    assigned: AssignedRole,
+}
+
+/// The assignments of a request that were not refused, by their next step.
+#[derive(Default)]
+struct CheckedRoles {
+    /// Assignments whose logs are open.
+    ready: Vec<IndexedRole>,
+    to_open: Vec<IndexedRole>,
+    repeated: Vec<IndexedRole>,
+}
+
+enum OpenOutcome {
+    Opened,
+    /// The log is still being recovered, or its disk is full.
+    Deferred,
+}
 
 /// All replicas of this broker.
 pub struct ReplicaManager {
@@ -72,7 +93,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Partitions that others lead are fetched by these; once, before requests are served.
+    /// Sets the fetchers for the partitions that other brokers lead. Called once, before requests are served.
     pub(crate) fn fetch_with(&self, fetchers: Fetchers) {
         let _ = self.fetchers.set(fetchers);
     }
@@ -114,13 +135,13 @@ impl ReplicaManager {
         self.logs.write().await.take()
     }
 
-    /// The id of a topic that a log of it here was made with.
+    /// Returns the first topic id that the local logs of these partitions have.
     pub(crate) fn stored_topic_id<'a>(
         &self,
         topic: &str,
         partitions: impl Iterator<Item = &'a i32>,
     ) -> Option<Uuid> {
-        // only the end of this broker takes them away
+        // Only the shutdown takes the write lock.
         let logs = self.logs.try_read().ok()?;
         let logs = logs.as_ref()?;
         let mut stored = partitions
@@ -132,7 +153,7 @@ impl ReplicaManager {
         self.id
     }
 
-    /// None once they are taken.
+    /// Locks the logs for reading. They are `None` after [`Self::take_logs`].
     pub(super) async fn logs(&self) -> RwLockReadGuard<'_, Option<LogManager>> {
         self.logs.read().await
     }
@@ -240,7 +261,7 @@ impl ReplicaManager {
         let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
         self.assign_roles(due, config, true).await;
 
-        // changes of configurations have passed them by meanwhile
+        // These logs have missed any change of configuration while they were deferred.
         let configs = partitions.into_iter().map(|partition| {
             let config = config(&partition.topic);
             (partition, config)
@@ -252,7 +273,7 @@ impl ReplicaManager {
         let _ = set.await;
     }
 
-    /// An error code for each.
+    /// Checks the assignments, opens their logs, and applies their roles. Returns an error code for each.
     async fn assign_roles(
         &self,
         all: Vec<AssignedRole>,
@@ -260,19 +281,42 @@ impl ReplicaManager {
         is_retry: bool,
     ) -> Vec<ErrorCode> {
         let mut codes = vec![ErrorCode::NONE; all.len()];
-        let mut taken = Vec::new();
-        let mut to_open = Vec::new();
-        let mut repeated = Vec::new();
+        let CheckedRoles { mut ready, to_open, repeated } = self.check_roles(all, &mut codes).await;
+        self.answer_repeated(repeated, &mut codes).await;
+
+        let created = self.filter_unloaded(to_open.iter().map(|one| &one.assigned.partition)).await;
+        let opening = to_open.iter().map(|one| self.open(&one.assigned, config, is_retry));
+        let opened = join_bounded(opening.collect()).await;
+        self.update_inventory(Inventory::add, created).await;
+
+        for (role, opened) in to_open.into_iter().zip(opened) {
+            match opened {
+                Ok(OpenOutcome::Opened) => ready.push(role),
+                Ok(OpenOutcome::Deferred) => self.lock().defer(role.assigned),
+                Err(code) => codes[role.at] = code,
+            }
+        }
+
+        ready.retain(|role| !self.lock().only_adds_topic_id(&role.assigned));
+        self.take_roles(ready, config, &mut codes).await;
+        codes
+    }
+
+    /// Sorts the assignments by their next step, and sets the codes of the refused ones.
+    async fn check_roles(&self, all: Vec<AssignedRole>, codes: &mut [ErrorCode]) -> CheckedRoles {
+        let mut checked = CheckedRoles::default();
         for (at, assigned) in all.into_iter().enumerate() {
-            let meaning = self.lock().check(&assigned);
-            match meaning {
+            let action = self.lock().check(&assigned);
+            match action {
                 Ok(AssignmentAction::Opens) => match self.action_before_opening(&assigned) {
-                    MissingLogAction::Create => to_open.push((at, assigned)),
+                    MissingLogAction::Create => checked.to_open.push(IndexedRole { at, assigned }),
                     MissingLogAction::Wait => {}
                     MissingLogAction::Refuse => codes[at] = ErrorCode::KAFKA_STORAGE_ERROR,
                 },
-                Ok(AssignmentAction::Changes) => taken.push((at, assigned)),
-                Ok(AssignmentAction::Repeats) => repeated.push((at, assigned.partition)),
+                Ok(AssignmentAction::Changes) => checked.ready.push(IndexedRole { at, assigned }),
+                Ok(AssignmentAction::Repeats) => {
+                    checked.repeated.push(IndexedRole { at, assigned })
+                }
                 // the topic may have been created again while this broker was cut off
                 Err(code @ ErrorCode::INCONSISTENT_TOPIC_ID) => {
                     let mark = self.shards.run_on(assigned.partition.clone(), |hosted| {
@@ -281,7 +325,7 @@ impl ReplicaManager {
                     });
                     let _ = mark.await;
                     if assigned.state.replicas.contains(&self.id) {
-                        to_open.push((at, assigned))
+                        checked.to_open.push(IndexedRole { at, assigned })
                     } else {
                         codes[at] = code;
                     }
@@ -289,30 +333,25 @@ impl ReplicaManager {
                 Err(code) => codes[at] = code,
             }
         }
+        checked
+    }
 
-        self.answer_repeated(repeated, &mut codes).await;
-        let created = self.filter_unloaded(to_open.iter().map(|(_, one)| &one.partition)).await;
-        let opening = to_open.iter().map(|(_, one)| self.open(one, config, is_retry));
-        let opened = join_bounded(opening.collect()).await;
-        self.update_inventory(Inventory::add, created).await;
-
-        for ((at, assigned), opened) in to_open.into_iter().zip(opened) {
-            match opened {
-                Ok(true) => taken.push((at, assigned)),
-                Ok(false) => self.lock().defer(assigned),
-                Err(code) => codes[at] = code,
-            }
-        }
-
-        taken.retain(|(_, assigned)| !self.lock().only_adds_topic_id(assigned));
-        let items = taken.iter().map(|(_, one)| {
+    /// Applies the roles of open logs on their shards, and notifies the coordinators and the fetchers.
+    async fn take_roles(
+        &self,
+        roles: Vec<IndexedRole>,
+        config: &ConfigOf<'_>,
+        codes: &mut [ErrorCode],
+    ) {
+        let items = roles.iter().map(|role| {
+            let AssignedRole { partition, state, .. } = &role.assigned;
             // a log that the start has opened has the settings of that time
-            let settings = (!self.is_hosted(&one.partition)).then(|| config(&one.partition.topic));
-            (one.partition.clone(), (one.state.clone(), settings))
+            let settings = (!self.is_hosted(partition)).then(|| config(&partition.topic));
+            (partition.clone(), (state.clone(), settings))
         });
 
         let id = self.id;
-        let became =
+        let results =
             self.shards.run_on_each(items.collect(), move |partition, (state, settings)| {
                 if let Some(settings) = settings {
                     partition.log.set_config(settings);
@@ -320,15 +359,17 @@ impl ReplicaManager {
                 apply_role(partition, id, &state)
             });
 
-        let Ok(became) = became.await else {
-            taken.iter().for_each(|(at, _)| codes[*at] = ErrorCode::KAFKA_STORAGE_ERROR);
-            return codes;
+        let Ok(results) = results.await else {
+            for role in &roles {
+                codes[role.at] = ErrorCode::KAFKA_STORAGE_ERROR;
+            }
+            return;
         };
 
         let mut following = Vec::new();
-        for ((at, mut assigned), became) in taken.into_iter().zip(became) {
+        for (IndexedRole { at, mut assigned }, result) in roles.into_iter().zip(results) {
             self.withheld().remove(&assigned.partition);
-            match became {
+            match result {
                 Ok(TakenRole { has_led, is_withheld }) => {
                     if is_withheld {
                         self.withheld().insert(assigned.partition.clone());
@@ -351,45 +392,40 @@ impl ReplicaManager {
         if let Some(fetchers) = self.fetchers.get() {
             fetchers.follow(following);
         }
-        codes
     }
 
     /// After a log directory has failed, the controller repeats its last assignments, and learns from the errors
     /// which replicas are gone.
-    async fn answer_repeated(
-        &self,
-        repeated: Vec<(usize, TopicPartition)>,
-        codes: &mut [ErrorCode],
-    ) {
+    async fn answer_repeated(&self, repeated: Vec<IndexedRole>, codes: &mut [ErrorCode]) {
         if repeated.is_empty() {
             return;
         }
 
-        let items = repeated.iter().map(|(_, partition)| (partition.clone(), ()));
+        let items = repeated.iter().map(|role| (role.assigned.partition.clone(), ()));
         let usable =
             self.shards.run_on_each(items.collect(), |partition, ()| partition.log.check_usable());
         let usable = usable.await.unwrap_or_default();
-        for (index, (at, _)) in repeated.iter().enumerate() {
-            codes[*at] = match usable.get(index) {
+        for (index, role) in repeated.iter().enumerate() {
+            codes[role.at] = match usable.get(index) {
                 Some(Ok(())) => ErrorCode::STALE_CONTROLLER_EPOCH,
                 _ => ErrorCode::KAFKA_STORAGE_ERROR,
             };
         }
     }
 
-    /// Whether the log is there. One that is still being recovered will be, and so will one that a full disk refuses.
+    /// Opens or creates the log of an assignment.
     async fn open(
         &self,
         assigned: &AssignedRole,
         config: &ConfigOf<'_>,
         is_retry: bool,
-    ) -> Result<bool, ErrorCode> {
+    ) -> Result<OpenOutcome, ErrorCode> {
         let AssignedRole { partition, topic_id, state } = assigned;
         let logs = self.logs.read().await;
         let logs = logs.as_ref().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         let id = (!topic_id.is_zero()).then(|| topic_id.to_string());
         if logs.take_loaded(partition, id.as_deref()) {
-            return Ok(true);
+            return Ok(OpenOutcome::Opened);
         }
 
         if let Some(id) = &id {
@@ -397,20 +433,20 @@ impl ReplicaManager {
         }
 
         if self.shards.recovery().is_pending(partition) {
-            return Ok(false);
+            return Ok(OpenOutcome::Deferred);
         }
 
         let config = config(&partition.topic);
         let opened = logs.create(partition.clone(), id.as_deref(), state.is_new, config);
         match opened.await {
-            Ok(Ok(())) => Ok(true),
+            Ok(Ok(())) => Ok(OpenOutcome::Opened),
             Ok(Err(LogError::Io(e))) if file::is_full(&e) && self.shards.tolerates_full_disks() => {
                 if !is_retry {
                     warn!("The log of {partition} is created when its disk has room again: {e}");
                 }
                 self.lock().record_refused_log(assigned);
                 self.out_of_space.notify_one();
-                Ok(false)
+                Ok(OpenOutcome::Deferred)
             }
             Ok(Err(e)) => {
                 error!("log of {partition} cannot be opened: {e}");
@@ -420,7 +456,7 @@ impl ReplicaManager {
         }
     }
 
-    /// A partition has its role; `led`: it was led here before. Gives whom it follows.
+    /// Records a new role, notifies the listeners, and returns the leader to follow. `led`: this broker was the leader before.
     fn record_role(&self, assigned: AssignedRole, led: bool) -> (TopicPartition, Following) {
         self.lock().record_role(&assigned);
         let AssignedRole { partition, topic_id, state } = assigned;
@@ -430,7 +466,7 @@ impl ReplicaManager {
         for listener in self.listeners.get().into_iter().flatten() {
             let topic = &partition.topic;
             let index = partition.partition;
-            // one that continues to lead has nothing to learn from its log
+            // A coordinator that stays the leader need not load its log again.
             match (led, leads) {
                 (false, true) => listener.leads(topic, index, leader_epoch),
                 (true, false) => listener.leadership_lost(topic, index, leader_epoch),
@@ -446,7 +482,7 @@ impl ReplicaManager {
         (partition, following)
     }
 
-    /// Stops replicas, with their data where the topic goes.
+    /// Stops replicas, and deletes the logs that the request marks for deletion.
     pub async fn stop_replicas(&self, request: &StopReplicaRequest) -> StopReplicaResponse {
         let _changing = self.changing.lock().await;
         if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
@@ -457,8 +493,10 @@ impl ReplicaManager {
         let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
-        if let Some(logs) = self.logs.read().await.as_ref().filter(|_| deleted) {
-            logs.forget_deleted().await;
+        if let Some(logs) = self.logs.read().await.as_ref() {
+            if deleted {
+                logs.forget_deleted().await;
+            }
         }
 
         let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);
@@ -469,6 +507,7 @@ impl ReplicaManager {
 
         let gone = done.iter().filter(|one| one.delete).map(|one| one.partition.clone()).collect();
         self.update_inventory(Inventory::remove, gone).await;
+
         let errors = stopped.into_iter().zip(codes);
         let errors = errors.map(|(one, error_code)| StopReplicaPartitionError {
             topic_name: Str::from(&*one.partition.topic),
@@ -488,13 +527,13 @@ impl ReplicaManager {
         self.end_role(stopped, known);
 
         if !delete {
-            let nobody = Assignment {
+            let leaderless = Assignment {
                 leader: BrokerId::NONE,
                 leader_epoch: known.map_or(*leader_epoch, |known| known.leader_epoch),
                 ..Assignment::default()
             };
             let stopped = self.shards.run_on(partition.clone(), move |hosted| {
-                hosted.become_follower(&nobody);
+                hosted.become_follower(&leaderless);
                 Ok(())
             });
             return if stopped.await.is_ok() {
@@ -529,7 +568,7 @@ impl ReplicaManager {
 /// Result of [`apply_role`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TakenRole {
-    /// The partition was led here before, without a break if it is led on.
+    /// This broker was the leader before. If it still is, no other broker can have led in between.
     pub has_led: bool,
     /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
     /// leading would erase that sign of an older ZooKeeper. `controller/log_election` raises the epoch.
@@ -551,31 +590,32 @@ pub fn apply_role(
         return Err(error);
     }
 
-    let taken = |has_led| Ok(TakenRole { has_led, is_withheld: false });
-    if state.leader == id
+    let is_withheld = state.leader == id
         && partition.log.latest_epoch() > Some(state.leader_epoch)
-        && !mutants::is_active(Mutant::TrustOlderZooKeeper)
-    {
+        && !mutants::is_active(Mutant::TrustOlderZooKeeper);
+    if is_withheld {
         partition.become_follower(&Assignment { leader: BrokerId::NONE, ..state.clone() });
         return Ok(TakenRole { has_led: led, is_withheld: true });
     }
 
-    if state.leader == id {
-        partition.become_leader(state)?;
-        debug_assert!(
-            matches!(partition.role(), Role::Leader(leader) if leader.epoch() >= state.leader_epoch),
-            "{}: leader epochs never fall",
-            partition.name
-        );
-        // if an epoch was skipped, the coordinators reload the partition
-        let Role::Leader(leader) = partition.role() else {
-            return taken(led);
-        };
-        return taken(led && leader.since() < state.leader_epoch);
+    if state.leader != id {
+        partition.become_follower(state);
+        return Ok(TakenRole { has_led: led, is_withheld: false });
     }
 
-    partition.become_follower(state);
-    taken(led)
+    partition.become_leader(state)?;
+    debug_assert!(
+        matches!(partition.role(), Role::Leader(leader) if leader.epoch() >= state.leader_epoch),
+        "{}: leader epochs never fall",
+        partition.name
+    );
+
+    // If an epoch was skipped, another broker may have led, so the coordinators reload the partition.
+    let has_led = match partition.role() {
+        Role::Leader(leader) => led && leader.since() < state.leader_epoch,
+        _ => led,
+    };
+    Ok(TakenRole { has_led, is_withheld: false })
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Uuid};
 use tracing::{error, info};
 
-use super::fence::{AssignedRole, StopOrder};
+use super::fence::{AssignedRole, HostedReplica, StopOrder};
 use super::replica_manager::ReplicaManager;
 use super::topic_ids::is_late_topic_id;
 
@@ -25,6 +25,17 @@ pub(crate) enum Identity {
     /// The assignment has yet to decide which folder is the log: the one with its name is of another topic, or its own was set
     /// aside.
     InDoubt,
+}
+
+/// The verdict on the folder that has the name of an assigned partition.
+enum FolderVerdict {
+    /// The folder is the topic's log.
+    Matches,
+    /// The folder is the topic's log, but has an id that ZooKeeper has lost.
+    NeedsNewId,
+    OtherTopic {
+        why: String,
+    },
 }
 
 /// Whether ZooKeeper relies on this broker for the partition's committed records.
@@ -56,7 +67,11 @@ fn find_mismatch(
 }
 
 /// Returns why a log may not be the one that the controller deletes. `listed`: the topic id that the controller gave.
-fn find_doubt(stored: &StoredLog, listed: Option<Uuid>, epoch: LeaderEpoch) -> Option<String> {
+fn find_reason_to_keep(
+    stored: &StoredLog,
+    listed: Option<Uuid>,
+    epoch: LeaderEpoch,
+) -> Option<String> {
     match (&stored.topic_id, listed) {
         (Some(id), Some(listed)) if !listed.is_zero() && *id != listed.to_string() => {
             Some(format!("has topic id {id}, but the controller deletes {listed}"))
@@ -114,15 +129,19 @@ impl ReplicaManager {
         self.lock().record_topic_ids(request);
     }
 
+    /// Compares the folder of a partition that has no role yet with the topic id in ZooKeeper.
     pub(crate) async fn identify_folder(
         &self,
         partition: &TopicPartition,
         topic_id: Uuid,
     ) -> Identity {
         let logs = self.logs().await;
-        let Some(logs) = logs.as_ref().filter(|_| !self.is_hosted(partition)) else {
+        let Some(logs) = logs.as_ref() else {
             return Identity::Same;
         };
+        if self.is_hosted(partition) {
+            return Identity::Same;
+        }
 
         let id_text = topic_id.to_string();
         match logs.loaded_topic_id(partition) {
@@ -153,6 +172,7 @@ impl ReplicaManager {
         let other = logs.loaded_topic_id(partition).flatten().filter(|id| *id != topic_id);
         let stray = logs.find_set_aside(partition, &topic_id).await.unwrap_or_default();
         let Some((other, stray)) = other.zip(stray) else { return Ok(false) };
+
         if let Some(kept) =
             or_storage_error(partition, "set aside", logs.set_aside(partition).await)?
         {
@@ -168,6 +188,42 @@ impl ReplicaManager {
         or_storage_error(partition, "opened", opened).map(|()| true)
     }
 
+    /// Decides whether a stored log belongs to the assigned topic. Sets `stored.topic_id` to the id by which it was judged.
+    async fn judge_folder(
+        &self,
+        logs: &LogManager,
+        assigned: &AssignedRole,
+        topic_id: &str,
+        hosted: Option<HostedReplica>,
+        stored: &mut StoredLog,
+    ) -> FolderVerdict {
+        let AssignedRole { partition, state, .. } = assigned;
+        let hosted_id = hosted.map(|one| one.topic_id).filter(|id| !id.is_zero());
+        if let Some(id) = hosted_id {
+            stored.topic_id = Some(id.to_string());
+        }
+
+        // A late id does not rule out a deleted topic's folder. So a replica that can fetch again does not trust it.
+        let can_fetch_again = state.leader.get() >= 0 && !state.isr.contains(&self.id());
+        let trusts_late_id =
+            !can_fetch_again && may_have_former_id(logs, partition, assigned.topic_id).await;
+
+        // ZooKeeper has lost the topic's id if a controller has assigned this log without one, or the id is a late one.
+        let has_other_id = stored.topic_id.as_deref().is_some_and(|id| id != topic_id);
+        let is_id_lost =
+            has_other_id && hosted_id.is_none() && (hosted.is_some() || trusts_late_id);
+        if is_id_lost {
+            stored.topic_id = None;
+        }
+
+        let is_served_without_id = hosted.is_some() && stored.topic_id.is_none();
+        match find_mismatch(&stored, topic_id, state, self.id()) {
+            Some(why) if !is_served_without_id => FolderVerdict::OtherTopic { why },
+            _ if is_id_lost => FolderVerdict::NeedsNewId,
+            _ => FolderVerdict::Matches,
+        }
+    }
+
     /// Ensures that the folder with the partition's name, if there is one, belongs to the assigned topic.
     pub(super) async fn select_folder(
         &self,
@@ -178,41 +234,29 @@ impl ReplicaManager {
         let AssignedRole { partition, state, .. } = assigned;
         let stored = or_storage_error(partition, "read", logs.read_stored_log(partition).await)?;
         let hosted = self.lock().get(partition).copied();
-        let hosted_id = hosted.map(|one| one.topic_id).filter(|id| !id.is_zero());
+        let is_hosted_with_id = hosted.is_some_and(|one| !one.topic_id.is_zero());
+
         let other = match stored {
             Some(mut stored) => {
-                stored.topic_id = hosted_id.map(|id| id.to_string()).or(stored.topic_id);
-                // ZooKeeper has lost the topic's id if a controller has assigned this log without one, or the id is a late one.
-                let has_other_id = stored.topic_id.as_deref().is_some_and(|id| id != topic_id);
-                // A late id does not rule out a deleted topic's folder. So a replica that can fetch again does not trust it.
-                let can_fetch_again = state.leader.get() >= 0 && !state.isr.contains(&self.id());
-                let trusts_late_id = !can_fetch_again
-                    && may_have_former_id(logs, partition, assigned.topic_id).await;
-                let has_void_id =
-                    has_other_id && hosted_id.is_none() && (hosted.is_some() || trusts_late_id);
-                if has_void_id {
-                    stored.topic_id = None;
-                }
-
-                let is_served_without_id = hosted.is_some() && stored.topic_id.is_none();
-                match find_mismatch(&stored, topic_id, state, self.id()) {
-                    Some(why) if !is_served_without_id => Some((stored, why)),
-                    _ if has_void_id => {
+                match self.judge_folder(logs, assigned, topic_id, hosted, &mut stored).await {
+                    FolderVerdict::Matches => return Ok(()),
+                    FolderVerdict::NeedsNewId => {
                         info!(
                             "ZooKeeper has lost the topic id of {partition}, so its log gets the new id {topic_id}"
                         );
                         let written = logs.set_topic_id(partition, topic_id).await;
                         return or_storage_error(partition, "given its topic id", written);
                     }
-                    _ => return Ok(()),
+                    FolderVerdict::OtherTopic { why } => Some((stored, why)),
                 }
             }
             // the folder of an open log was removed by hand
-            None if hosted_id.is_some() => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
+            None if is_hosted_with_id => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
             None => None,
         };
 
-        // Any other replica starts empty: its leader may have written another history since.
+        // Only a replica that ZooKeeper relies on takes back a log that was set aside. Any other one starts empty: its leader
+        // may have written another history since.
         let is_relied_on = is_relied_on(state, self.id());
         let former = if is_relied_on {
             logs.find_set_aside(partition, topic_id).await.unwrap_or_default()
@@ -244,7 +288,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Deletes the log of a stopped replica.
+    /// Deletes the log of a stopped replica, or sets it aside if the controller may mean another log.
     pub(super) async fn delete_or_set_aside(
         &self,
         logs: &LogManager,
@@ -253,10 +297,12 @@ impl ReplicaManager {
         let partition = &order.partition;
         let stored = or_storage_error(partition, "deleted", logs.read_stored_log(partition).await)?;
         let listed = self.lock().listed_topic_id(partition);
+
         // Premise: the controller means this log. With an older ZooKeeper, it may repeat the deletion or the reassignment of
         // a former topic with this name. The log then has another topic id, or a later leader epoch.
-        let doubt = stored.as_ref().and_then(|log| find_doubt(log, listed, order.leader_epoch));
-        match doubt {
+        let reason_to_keep =
+            stored.as_ref().and_then(|log| find_reason_to_keep(log, listed, order.leader_epoch));
+        match reason_to_keep {
             Some(why) => set_aside(logs, partition, &why).await?,
             None => {
                 or_storage_error(partition, "deleted", logs.delete(partition.clone()).await)?;

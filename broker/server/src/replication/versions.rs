@@ -43,7 +43,7 @@ impl Protocol {
         let major = numbers.next()?.ok()?;
         let minor = numbers.next()?.ok()?;
         // from 1.0 on the third one is a release that changes nothing
-        let third = numbers.next().and_then(Result::ok).filter(|_| major == 0);
+        let third = if major == 0 { numbers.next().and_then(Result::ok) } else { None };
         Some(Self([major, minor, third.unwrap_or(0), iv]))
     }
 

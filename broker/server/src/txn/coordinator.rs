@@ -506,7 +506,7 @@ impl Machine for TransactionCoordinator {
 
         for stored in stored {
             // the coordinator's own records are in no transaction
-            let Stored::Record(record, _, None) = stored else {
+            let Stored::Record { record, offset: _, producer_id: None } = stored else {
                 continue;
             };
             match record.state {

@@ -162,7 +162,8 @@ impl World {
         let epoch = LeaderEpoch(epoch);
         self.coordinator.begin_load(0, epoch);
         let log = self.log.iter().cloned();
-        let stored = log.map(|record| Stored::Record(record, 0, None)).collect();
+        let stored =
+            log.map(|record| Stored::Record { record, offset: 0, producer_id: None }).collect();
         assert!(self.coordinator.load(0, epoch, stored));
         self.coordinator.finish_load(self.now, 0, epoch);
         self.settle();

@@ -108,7 +108,11 @@ fn load_coordinator(log: &[Record], seed: u64) -> GroupCoordinator {
     coordinator.set_partition_count(1);
     coordinator.begin_load(0, LeaderEpoch(0));
     let records = log.iter().zip(0..);
-    let stored = records.map(|(record, offset)| Stored::Record(record.clone(), offset, None));
+    let stored = records.map(|(record, offset)| Stored::Record {
+        record: record.clone(),
+        offset,
+        producer_id: None,
+    });
     coordinator.load(0, LeaderEpoch(0), stored.collect());
     coordinator.finish_load(Now::default(), 0, LeaderEpoch(0));
     coordinator

@@ -30,7 +30,7 @@ fn lagging_replica_waits_while_replication_is_throttled() {
         followers.session_changes(LEADER, 1000, &throttle, now).is_some()
     };
     followers.next_work(LEADER);
-    followers.on_step_done(partition.clone(), Step::Look, ends_at(0), now);
+    followers.on_step_done(partition.clone(), Step::ReadState, ends_at(0), now);
     assert!(fetches(&mut followers, now), "nothing was taken before");
 
     let mut batch = BatchBuilder::new(BatchOptions::default());
@@ -71,7 +71,7 @@ fn search_ends_although_the_leader_has_no_batch_to_compare() {
     let mut followers = Followers::new("test".into());
     followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(1005));
     let log = OwnLog { start: 0, end: 1, last_epoch: Some(LeaderEpoch(4)) };
-    for step in [Step::Look, Step::Cut] {
+    for step in [Step::ReadState, Step::Cut] {
         followers.on_step_done(
             partition.clone(),
             step,

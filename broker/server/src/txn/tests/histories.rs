@@ -114,7 +114,7 @@ impl History {
         let epoch = LeaderEpoch(self.epoch);
         self.coordinator.begin_load(0, epoch);
         let stored = self.log.iter().cloned();
-        let stored = stored.map(|record| Stored::Record(record, 0, None));
+        let stored = stored.map(|record| Stored::Record { record, offset: 0, producer_id: None });
         let stored = stored.collect();
         assert!(self.coordinator.load(0, epoch, stored));
         self.coordinator.finish_load(self.now, 0, epoch);

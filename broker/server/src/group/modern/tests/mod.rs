@@ -99,8 +99,11 @@ impl World {
         let mut next = GroupCoordinator::new(self.config.clone(), self.now, random_id);
         next.set_partition_count(1);
         next.begin_load(0, LeaderEpoch(0));
-        let stored =
-            (0..).zip(self.records()).map(|(offset, record)| Stored::Record(record, offset, None));
+        let stored = (0..).zip(self.records()).map(|(offset, record)| Stored::Record {
+            record,
+            offset,
+            producer_id: None,
+        });
         next.load(0, LeaderEpoch(0), stored.collect());
         next.finish_load(self.now, 0, LeaderEpoch(0));
         next.set_topics(&self.metadata);
@@ -125,7 +128,7 @@ impl World {
         let Some(running) = running.filter(|group| group.is_stored()) else { return };
         let mut loading = Loading::default();
         for record in self.records() {
-            loading.apply_stored(Stored::Record(record, 0, None));
+            loading.apply_stored(Stored::Record { record, offset: 0, producer_id: None });
         }
         let groups = loading.into_groups(0, 0);
         let loaded = groups[0].modern().unwrap();

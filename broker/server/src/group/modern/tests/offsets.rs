@@ -69,10 +69,10 @@ fn load_brings_back_no_offset_of_a_deleted_topic() {
     };
     // Partition 1 was deleted during a transaction, and partition 0 is deleted during the load.
     let stored = vec![
-        Stored::Record(record(0, Some(50)), 0, None),
-        Stored::Record(record(1, Some(50)), 1, Some(7)),
-        Stored::Record(record(1, None), 2, None),
-        Stored::Marker(7, true),
+        Stored::Record { record: record(0, Some(50)), offset: 0, producer_id: None },
+        Stored::Record { record: record(1, Some(50)), offset: 1, producer_id: Some(7) },
+        Stored::Record { record: record(1, None), offset: 2, producer_id: None },
+        Stored::Marker { producer_id: 7, is_commit: true },
     ];
     w.coordinator.begin_load(0, LeaderEpoch(1));
     w.coordinator.on_partitions_deleted(w.now, &[TopicPartition::new("t", 0)].into());
@@ -91,7 +91,11 @@ fn is_offset_kept(before: fn(&mut World), after: fn(&mut World), delay_ms: i64) 
     let record = Record::Offset { group: "g".into(), at: at.clone(), value };
     let load = |w: &mut World, epoch| {
         w.coordinator.begin_load(0, epoch);
-        w.coordinator.load(0, epoch, vec![Stored::Record(record.clone(), 0, None)]);
+        w.coordinator.load(
+            0,
+            epoch,
+            vec![Stored::Record { record: record.clone(), offset: 0, producer_id: None }],
+        );
         w.coordinator.finish_load(w.now, 0, epoch);
         w.settle();
     };

@@ -13,7 +13,7 @@ fn load(is_kept: fn(&Record) -> bool) -> World {
     w.set_topic("tasks", "NpwQnMzcSq-3u5FbneG3IA".parse().unwrap(), 1);
     for segment in SEGMENTS {
         for stored in batches::decode::<GroupCoordinator>(segment, 0, 0..i64::MAX).0 {
-            let Stored::Record(record, ..) = stored else { continue };
+            let Stored::Record { record, .. } = stored else { continue };
             w.log.extend(is_kept(&record).then(|| GroupCoordinator::encode(&record).unwrap()));
         }
     }

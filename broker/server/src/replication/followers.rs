@@ -2,6 +2,8 @@
 //! requested of the leader for each in this session. No I/O; time is an argument. Mirrors the partition states of
 //! kafka.server.AbstractFetcherThread.
 
+mod partition;
+
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -10,8 +12,7 @@ use std::time::Duration;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogError, valid_batch_prefix};
-use broker_storage::partition::NO_ROOM_MAX_BYTES;
-use broker_storage::partition::follower::{EpochEnd, Follower, LeaderFeatures, Next};
+use broker_storage::partition::follower::{EpochEnd, LeaderFeatures, Next};
 use broker_storage::shard::Throttle;
 use hashbrown::HashMap;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
@@ -23,9 +24,10 @@ use tracing::{debug, error, info, warn};
 use super::apply::{Done, Work};
 use super::fetch_notes::FetchNotes;
 use super::fetch_session::{Changes, FetchSession};
-use super::fork_search::{Comparison, ForkSearch, SearchStep};
+use super::fork_search::{Comparison, SearchStep};
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
+use partition::{FollowedPartition, LeaderOffsets};
 
 /// After the first failure; each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -46,145 +48,6 @@ const MAX_EMPTY_ANSWERS: u32 = 30;
 pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     let grown = FIRST_PAUSE.saturating_mul(1 << failures.saturating_sub(1).min(16));
     grown.min(most)
-}
-
-/// The offsets of the leader's log in its last answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct LeaderOffsets {
-    high_watermark: i64,
-    log_start: i64,
-}
-
-impl LeaderOffsets {
-    const UNKNOWN: Self = Self { high_watermark: -1, log_start: -1 };
-}
-
-#[derive(Debug)]
-struct FollowedPartition {
-    leader_epoch: LeaderEpoch,
-    topic_id: Uuid,
-    /// `None` until the state of the log has been read.
-    follower: Option<Follower>,
-    /// until its records are known to be the leader's, after a jump of the leader epoch
-    search: Option<ForkSearch>,
-    /// what was last requested of the leader in this session; none: it does not know this partition
-    requested: Option<FetchPartition>,
-    leader_offsets: LeaderOffsets,
-    /// the log start in this leader's first answer
-    first_start: Option<i64>,
-    failures: u32,
-    paused: bool,
-    has_room: bool,
-    is_room_check_due: bool,
-    /// the leader has sent records that are not in the log
-    is_missing_records: bool,
-    /// its log has records of a later leader epoch, so it waits for another role
-    is_ahead: bool,
-}
-
-impl FollowedPartition {
-    fn new(topic_id: Uuid, leader_epoch: LeaderEpoch) -> Self {
-        Self {
-            leader_epoch,
-            topic_id,
-            follower: None,
-            search: None,
-            requested: None,
-            leader_offsets: LeaderOffsets::UNKNOWN,
-            first_start: None,
-            failures: 0,
-            paused: false,
-            has_room: true,
-            is_room_check_due: false,
-            is_missing_records: false,
-            is_ahead: false,
-        }
-    }
-
-    fn search_step(&self) -> SearchStep {
-        self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
-    }
-
-    /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
-    /// could add the follower to the ISR.
-    fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
-        leader.compares_on_fetch &= self.search.is_none();
-        let mut next = self.follower.as_ref()?.next_action(leader);
-        if let (Next::Fetch { offset, .. }, SearchStep::Compare(at)) =
-            (&mut next, self.search_step())
-        {
-            *offset = at;
-        }
-        Some(next)
-    }
-
-    /// Returns the offset below which users have asked to delete records, as far as an answer shows it.
-    fn requested_start(&mut self, notes: &FetchNotes, leaders_start: i64) -> i64 {
-        // Apache's broker does not say why its log's start has risen. It finds lost segments only when it starts.
-        let has_risen_while_leading =
-            leaders_start > *self.first_start.get_or_insert(leaders_start);
-        notes.requested_start.unwrap_or(if has_risen_while_leading { leaders_start } else { 0 })
-    }
-
-    /// Returns the number of committed records that this replica is missing, by the leader's last answer.
-    fn lag(&self) -> Option<i64> {
-        let end = self.follower.as_ref()?.log().end;
-        let high_watermark = self.leader_offsets.high_watermark;
-        (high_watermark >= 0).then_some(high_watermark - end)
-    }
-
-    /// Returns the size limit of the next fetch. One value signals a full disk, so a configured limit must avoid it.
-    fn fetch_limit(&self, configured: i32) -> i32 {
-        if !self.has_room {
-            NO_ROOM_MAX_BYTES
-        } else if configured == NO_ROOM_MAX_BYTES {
-            NO_ROOM_MAX_BYTES + 1
-        } else {
-            configured
-        }
-    }
-
-    /// Advances the fork search and the follower after a successful step.
-    fn record_step(&mut self, step: Step, done: &Done) {
-        self.has_room = done.has_room;
-        self.is_room_check_due = false;
-        self.is_missing_records &= !done.has_room;
-
-        match (step, &mut self.search) {
-            (Step::Compare(offset), Some(search)) => {
-                search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
-                self.failures = 0;
-            }
-            (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
-                *search = ForkSearch::begin(done.log, self.leader_epoch);
-            }
-            _ => {}
-        }
-        self.drop_finished_search();
-
-        match (step, &mut self.follower) {
-            (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
-            (Step::Append, Some(follower)) => {
-                follower.on_fetched(done.log);
-                self.failures = 0;
-            }
-            (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
-            (_, follower) => *follower = Some(Follower::new(self.leader_epoch, done.log)),
-        }
-    }
-
-    fn drop_finished_search(&mut self) {
-        self.search.take_if(|search| search.next_step() == SearchStep::Finish);
-    }
-
-    /// Whether the leader would answer the next fetch at once, with records that the full disk drops. The fetch that reports
-    /// the full disk to the leader must not wait.
-    fn must_wait_for_room(&self) -> bool {
-        let is_behind = self.is_missing_records || self.lag().is_some_and(|lag| lag > 0);
-        let requested = self.requested.as_ref();
-        let is_reported = requested.is_some_and(|one| one.partition_max_bytes == NO_ROOM_MAX_BYTES);
-        !self.has_room && is_behind && is_reported
-    }
 }
 
 /// Finished change of a log.

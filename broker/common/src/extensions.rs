@@ -1,25 +1,27 @@
-//! Questions of our tools that Kafka's protocol does not have. A request asks with an empty tagged field, and the response has
-//! lines of text under the same tag. Apache's broker skips the field.
+//! Reads and writes our own tagged fields that carry text between brokers and tools. [`proto::kafka::extensions`] assigns
+//! their tags.
 
+use proto::kafka::extensions::tags;
 use proto::kafka::types::{TaggedField, Tags};
 
-/// A question with its tag. Apache's tags count from 0, and `proto` uses 10,000 and 10,001.
+/// A tagged field with text. Unless stated otherwise, a request asks for it with an empty field of the same tag.
 #[derive(Debug, Clone, Copy)]
+#[repr(u32)]
 pub enum Extension {
     /// In ListPartitionReassignments: a line for each topic that is being deleted, with its name and the ids of its brokers.
     /// Blanks separate them.
-    Deletions = 10_002,
+    Deletions = tags::DELETIONS,
     /// In IncrementalAlterConfigs: a sentence for each key that is accepted, but has no effect on the running broker.
-    ConfigNotes = 10_003,
+    ConfigNotes = tags::CONFIG_NOTES,
     /// In DescribeLogDirs: a [`BrokerReport`](crate::recovery::BrokerReport) as JSON.
-    RecoveryReport = 10_030,
+    RecoveryReport = tags::RECOVERY_REPORT,
     /// In AlterReplicaLogDirs: the request has [`Order`](crate::recovery::Order)s as JSON, and the response has a receipt.
-    RecoveryOrders = 10_031,
+    RecoveryOrders = tags::RECOVERY_ORDERS,
     /// In a partition of a Fetch response to another replica: lines of `key=value` about deleted and missing records.
-    FetchNotes = 10_040,
+    FetchNotes = tags::FETCH_NOTES,
     /// In DescribeLogDirs: the request has a [`Question`](proto_status::findings::damage::Question) about damage, and each
     /// directory of the response has its status. Both are JSON.
-    Scrub = 10_041,
+    Scrub = tags::SCRUB,
 }
 
 impl Extension {

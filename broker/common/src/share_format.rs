@@ -7,10 +7,9 @@
 use std::fmt::Write;
 
 use proto::kafka::Uuid;
+use proto::kafka::extensions::SHARE_STATE_VERSION;
 
 use crate::ids::LeaderEpoch;
-
-const VERSION: &str = "share1";
 
 /// The highest delivery count that has a letter.
 pub const MAX_DELIVERY_COUNT: u8 = 25;
@@ -72,7 +71,7 @@ pub struct StoredShareState {
 impl StoredShareState {
     pub fn to_metadata(&self) -> String {
         let mut text = format!(
-            "{VERSION} {} {} {} {} ",
+            "{SHARE_STATE_VERSION} {} {} {} {} ",
             self.topic_id, self.state.start_offset, self.leader_epoch, self.state_epoch
         );
         for run in &self.state.runs {
@@ -88,7 +87,7 @@ impl StoredShareState {
     /// Returns `None` for metadata that a consumer has committed, or has copied to another offset.
     pub fn parse(offset: i64, metadata: &str) -> Option<Self> {
         let mut fields = metadata.splitn(6, ' ');
-        fields.next().filter(|version| *version == VERSION)?;
+        fields.next().filter(|version| *version == SHARE_STATE_VERSION)?;
         let topic_id = fields.next()?.parse().ok()?;
         let start_offset = fields.next()?.parse().ok()?;
         let leader_epoch = fields.next()?.parse().ok()?;

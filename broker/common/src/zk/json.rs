@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto::kafka::Uuid;
+use proto::kafka::extensions::znodes::{partition_state, registration};
 use serde_json::{Map, Value, json};
 
 use super::log_reports::LogReports;
@@ -123,18 +124,21 @@ impl BrokerInfo {
             json["rack"] = rack.as_str().into();
         }
         if !self.group_protocols.is_empty() {
-            json["group_protocols"] = self.group_protocols.iter().map(|p| p.name()).collect();
+            json[registration::GROUP_PROTOCOLS] =
+                self.group_protocols.iter().map(|p| p.name()).collect();
         }
         if self.reports_logs {
-            json["reports_logs"] = true.into();
+            json[registration::REPORTS_LOGS] = true.into();
         }
 
         if let Some(lease) = self.lease {
-            json["lease_ms"] = lease.ms.into();
+            json[registration::LEASE_MS] = lease.ms.into();
             match lease.mark {
                 LeaseMark::Held => {}
-                LeaseMark::Suspected => json["standing"] = "suspected".into(),
-                LeaseMark::Replaced => json["standing"] = "replaced".into(),
+                LeaseMark::Suspected => {
+                    json[registration::STANDING] = registration::SUSPECTED.into()
+                }
+                LeaseMark::Replaced => json[registration::STANDING] = registration::REPLACED.into(),
             }
         }
         to_bytes(&json)
@@ -157,14 +161,14 @@ impl BrokerInfo {
             Some(Value::Number(n)) => n.as_i64().unwrap_or(-1),
             _ => -1,
         };
-        let mark = match json.get("standing").and_then(Value::as_str) {
-            Some("suspected") => LeaseMark::Suspected,
-            Some("replaced") => LeaseMark::Replaced,
+        let mark = match json.get(registration::STANDING).and_then(Value::as_str) {
+            Some(registration::SUSPECTED) => LeaseMark::Suspected,
+            Some(registration::REPLACED) => LeaseMark::Replaced,
             _ => LeaseMark::Held,
         };
 
-        let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
-        let protocols = json.get("group_protocols").and_then(Value::as_array);
+        let lease_ms = json.get(registration::LEASE_MS).and_then(Value::as_u64);
+        let protocols = json.get(registration::GROUP_PROTOCOLS).and_then(Value::as_array);
         let protocols = protocols.into_iter().flatten().filter_map(Value::as_str);
         Ok(Self {
             end_points: end_points.ok_or_else(|| json_error(WHAT, data))?,
@@ -173,7 +177,7 @@ impl BrokerInfo {
             timestamp_ms: timestamp,
             lease: lease_ms.map(|ms| LeaseTerms { ms, mark }),
             group_protocols: protocols.filter_map(GroupProtocol::from_name).collect(),
-            reports_logs: json.get("reports_logs") == Some(&Value::Bool(true)),
+            reports_logs: json.get(registration::REPORTS_LOGS) == Some(&Value::Bool(true)),
         })
     }
 
@@ -328,11 +332,11 @@ impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
             json["leader_recovery_state"] = self.recovery.into();
         }
         if let Some(before) = &self.before {
-            json["isr_before"] =
+            json[partition_state::ISR_BEFORE] =
                 json!({ "leader_epoch": before.leader_epoch.get(), "isr": numbers(&before.isr) });
         }
         if !self.reports.is_empty() {
-            json["log_reports"] = self.reports.to_json();
+            json[partition_state::LOG_REPORTS] = self.reports.to_json();
         }
         to_bytes(&json)
     }
@@ -362,7 +366,7 @@ impl LeaderAndIsr {
         let json = parse(WHAT, data)?;
         let number = |key: &str| json.get(key).and_then(int);
         let before = || {
-            let before = json.get("isr_before")?;
+            let before = json.get(partition_state::ISR_BEFORE)?;
             Some(IsrBefore {
                 leader_epoch: LeaderEpoch(before.get("leader_epoch").and_then(int)?),
                 isr: before.get("isr").and_then(ints)?,
@@ -377,7 +381,10 @@ impl LeaderAndIsr {
                 controller_epoch: ControllerEpoch(number("controller_epoch")?),
                 recovery: i8::try_from(number("leader_recovery_state").unwrap_or(0)).ok()?,
                 before: before(),
-                reports: json.get("log_reports").map(LogReports::from_json).unwrap_or_default(),
+                reports: json
+                    .get(partition_state::LOG_REPORTS)
+                    .map(LogReports::from_json)
+                    .unwrap_or_default(),
             })
         };
         read().ok_or_else(|| json_error(WHAT, data))

@@ -1,13 +1,13 @@
 //! Where Kafka keeps what in ZooKeeper. Mirrors the `path` methods of kafka.zk.ZkData.
 
+use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
+pub use proto::kafka::extensions::znodes::{GROUP_CONFIGS, RUN_RECORDS};
+
 pub const BROKER_IDS: &str = "/brokers/ids";
-/// Not one of Apache's paths.
-pub const RUN_RECORDS: &str = "/brokers/log_dirs";
 pub const BROKER_SEQUENCE: &str = "/brokers/seqid";
 pub const TOPICS: &str = "/brokers/topics";
 pub const CLUSTER_ID: &str = "/cluster/id";
 pub const CONFIG_CHANGES: &str = "/config/changes";
-pub const GROUP_CONFIGS: &str = "/config/groups";
 pub const CONTROLLER: &str = "/controller";
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
 pub const DELETE_TOPICS: &str = "/admin/delete_topics";
@@ -82,7 +82,7 @@ pub fn group_entity(group: &str) -> String {
         "." | ".." => group.replace('.', "%2E"),
         _ => crate::names::encode(group),
     };
-    format!("groups/{name}")
+    format!("{GROUP_ENTITY_TYPE}/{name}")
 }
 
 /// The topic in `/brokers/topics/NAME`, and in nothing below it.

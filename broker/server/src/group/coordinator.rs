@@ -9,8 +9,8 @@ use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
 use proto::kafka::error::ErrorCode;
+use proto::kafka::extensions::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL};
 use proto::kafka::internal::StoredError;
-use proto::kafka::internal::member_state::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL};
 use proto::records::EndTxnMarker;
 
 use super::classic;

@@ -7,7 +7,7 @@ use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::kafka::Str;
 use proto::kafka::encode::EncodeError;
-use proto::kafka::internal::member_state::CHANGES_TOPIC;
+use proto::kafka::extensions::CHANGES_TOPIC;
 use proto::kafka::internal::offsets::{
     GroupMetadataKey, GroupMetadataValue, MemberMetadata, OffsetCommitKey, OffsetCommitValue,
     OffsetsKey,

@@ -2,6 +2,7 @@
 //! kafka.server.KafkaApis.handleApiVersionsRequest and KIP-511.
 
 use broker_storage::metrics::{Account, Software};
+use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 
@@ -9,7 +10,7 @@ use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
 use crate::service::clients::cut_name;
-use crate::service::shared_lease::{WATCHER_CLIENT_ID, WatcherGuard};
+use crate::service::shared_lease::WatcherGuard;
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
 pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {

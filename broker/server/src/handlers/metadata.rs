@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use broker_common::ids::BrokerId;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::metadata::{ClusterImage, PartitionImage, TopicImage};
+use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
@@ -22,7 +23,6 @@ use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled, unique_by};
 use crate::service::Broker;
-use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Topics that one request makes. A client that asks for more gets the next ones when it asks again: the controller has
 /// others to work for.

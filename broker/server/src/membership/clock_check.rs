@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::kafka::extensions::znodes::CLOCK_PROBE_PREFIX;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto_runtime::process::clock::now_ms;
 
@@ -29,7 +30,7 @@ pub(crate) async fn start(broker: &Arc<Broker>, client: &ZkClient) {
 /// ZooKeeper shows its time only in what it writes. Without an answer the other guards remain: a new cluster has no
 /// `/brokers` yet.
 async fn compare(broker: &Broker, client: &ZkClient) {
-    let prefix = format!("/brokers/clock-{}-", broker.id);
+    let prefix = format!("{CLOCK_PROBE_PREFIX}{}-", broker.id);
     // read first, so that a slow answer does not look like a clock that is behind
     let wall_ms = now_ms();
 

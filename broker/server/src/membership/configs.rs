@@ -10,6 +10,7 @@ use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
+use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
@@ -322,7 +323,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
             }
             broker.adopt_topic_settings(topic, stored);
         }
-        Some(("groups", name)) => groups::reload_group(client, broker, name).await?,
+        Some((GROUP_ENTITY_TYPE, name)) => groups::reload_group(client, broker, name).await?,
         Some(("brokers", _)) => {
             info!("Processing override for entityPath: {entity}");
             reload_broker(client, broker).await?;

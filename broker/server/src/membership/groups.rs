@@ -5,6 +5,7 @@ use broker_common::quota::text::decode;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::quotas::{self, Names};
 use broker_common::zk::{access, paths};
+use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_status::findings::group_protocols;
 use tracing::{error, info, warn};
@@ -14,10 +15,11 @@ use crate::service::Broker;
 
 /// Reads the settings of all groups.
 pub(crate) async fn load_settings(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let entities = quotas::list_entity_paths(client, "groups", &Names::All).await?;
+    let entities = quotas::list_entity_paths(client, GROUP_ENTITY_TYPE, &Names::All).await?;
     let all = quotas::read(client, entities).await?.into_iter();
     let named = all.filter_map(|(entity, overrides)| {
-        Some((decode(entity.strip_prefix("groups/")?), overrides))
+        let name = entity.strip_prefix(GROUP_ENTITY_TYPE)?.strip_prefix('/')?;
+        Some((decode(name), overrides))
     });
     broker.set_all_group_overrides(named.collect());
     Ok(())

@@ -12,6 +12,7 @@ use std::time::Duration;
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
 use broker_storage::metadata::OFFSETS_TOPIC;
+use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto_client::kafka_client::{CallError, Connection, Options};
 use proto_client::zk_client::ZkClient;
@@ -24,7 +25,6 @@ use super::session::Inbox;
 use crate::lease::{self, Lease, Renewal};
 use crate::replication::fetcher::Peers;
 use crate::service::Broker;
-use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Wait after a renewal has failed.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);

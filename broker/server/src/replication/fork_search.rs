@@ -8,10 +8,8 @@ use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
 use broker_storage::partition::follower::OwnLog;
+use proto::kafka::extensions::MIN_EPOCH_JUMP;
 use proto::records::BatchHeader;
-
-/// The repair of an older ZooKeeper raises a leader epoch by at least this much above every log's.
-const MIN_EPOCH_JUMP: i32 = 500;
 
 /// The next step of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

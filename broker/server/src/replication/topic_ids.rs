@@ -5,10 +5,10 @@
 //! broker can tell that another id in its folder does not prove another topic, whichever controller has written the znode since.
 
 use proto::kafka::Uuid;
+use proto::kafka::extensions::LATE_TOPIC_ID_VERSION;
 
 /// The byte whose upper half is the version of a UUID.
 const VERSION_BYTE: usize = 6;
-const LATE_VERSION: u8 = 8;
 
 /// A random id that tools can take as an argument: no reserved one, none that begins with a dash.
 pub(crate) fn new_topic_id() -> Uuid {
@@ -23,10 +23,10 @@ pub(crate) fn new_topic_id() -> Uuid {
 /// A random id for a topic that has logs already.
 pub(crate) fn new_late_topic_id() -> Uuid {
     let mut id = new_topic_id();
-    id.0[VERSION_BYTE] = (LATE_VERSION << 4) | (id.0[VERSION_BYTE] & 0x0f);
+    id.0[VERSION_BYTE] = (LATE_TOPIC_ID_VERSION << 4) | (id.0[VERSION_BYTE] & 0x0f);
     id
 }
 
 pub(crate) fn is_late_topic_id(id: Uuid) -> bool {
-    id.0[VERSION_BYTE] >> 4 == LATE_VERSION
+    id.0[VERSION_BYTE] >> 4 == LATE_TOPIC_ID_VERSION
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use broker_common::clock::Clock;
 use broker_common::config::{EndPoint, KafkaConfig};
 use proto::kafka::Str;
+use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto_client::kafka_client::{Connection, Options};
 use proto_client::zk_client::ZkClient;
@@ -15,7 +16,6 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::shared_lease::WATCHER_CLIENT_ID;
 use crate::controller::{LiveBroker, Timeouts};
 use crate::lease::{self, FailureDetector};
 

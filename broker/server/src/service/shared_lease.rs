@@ -11,12 +11,6 @@ use tokio::sync::watch;
 use super::Broker;
 use crate::lease::Lease;
 
-/// The client id of a watcher's connection.
-pub(crate) const WATCHER_CLIENT_ID: &str = "broker-watch";
-
-/// The client id of requests for a vouch, before the id of the broker that asks.
-pub(crate) const VOUCH_CLIENT_PREFIX: &str = "broker-vouch-";
-
 #[derive(Debug)]
 pub(crate) struct SharedLease {
     lease: Mutex<Lease>,

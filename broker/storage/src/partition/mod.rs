@@ -7,10 +7,6 @@ pub mod leader;
 
 use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 
-/// `partition_max_bytes` in the fetch of a follower that has no room for records. Java's leader takes it for a small limit.
-/// It is neither 0 nor 1, which operators may set.
-pub const NO_ROOM_MAX_BYTES: i32 = 7;
-
 /// Offer of a replica to leave the ISR or its leadership. It holds for the leader epoch that it names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Withdrawal {

@@ -9,6 +9,7 @@ use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::kafka::ErrorCode;
+use proto::kafka::extensions::NO_ROOM_MAX_BYTES;
 use proto::records::{Origin, RecordsError, Validated};
 use tokio::sync::oneshot;
 
@@ -18,7 +19,6 @@ use crate::log::{
     AppendInfo, Disk, FlushTicket, Isolation, LoadOptions, Log, LogError, LogSummary, Offsets,
     ProducerTxnStatus, ReadPlan, TimestampAndOffset,
 };
-use crate::partition::NO_ROOM_MAX_BYTES;
 use crate::partition::leader::Position;
 use crate::threads::ThreadSlot;
 

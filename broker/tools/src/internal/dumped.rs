@@ -2,12 +2,11 @@
 //! `OffsetsMessageParser` of `DumpLogSegments`, `TransactionLog.formatRecordKeyAndValue`).
 
 use bytes::Bytes;
+use proto::kafka::extensions::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL};
 use proto::kafka::internal::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE, TopicPartition,
 };
-use proto::kafka::internal::member_state::{
-    CONSUMER_PROTOCOL_PREFIX, MemberState, SHARE_PROTOCOL, TopicPartitions,
-};
+use proto::kafka::internal::member_state::{MemberState, TopicPartitions};
 use proto::kafka::internal::offsets::{GroupMetadataValue, OffsetCommitValue, OffsetsKey};
 use proto::kafka::internal::transactions::{TransactionLogKey, TransactionLogValue};
 use proto::kafka::internal::{StoredError, from_versioned};

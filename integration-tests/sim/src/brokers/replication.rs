@@ -13,12 +13,12 @@ use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};
 use broker_storage::log::{Isolation, LogError, ReadPlan, simulated_sectors};
-use broker_storage::partition::NO_ROOM_MAX_BYTES;
 use broker_storage::partition::follower::LeaderFeatures;
 use broker_storage::partition::isr::{ConfirmedIsr, IsrChangeResult};
 use broker_storage::shard::{FollowerFetch, IsrEvent, ReadItem, RequestedIsrChange};
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
+use proto::kafka::extensions::NO_ROOM_MAX_BYTES;
 use proto::kafka::messages::fetch::{
     EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };

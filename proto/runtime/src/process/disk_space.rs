@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
+use proto::kafka::extensions::tags;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::types::TaggedField;
 
@@ -20,8 +21,6 @@ const MIN_FREE_PART: u64 = 50;
 const MIN_FREE_INODES: u64 = 16;
 /// Time for which a full disk must have room before it no longer counts as full.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
-/// Tag of the [`Shortage`] in an answer to DescribeLogDirs. Apache's tags count from 0, and its clients skip unknown ones.
-const SHORTAGE_TAG: u32 = 10_000;
 
 /// Size and free space of a file system, for this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,13 +85,14 @@ impl Shortage {
 
     /// Adds this shortage to a broker's description of its log directory.
     pub fn add_to(self, dir: &mut DescribeLogDirsResult) {
-        dir.unknown_tags.insert(TaggedField { tag: SHORTAGE_TAG, data: self.to_string().into() });
+        dir.unknown_tags
+            .insert(TaggedField { tag: tags::DISK_SHORTAGE, data: self.to_string().into() });
     }
 
     /// Returns the shortage that a broker reports for its log directory.
     pub fn reported_in(dir: &DescribeLogDirsResult) -> Option<Self> {
         let mut fields = dir.unknown_tags.as_slice().iter();
-        let field = fields.find(|field| field.tag == SHORTAGE_TAG)?;
+        let field = fields.find(|field| field.tag == tags::DISK_SHORTAGE)?;
         Some(Self::parse(&String::from_utf8_lossy(&field.data)).unwrap_or(Self::Unknown))
     }
 

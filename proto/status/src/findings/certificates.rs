@@ -1,13 +1,11 @@
 //! Certificates that end soon, as a running server knows them: its own, and those of its clients.
 
+use proto::kafka::extensions::tags;
 use proto::kafka::types::{TaggedField, Tags};
 use proto_runtime::format::text::{format_count, format_first_names};
 
 use super::rules::certificate_level;
 use super::{Finding, Rule};
-
-/// Tag of the clients in an answer to DescribeLogDirs. Apache's tags count from 0, and its clients skip unknown ones.
-const CLIENTS_TAG: u32 = 10_002;
 
 /// The whole days that a client's certificate has left, and its subject.
 pub type ClientDays = (i64, String);
@@ -44,12 +42,12 @@ pub fn clients_to_tags(clients: Vec<ClientDays>) -> Tags {
     let (ending, mut tags) = (keep_ending(clients), Tags::default());
     if !ending.is_empty() {
         let data = serde_json::to_vec(&ending).unwrap_or_default().into();
-        tags.insert(TaggedField { tag: CLIENTS_TAG, data });
+        tags.insert(TaggedField { tag: tags::EXPIRING_CLIENTS, data });
     }
     tags
 }
 
 pub fn clients_from_tags(tags: &Tags) -> Vec<ClientDays> {
-    let field = tags.as_slice().iter().find(|field| field.tag == CLIENTS_TAG);
+    let field = tags.as_slice().iter().find(|field| field.tag == tags::EXPIRING_CLIENTS);
     field.and_then(|field| serde_json::from_slice(&field.data).ok()).unwrap_or_default()
 }

@@ -1,12 +1,10 @@
 //! The reach of a log directory's records, and the time until its disk is full. A broker adds them to DescribeLogDirs as JSON in
 //! a tagged field, if the request has that tag too. Apache's broker skips the field.
 
+use proto::kafka::extensions::tags;
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use proto::kafka::types::{TaggedField, Tags};
 use serde::{Deserialize, Serialize};
-
-/// Apache's tags count from 0.
-const TAG: u32 = 10_020;
 
 /// Compacted topics do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,21 +26,22 @@ impl Outlook {
     /// Returns the tags that ask a broker for its outlooks.
     pub fn question() -> Tags {
         let mut tags = Tags::default();
-        tags.insert(TaggedField { tag: TAG, data: Vec::new().into() });
+        tags.insert(TaggedField { tag: tags::DISK_FORECAST, data: Vec::new().into() });
         tags
     }
 
     pub fn is_asked_in(request: &DescribeLogDirsRequest) -> bool {
-        request.unknown_tags.as_slice().iter().any(|field| field.tag == TAG)
+        request.unknown_tags.as_slice().iter().any(|field| field.tag == tags::DISK_FORECAST)
     }
 
     pub fn add_to(&self, dir: &mut DescribeLogDirsResult) {
         let data = serde_json::to_vec(self).unwrap_or_default().into();
-        dir.unknown_tags.insert(TaggedField { tag: TAG, data });
+        dir.unknown_tags.insert(TaggedField { tag: tags::DISK_FORECAST, data });
     }
 
     pub fn reported_in(dir: &DescribeLogDirsResult) -> Option<Self> {
-        let field = dir.unknown_tags.as_slice().iter().find(|field| field.tag == TAG)?;
+        let field =
+            dir.unknown_tags.as_slice().iter().find(|field| field.tag == tags::DISK_FORECAST)?;
         serde_json::from_slice(&field.data).ok()
     }
 }

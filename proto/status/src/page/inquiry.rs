@@ -1,6 +1,7 @@
 //! The questions of one broker's page to another broker, and the replies. Both are JSON in a tagged field of DescribeLogDirs,
 //! so they use the listener, the TLS and the login of the brokers. Apache's broker skips the field.
 
+use proto::kafka::extensions::tags;
 use proto::kafka::types::{TaggedField, Tags};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -9,8 +10,6 @@ use super::clients::Report;
 use super::curves::Curve;
 use crate::history::Answer;
 
-/// Apache's tags count from 0.
-const TAG: u32 = 10_001;
 /// A larger field is ignored. The name of a group has up to 32 KiB, and JSON may escape each byte.
 const MAX_INQUIRY_BYTES: usize = 256 << 10;
 pub(super) const MAX_REPLY_BYTES: usize = 4 << 20;
@@ -61,12 +60,12 @@ impl Reply {
 fn encode(value: &impl Serialize) -> Tags {
     let data = serde_json::to_vec(value).unwrap_or_default().into();
     let mut tags = Tags::default();
-    tags.insert(TaggedField { tag: TAG, data });
+    tags.insert(TaggedField { tag: tags::INQUIRY, data });
     tags
 }
 
 fn decode<T: DeserializeOwned>(tags: &Tags, max_bytes: usize) -> Option<T> {
     let mut fields = tags.as_slice().iter();
-    let field = fields.find(|field| field.tag == TAG && field.data.len() <= max_bytes)?;
+    let field = fields.find(|field| field.tag == tags::INQUIRY && field.data.len() <= max_bytes)?;
     serde_json::from_slice(&field.data).ok()
 }

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | [`messages`] | the schema: one module an API, a request and a response in each |
 //! | [`internal`] | records that brokers and clients keep in logs and in groups |
+//! | [`extensions`] | our own tags, values and znodes |
 //! | [`api_key`] | the table of APIs; dispatch by key and version |
 //! | [`error`] | error codes, alone and with a message |
 //! | [`header`], [`frame`] | headers; whole frames in and out |
@@ -16,6 +17,7 @@ pub mod api_key;
 pub mod decode;
 pub mod encode;
 pub mod error;
+pub mod extensions;
 pub mod frame;
 pub mod header;
 pub mod internal;

@@ -8,8 +8,8 @@ use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
+use proto::kafka::extensions::SHARE_PROTOCOL_TYPE;
 use proto::kafka::internal::consumer_protocol::PROTOCOL_TYPE;
-use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
 use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};

@@ -11,13 +11,11 @@ use broker_common::config::group::Assignor;
 use broker_storage::metadata::ClusterImage;
 use bytes::Bytes;
 use proto::kafka::Str;
+use proto::kafka::extensions::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL, SHARE_PROTOCOL_TYPE};
 use proto::kafka::internal::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition,
 };
-use proto::kafka::internal::member_state::{
-    CONSUMER_PROTOCOL_PREFIX, ClassicState, MemberState, SHARE_PROTOCOL, SHARE_PROTOCOL_TYPE,
-    TopicPartitions,
-};
+use proto::kafka::internal::member_state::{ClassicState, MemberState, TopicPartitions};
 use proto::kafka::internal::{from_versioned, to_versioned};
 
 use super::member::{Classic, Held, Member};

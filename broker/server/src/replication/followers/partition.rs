@@ -1,9 +1,9 @@
 //! The state of one partition that a fetcher follows. Pure.
 
 use broker_common::ids::LeaderEpoch;
-use broker_storage::partition::NO_ROOM_MAX_BYTES;
 use broker_storage::partition::follower::{Follower, LeaderFeatures, Next};
 use proto::kafka::Uuid;
+use proto::kafka::extensions::NO_ROOM_MAX_BYTES;
 use proto::kafka::messages::fetch::FetchPartition;
 
 use super::Step;

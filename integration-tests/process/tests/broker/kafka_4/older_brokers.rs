@@ -6,7 +6,7 @@ use harness::peers::{Java, JavaBroker, broker_count};
 use harness::proc::{run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
-use proto::kafka::internal::member_state::CHANGES_TOPIC;
+use proto::kafka::extensions::CHANGES_TOPIC;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
 use proto::kafka::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;

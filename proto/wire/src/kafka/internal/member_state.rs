@@ -9,16 +9,6 @@
 use crate::kafka::macros::messages;
 use crate::kafka::types::{Str, Uuid};
 
-/// Start of the `protocol` in the record of a consumer group. The name of the assignor follows.
-pub const CONSUMER_PROTOCOL_PREFIX: &str = "kip848-";
-/// The `protocol_type` in the record of a share group.
-pub const SHARE_PROTOCOL_TYPE: &str = "share";
-/// The `protocol` in the record of a share group.
-pub const SHARE_PROTOCOL: &str = "kip932-simple";
-
-/// The topic in the key of a tombstone that has [`GroupChanges`] after that key. No topic can have this name.
-pub const CHANGES_TOPIC: &str = "(changes)";
-
 messages! {
     /// Read with [`super::from_versioned`].
     struct MemberState (1..=1, flexible 1..) {

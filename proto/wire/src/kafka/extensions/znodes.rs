@@ -1,0 +1,32 @@
+//! Our own znodes, and our own fields in the JSON of Apache's znodes.
+
+/// Parent of a znode for each broker, with the number of its last run and its log directories.
+pub const RUN_RECORDS: &str = "/brokers/log_dirs";
+/// Start of the path of a short-lived znode whose creation time shows ZooKeeper's clock.
+pub const CLOCK_PROBE_PREFIX: &str = "/brokers/clock-";
+/// Parent of the settings of groups.
+pub const GROUP_CONFIGS: &str = "/config/groups";
+/// The entity type of groups, below `/config` and in the notifications of `/config/changes`.
+pub const GROUP_ENTITY_TYPE: &str = "groups";
+
+/// Fields of `/brokers/ids/ID`.
+pub mod registration {
+    /// The length of the broker's lease.
+    pub const LEASE_MS: &str = "lease_ms";
+    /// The mark that other brokers put on the lease: [`SUSPECTED`] or [`REPLACED`].
+    pub const STANDING: &str = "standing";
+    pub const SUSPECTED: &str = "suspected";
+    pub const REPLACED: &str = "replaced";
+    /// The protocols of Kafka 4's groups that the broker serves.
+    pub const GROUP_PROTOCOLS: &str = "group_protocols";
+    /// Whether the broker writes [`LOG_REPORTS`](super::partition_state::LOG_REPORTS).
+    pub const REPORTS_LOGS: &str = "reports_logs";
+}
+
+/// Fields of `/brokers/topics/TOPIC/partitions/N/state`.
+pub mod partition_state {
+    /// The ISR before the controller left one broker alone in it.
+    pub const ISR_BEFORE: &str = "isr_before";
+    /// The replicas' reports on their logs, while the partition has no leader.
+    pub const LOG_REPORTS: &str = "log_reports";
+}

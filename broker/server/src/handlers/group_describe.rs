@@ -64,9 +64,10 @@ macro_rules! handler {
                     assignment_epoch: group.target_epoch,
                     assignor_name: Str::from_static(group.assignor),
                     members: group.members.iter().map(|one| $member(one, &metadata)).collect(),
-                    authorized_operations: match request.include_authorized_operations {
-                        true => call.authorized_operations(ResourceType::Group, group_id),
-                        false => NOT_ASKED,
+                    authorized_operations: if request.include_authorized_operations {
+                        call.authorized_operations(ResourceType::Group, group_id)
+                    } else {
+                        NOT_ASKED
                     },
                     ..Default::default()
                 },

@@ -110,7 +110,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
         let known = topics.into_iter().filter_map(|topic| Some((topic, image.topic(topic)?)));
         let mut topics: Vec<_> = known.collect();
-        let count = topics.iter().map(|(_, known)| known.partitions.len()).sum();
+        let count: usize = topics.iter().map(|(_, known)| known.partitions.len()).sum();
         let fits = count <= room;
         if fits {
             room -= count;

@@ -57,8 +57,8 @@ pub(super) enum Work {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Done {
     pub(super) log: OwnLog,
-    /// after a cut: what is left is the leader's too
     /// After a truncation: the remaining records are known to match the leader's.
+    pub(super) compared: bool,
     /// after a comparison: its result, if the log has a batch to compare
     pub(super) comparison: Option<Comparison>,
     pub(super) has_room: bool,

@@ -217,7 +217,7 @@ impl ReplicaManager {
         }
 
         let is_served_without_id = hosted.is_some() && stored.topic_id.is_none();
-        match find_mismatch(&stored, topic_id, state, self.id()) {
+        match find_mismatch(stored, topic_id, state, self.id()) {
             Some(why) if !is_served_without_id => FolderVerdict::OtherTopic { why },
             _ if is_id_lost => FolderVerdict::NeedsNewId,
             _ => FolderVerdict::Matches,

@@ -368,7 +368,7 @@ impl Window {
                     _ => acquired.push(Acquired { offsets: first..at, delivery_count }),
                 }
 
-                left -= (at - first);
+                left -= at - first;
                 is_begun = true;
             }
         }

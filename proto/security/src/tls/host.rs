@@ -112,7 +112,7 @@ impl HostRule {
         let is_of_script = self.knows_script && hosts.is_machine_of_script;
         // The name that was dialled must be in the certificate. Any name of the address would also do for an impostor.
         let uses_members = self.allows_lookups && (is_of_script || dialled.is_none());
-        let members = if uses_members { &remote.members[..] } else { &[] };
+        let members = if uses_members { remote.members } else { &[] };
         for member in members {
             let hosts = hosts.clone();
             let member = member.clone();

@@ -8,8 +8,8 @@ use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::mutants::{self, Mutant};
 use proto::kafka::ErrorCode;
+use proto::kafka::extensions::SHARE_PROTOCOL_TYPE;
 use proto::kafka::internal::consumer_protocol::PROTOCOL_TYPE;
-use proto::kafka::internal::member_state::SHARE_PROTOCOL_TYPE;
 use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
@@ -320,8 +320,10 @@ impl ModernGroup {
         request: &CommitRequest,
         metadata: &ClusterImage,
     ) -> HashSet<TopicPartition> {
-        let member = self.members.get(request.member.member_id.as_str());
-        let Some(member) = member.filter(|_| metadata.generation > 0) else {
+        if metadata.generation == 0 {
+            return HashSet::new();
+        }
+        let Some(member) = self.members.get(request.member.member_id.as_str()) else {
             return HashSet::new();
         };
 

@@ -8,12 +8,13 @@ if [ $# -lt 1 ]; then
 fi
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
 
+program=$(kafka_binary broker) || exit 1
 read_extra_args
 if [ "$1" = -daemon ]; then
   daemon_mode=yes
   shift
-  if [ $# = 1 ] && ask_unit start "$1"; then exit 0; fi
+  # On a machine of deploy.sh a unit runs the broker.
+  if [ $# = 1 ] && "$program" --control start-unit "$kafka_home" "$1"; then exit 0; fi
 fi
-program=$(kafka_binary broker) || exit 1
 [ "$1" != --check ] || exec "$program" "$@"
 run_server "${output_name:-kafkaServer}" "$program" --as-java "$kafka_class" "$@"

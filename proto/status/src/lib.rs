@@ -1,6 +1,7 @@
 //! The state of a service as operators see it: the HTTP server, the status page, the history of events, the doctor and why.
 
 pub mod check;
+pub mod control;
 pub mod doctor;
 pub mod exporter;
 pub mod findings;

@@ -26,6 +26,7 @@ pub mod backup;
 pub mod cleanup;
 pub mod cli;
 pub mod container;
+pub mod control;
 pub mod doctor;
 mod options;
 pub mod scrub;

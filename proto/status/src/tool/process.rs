@@ -34,6 +34,47 @@ pub(crate) struct CommandLine {
 impl CommandLine {
     /// Returns `None` for a tool, for `--check`, and for a server without a file. `name` is the name of the program.
     fn parse(name: &str, words: &[&str]) -> Option<Self> {
+        let ServerArguments { kind, file, overrides } = ServerArguments::parse(name, words)?;
+        let properties = words.iter().filter(|word| word.starts_with("-D"));
+        let properties = properties.map(|word| (*word).to_owned()).collect();
+        Some(Self { kind, file: file?, overrides, properties })
+    }
+}
+
+/// The name and the command line of a process that may be a server.
+#[derive(Debug)]
+pub(crate) struct Invocation {
+    pub(crate) name: String,
+    line: String,
+}
+
+impl Invocation {
+    pub(crate) fn read(pid: u32) -> Option<Self> {
+        let name = read_file(pid, "comm").trim().to_owned();
+        // The command line of another process may be unreadable for as long as its disk hangs.
+        if !["broker", "zk-server", "java"].contains(&name.as_str()) {
+            return None;
+        }
+        Some(Self { name, line: read_file(pid, "cmdline") })
+    }
+
+    pub(crate) fn words(&self) -> Vec<&str> {
+        self.line.split('\0').filter(|word| !word.is_empty()).collect()
+    }
+}
+
+/// The arguments of a server's main class.
+#[derive(Debug)]
+pub(crate) struct ServerArguments {
+    pub(crate) kind: Kind,
+    pub(crate) file: Option<PathBuf>,
+    /// `key=value` of each `--override`
+    pub(crate) overrides: Vec<String>,
+}
+
+impl ServerArguments {
+    /// Returns `None` for a tool, and for `--check`. `name` is the name of the program.
+    pub(crate) fn parse(name: &str, words: &[&str]) -> Option<Self> {
         let kind_of_class = |word: &str| match word.rsplit_once('.')?.1 {
             "Kafka" | "SupportedKafka" => Some(Kind::Broker),
             "QuorumPeerMain" | "ZooKeeperServerMain" => Some(Kind::ZooKeeper),
@@ -69,20 +110,22 @@ impl CommandLine {
                 overrides.extend(value.or_else(|| rest.next()).map(str::to_owned));
             }
         }
+
         // `zk-server PORT DATADIR` has no file.
-        let file = files.first().filter(|_| kind == Kind::Broker || files.len() == 1)?;
-        let properties = words.iter().filter(|word| word.starts_with("-D"));
-        Some(Self {
-            kind,
-            file: file.into(),
-            overrides,
-            properties: properties.map(|word| (*word).to_owned()).collect(),
-        })
+        if kind == Kind::ZooKeeper && files.len() > 1 {
+            files.clear();
+        }
+        Some(Self { kind, file: files.first().map(PathBuf::from), overrides })
     }
 }
 
+pub(crate) fn all_pids() -> impl Iterator<Item = u32> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+}
+
 /// Returns the device and the inode of a file.
-fn identity(path: &Path) -> std::io::Result<(u64, u64)> {
+pub(crate) fn identity(path: &Path) -> std::io::Result<(u64, u64)> {
     path.metadata().map(|file| (file.dev(), file.ino()))
 }
 
@@ -95,9 +138,7 @@ pub(crate) fn user_of(pid: u32) -> Option<u32> {
 impl ServerProcess {
     /// Returns the servers whose files this process sees, which excludes those in other containers.
     pub(crate) fn all() -> Vec<Self> {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.filter_map(Self::read).collect()
+        all_pids().filter_map(Self::read).collect()
     }
 
     /// Returns the server that was started with this file.
@@ -109,14 +150,9 @@ impl ServerProcess {
     }
 
     fn read(pid: u32) -> Option<Self> {
-        let name = read_file(pid, "comm").trim().to_owned();
-        // The command line of another process may be unreadable for as long as its disk hangs.
-        if !["broker", "zk-server", "java"].contains(&name.as_str()) {
-            return None;
-        }
-        let text = read_file(pid, "cmdline");
-        let words: Vec<&str> = text.split('\0').filter(|word| !word.is_empty()).collect();
-        let mut line = CommandLine::parse(&name, &words)?;
+        let invocation = Invocation::read(pid)?;
+        let words = invocation.words();
+        let mut line = CommandLine::parse(&invocation.name, &words)?;
         let link = |name: &str| fs::read_link(format!("/proc/{pid}/{name}")).ok();
         let folder = link("cwd");
         line.file =
@@ -128,7 +164,7 @@ impl ServerProcess {
         }
         Some(Self {
             pid,
-            name,
+            name: invocation.name.clone(),
             user: user_of(pid)?,
             program: link("exe")
                 .or_else(|| Path::new(words[0]).canonicalize().ok())
@@ -146,7 +182,7 @@ impl ServerProcess {
     }
 }
 
-fn read_file(pid: u32, name: &str) -> String {
+pub(crate) fn read_file(pid: u32, name: &str) -> String {
     let bytes = fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }
@@ -181,6 +217,7 @@ mod tests {
         for (name, line) in [
             ("broker", "broker --check f"),
             ("zk-server", "zk-server --check f"),
+            ("broker", "broker --control stop-servers /opt/kafka f"),
             ("zk-server", "zk-cleanup f"),
             ("zk-server", "zk-server 2181 /data"),
             ("java", "java kafka.admin.TopicCommand f"),

@@ -1,7 +1,7 @@
 //! The ZooKeeper server: `zk-server [-Dname=value ...] zoo.cfg`, or `zk-server PORT DATADIR [TICKTIME]
 //! [MAXCLIENTCNXNS]` (Java: `QuorumPeerMain`, `ZooKeeperServerMain`). `zk-server --check zoo.cfg` prints what a start
 //! would make of the file. Also what the scripts need: `--value KEY FILE` of a configuration, `--four-letter-word HOST
-//! PORT WORD` of a client, `--secure-four-letter-word FILE WORD`, `--version`.
+//! PORT WORD` of a client, `--secure-four-letter-word FILE WORD`, `--control ACTION`, `--version`.
 #![allow(
     clippy::disallowed_methods,
     clippy::print_stdout,
@@ -29,11 +29,9 @@ use zk_server::net::environment;
 use zk_server::net::secure;
 use zk_server::threads::deferred_flush;
 use zk_server::threads::start::{self, Origin, StartError};
+use zk_server::tools::control::{self, MAIN_CLASS};
 
 use arguments::{Action, USAGE};
-
-/// Main class that `jps` shows.
-const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
 /// Exit codes of Java's `ExitCode`.
 const UNEXPECTED: u8 = 1;
@@ -75,7 +73,8 @@ fn server_main() -> ExitCode {
     let mut flags = JvmFlags::default();
     add_variables(&mut flags, &java_options::BEFORE_COMMAND_LINE);
     let mut arguments = Vec::new();
-    for argument in proto_runtime::process::console::arguments() {
+    let given = proto_runtime::process::console::arguments();
+    for argument in given.clone() {
         if argument.starts_with("-D") || argument.starts_with("-X") {
             flags.add_one("the command line", &argument);
         } else {
@@ -96,6 +95,11 @@ fn server_main() -> ExitCode {
     if let Some((value, _)) = flags.get(proto_runtime::net::listen::IPV4_PROPERTY) {
         proto_runtime::net::listen::apply_ipv4_property(value);
     }
+
+    if given.first().is_some_and(|first| first == proto_status::control::OPTION) {
+        return control::run(&given[1..], flags);
+    }
+
     let Some((action, values)) = arguments::parse(&arguments) else {
         let option = arguments.first().map_or("", String::as_str);
         print_error(&format_args!("unknown option {option}\n{USAGE}"));

@@ -1,5 +1,5 @@
 //! The broker's process: `broker FILE [--override KEY=VALUE]...`, and `broker --check FILE`, which starts nothing.
-//! Everything else is in the library.
+//! The start and stop scripts call `broker --control`. Everything else is in the library.
 #![allow(clippy::disallowed_methods, reason = "sets the process up")]
 
 use std::io::Write;
@@ -11,15 +11,23 @@ use broker::start::arguments::{USAGE, parse};
 use broker_common::arguments::own_version;
 use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
+use proto_runtime::process::runner::Service;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_runtime::process::{java_options, jps};
+use proto_status::control;
 
 fn main() -> ExitCode {
     proto_security::kerberos::use_config_from_env(&java_options::kafka_variables());
     if let Some((value, _)) = java_options::kafka_property(listen::IPV4_PROPERTY) {
         listen::apply_ipv4_property(&value);
     }
-    let arguments = match parse(proto_runtime::process::console::arguments()) {
+
+    let given = proto_runtime::process::console::arguments();
+    if given.first().is_some_and(|first| first == control::OPTION) {
+        return control::run(Service::Kafka, &given[1..]);
+    }
+
+    let arguments = match parse(given) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };

@@ -50,8 +50,8 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
     "proto/status/src/scrub.rs",
-    "scripts/zkServer.sh",
     "zk-server/src/threads/scrub/mod.rs",
+    "zk-server/src/tools/control/mod.rs",
     "zk-server/src/tools/scrub/mod.rs",
     // configuration that a container's start derives
     "broker/tools/src/container/mod.rs",

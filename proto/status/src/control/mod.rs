@@ -1,0 +1,49 @@
+//! The decisions of the start and stop scripts, which call a server's program with `--control`.
+//!
+//! | file | content |
+//! | --- | --- |
+//! | `process` | the running servers, and the installation of each |
+//! | `selection` | the servers that the arguments of a stop script name |
+//! | `stop` | `kafka-server-stop.sh` and `zookeeper-server-stop.sh` |
+//! | `unit` | the units of systemd |
+#![allow(
+    clippy::disallowed_methods,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command line tool that reads /proc"
+)]
+
+mod process;
+mod selection;
+mod stop;
+mod unit;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use proto_runtime::process::runner::Service;
+
+pub use process::{RunningServer, is_same_file, owner_of};
+pub use unit::{DeployedUnit, unit_of_main_process};
+
+/// The first argument of a script's call. Scripts and programs are installed together, so the other arguments may change.
+pub const OPTION: &str = "--control";
+
+/// Runs an action of Kafka's scripts. The arguments are the action, the folder of the installation, and the script's own.
+pub fn run(service: Service, arguments: &[String]) -> ExitCode {
+    let is_done = match arguments {
+        [action, home, words @ ..] if action == "stop-servers" => {
+            stop::stop_servers(service, Path::new(home), words)
+        }
+        [action, home, file] if action == "start-unit" => {
+            let unit = DeployedUnit::with_file(service, Path::new(home), Path::new(file));
+            unit.is_some_and(|unit| unit.start())
+        }
+        _ => {
+            eprintln!("{OPTION} is only for the scripts that were installed with this program.");
+            false
+        }
+    };
+
+    if is_done { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}

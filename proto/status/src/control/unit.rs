@@ -1,0 +1,89 @@
+//! The units of systemd. On a machine of `deploy.sh` a unit runs each server as a user of its own, so the scripts pass a
+//! start or a stop on to that unit.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use proto_runtime::process::runner::Service;
+
+use super::process::is_same_file;
+use crate::tool::process::read_file;
+
+/// The folder in which `deploy.sh` records the units that it has started.
+const RECORDS: &str = "/var/lib/zookeeper-kafka";
+
+/// A unit that `deploy.sh` has started.
+#[derive(Debug)]
+pub struct DeployedUnit {
+    name: &'static str,
+}
+
+impl DeployedUnit {
+    /// Returns `None` on other machines, for another installation, and inside the unit itself.
+    pub(super) fn find(service: Service, home: &Path) -> Option<Self> {
+        let name = service.unit();
+        let is_deployed = is_same_file(home, &Path::new("/opt").join(name))
+            && Path::new(&format!("{RECORDS}/{name}.started")).exists();
+        let is_inside = enclosing_unit(std::process::id()).as_deref() == Some(name);
+        (is_deployed && !is_inside).then_some(Self { name })
+    }
+
+    /// Returns the unit if it runs its server with this configuration file.
+    pub fn with_file(service: Service, home: &Path, file: &Path) -> Option<Self> {
+        let unit = Self::find(service, home)?;
+        let own = match fs::read_to_string(format!("{RECORDS}/{}.config", unit.name)) {
+            Ok(recorded) => PathBuf::from(recorded.trim_end_matches('\n')),
+            Err(_) if service == Service::Kafka => home.join("config/server.properties"),
+            Err(_) => home.join("conf/zoo.cfg"),
+        };
+        is_same_file(file, &own).then_some(unit)
+    }
+
+    pub(super) fn main_pid(&self) -> Option<u32> {
+        main_pid(self.name)
+    }
+
+    /// Starts an enabled unit. Returns whether systemd has done that.
+    pub fn start(&self) -> bool {
+        query(&["is-enabled", self.name]).as_deref() == Some("enabled") && self.request("start")
+    }
+
+    /// Stops a unit that runs or starts. Returns whether systemd has done that.
+    pub fn stop(&self) -> bool {
+        let state = query(&["is-active", self.name]);
+        matches!(state.as_deref(), Some("active" | "activating")) && self.request("stop")
+    }
+
+    /// Fails for a user who cannot use sudo without a password.
+    fn request(&self, action: &str) -> bool {
+        let mut command = Command::new("systemctl");
+        if !nix::unistd::geteuid().is_root() {
+            command = Command::new("sudo");
+            command.args(["-n", "systemctl"]);
+        }
+
+        command.args([action, self.name]).stderr(Stdio::null());
+        command.status().is_ok_and(|status| status.success())
+    }
+}
+
+/// Returns the unit whose main process is `pid`. A process that a service such as cron has merely started has none.
+pub fn unit_of_main_process(pid: u32) -> Option<String> {
+    enclosing_unit(pid).filter(|unit| main_pid(unit) == Some(pid))
+}
+
+fn enclosing_unit(pid: u32) -> Option<String> {
+    let groups = read_file(pid, "cgroup");
+    let mut parts = groups.lines().flat_map(|line| line.rsplit('/'));
+    parts.find_map(|part| part.strip_suffix(".service")).map(str::to_owned)
+}
+
+fn main_pid(unit: &str) -> Option<u32> {
+    query(&["show", "--property=MainPID", "--value", unit])?.parse().ok()
+}
+
+fn query(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("systemctl").args(arguments).output().ok()?;
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}

@@ -1,0 +1,37 @@
+//! `zkServer.sh status`: prints the mode of the server.
+
+use std::process::ExitCode;
+
+use proto_status::control::unit_of_main_process;
+
+use super::Instance;
+use super::client_port::ClientPort;
+
+pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
+    let Some(port) = ClientPort::find(instance, |line| out!("{line}")) else {
+        out!("Unable to find either secure or unsecure client port in any configs. Terminating.");
+        return ExitCode::FAILURE;
+    };
+    let ClientPort { host, number, is_secure } = &port;
+    out!("Client port found: {number}. Client address: {host}. Client SSL: {is_secure}.");
+
+    if let Some(server) = instance.find_server() {
+        if let Some(unit) = unit_of_main_process(server.pid) {
+            err!("Process {} is a service of systemd: systemctl status {unit}", server.pid);
+        }
+    }
+
+    let answer = port.ask(instance).unwrap_or_default();
+    if let Some(mode) = answer.lines().find(|line| line.starts_with("Mode")) {
+        out!("{mode}");
+        return ExitCode::SUCCESS;
+    }
+
+    // A member without a quorum answers without a mode, and so does another program on this port.
+    out!("Error contacting service. It is probably not running.");
+    let answer = answer.trim_end();
+    if !answer.is_empty() {
+        err!("But it answers: {answer}; see the newest lines in {}", instance.log_dir().display());
+    }
+    ExitCode::FAILURE
+}

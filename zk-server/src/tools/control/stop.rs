@@ -1,0 +1,81 @@
+//! `zkServer.sh stop`: ends the server of the pid file, and waits for its end.
+
+use std::fs;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+use proto_runtime::process::runner::FIRST_PID;
+use proto_status::control::unit_of_main_process;
+
+use super::{Instance, POLL_INTERVAL, announce, fail};
+
+/// All acknowledged writes are on disk, so a server normally ends within the time of one sync.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+const FAILED: &str = "FAILED TO STOP";
+
+pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
+    announce("Stopping zookeeper");
+    let Some(server) = instance.recorded_server() else {
+        return stop_unrecorded(instance);
+    };
+
+    let pid = server.pid;
+    if server.signal(Some(Signal::SIGTERM)).is_err() {
+        let owner = server.owner();
+        let reason =
+            format!("process {pid} belongs to {owner}: stop it as that user, or with sudo");
+        return fail(FAILED, &reason);
+    }
+
+    let begun = Instant::now();
+    while !server.has_ended() {
+        if begun.elapsed() >= STOP_TIMEOUT {
+            let reason = format!(
+                "process {pid} has not ended within {} seconds of the signal: its log is in {}",
+                STOP_TIMEOUT.as_secs(),
+                instance.log_dir().display()
+            );
+            return fail(FAILED, &reason);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+
+    instance.remove_pid_file();
+    out!("STOPPED");
+    ExitCode::SUCCESS
+}
+
+/// Handles a stop for which the pid file names no server. As with Apache's script, that alone is not a failure.
+fn stop_unrecorded(instance: &Instance<'_>) -> ExitCode {
+    if instance.unit().is_some_and(|unit| unit.stop()) {
+        out!("STOPPED");
+        return ExitCode::SUCCESS;
+    }
+
+    let other = instance.find_server().map(|server| server.pid);
+    if let Some(pid) = other {
+        if let Some(unit) = unit_of_main_process(pid) {
+            let reason = format!("process {pid} is a service of systemd: systemctl stop {unit}");
+            return fail(FAILED, &reason);
+        }
+    }
+
+    let file = instance.pid_file.display();
+    match fs::read_to_string(instance.pid_file) {
+        Ok(pid) => {
+            instance.remove_pid_file();
+            out!("no zookeeper to stop (process {} of {file} has ended)", pid.trim());
+        }
+        Err(_) => out!("no zookeeper to stop (could not find file {file})"),
+    }
+
+    match other {
+        None => {}
+        Some(FIRST_PID) => err!("the server is the command of this container, and ends with it"),
+        Some(pid) => {
+            err!("process {pid} serves it, started otherwise: end it there, or with kill {pid}")
+        }
+    }
+    ExitCode::SUCCESS
+}

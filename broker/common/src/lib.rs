@@ -11,6 +11,8 @@ pub mod ids;
 pub mod java_errors;
 pub mod log_files;
 pub mod names;
+pub mod patterns;
+pub mod probe;
 pub mod quota;
 pub mod recovery;
 pub mod security;

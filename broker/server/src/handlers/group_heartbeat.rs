@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use broker_common::config::group::{Assignor, GroupProtocol};
+use broker_common::patterns;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::messages::consumer_group_heartbeat::{
@@ -17,7 +18,6 @@ use super::groups::{answer_when_ready, group_coordinator};
 use super::offload::run_blocking;
 use super::{Call, Handled};
 use crate::group::effect::{GroupKind, Reply};
-use crate::group::modern::patterns;
 use crate::group::modern::requests::{
     AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partition, Pattern,
     Refusal, TopicNames, by_topic,

@@ -20,7 +20,6 @@
 //! | `sessions` | deadlines of members |
 //! | `limits` | the size of a group's record, and the memory of members |
 //! | `assignors` | the targets |
-//! | `patterns` | regular expressions in subscriptions |
 //! | `mixed` | classic members in a consumer group, and the conversion in both directions |
 //! | `writes`, `stored` | one write in flight, and the replies that wait for it; the record |
 //! | `changes` | the differences that follow the record of a large group |
@@ -35,8 +34,6 @@ mod heartbeat;
 mod limits;
 mod member;
 mod mixed;
-pub(crate) mod patterns;
-mod re2;
 pub mod requests;
 mod sessions;
 mod state;

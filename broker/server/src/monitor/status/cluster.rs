@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
+use broker_common::probe::{Silence, probe_broker};
 use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
-use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
-use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
-use proto_status::findings::damage::{DirStatus, Question};
+use proto_status::findings::damage::DirStatus;
 use proto_status::findings::outlook::Outlook;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
@@ -133,12 +133,12 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
     }
     let _ = timeout(ANSWER_TIMEOUT, add_change_times(&asker.broker, &mut cluster)).await;
     for (id, answer) in answers.join_all().await {
-        let answer = answer.unwrap_or(Err(None));
+        let answer = answer.unwrap_or(Err(Silence::default()));
         let dirs = answer.iter().flatten();
         let dirs: Vec<LogDir> = dirs.map(|dir| add_log_dir(&mut cluster, id, dir)).collect();
         let broker = cluster.brokers.entry(id).or_default();
         broker.log_dirs = dirs;
-        if let Err(refusal) = answer {
+        if let Err(Silence { refusal }) = answer {
             broker.refusal = refusal;
             (broker.state, broker.since_ms) = (BrokerState::Silent, None);
         }
@@ -196,21 +196,16 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
     cluster
 }
 
-/// Returns no directories if the broker is too old for the request. The error has the reason of a failed handshake or login.
-async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Option<String>> {
+/// Returns no directories if the broker is too old for the request.
+async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Silence> {
     let connection = asker.connections.get_or_connect(&asker.broker, id).await;
     let connection = connection.map_err(|error| match error {
-        Unreachable::Call(error) if error.is_final() => Some(format!("{error}.")),
-        _ => None,
+        Unreachable::Call(error) => Silence::from(error),
+        Unreachable::NoAddress => Silence::default(),
     })?;
-    if connection.version_of::<DescribeLogDirsRequest>().is_err() {
-        return Ok(Vec::new());
-    }
 
-    let mut questions = Outlook::question();
-    Extension::Scrub.add_to(&mut questions, Question::default().to_json());
-    let answer = connection.describe_log_dirs(WithLogs::All, questions).await;
-    Ok(answer.map_err(|_| None)?.results)
+    let answer = probe_broker(&connection).await?;
+    Ok(answer.map(|answer| answer.results).unwrap_or_default())
 }
 
 /// Adds the sizes of a directory's logs to their partitions.

@@ -227,11 +227,13 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 16] = [
+const BROKER_COMMON_LAYERS: [&str; 18] = [
     "extensions",
     "ids",
     "names",
     "clock",
+    "patterns",
+    "probe",
     "java_errors",
     "flags",
     "arguments",

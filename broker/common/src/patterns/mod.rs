@@ -1,5 +1,7 @@
 //! Regular expressions in subscriptions. They have RE2's syntax, and match the whole name of a topic.
 
+mod re2;
+
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 
@@ -8,11 +10,11 @@ const MAX_PATTERN_BYTES: usize = 16 << 10;
 const MAX_AUTOMATON_BYTES: usize = 1 << 20;
 
 /// Returns the names that match, or the reason why the pattern is not valid. May take seconds.
-pub(crate) fn matching<N: AsRef<str>>(pattern: &str, mut names: Vec<N>) -> Result<Vec<N>, String> {
+pub fn matching<N: AsRef<str>>(pattern: &str, mut names: Vec<N>) -> Result<Vec<N>, String> {
     if pattern.len() > MAX_PATTERN_BYTES {
         return Err(format!("it is longer than {MAX_PATTERN_BYTES} bytes"));
     }
-    let pattern = super::re2::translate(pattern);
+    let pattern = re2::translate(pattern);
     // RE2's \w, \d and \s are ASCII, as the names of topics are. Only classes such as \pL need Unicode's tables.
     let regex = compile(&pattern, false).or_else(|_| compile(&pattern, true))?;
     names.retain(|name| regex.is_match(name.as_ref()));

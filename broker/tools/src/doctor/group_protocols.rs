@@ -8,7 +8,7 @@ use proto_status::findings::group_protocols::{finding, serves_new_protocols, use
 /// Asks the brokers that can be reached. Other checks report those that do not answer.
 pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka) {
     let mut serving = Vec::new();
-    for id in kafka.brokers.keys().filter(|id| !kafka.unreachable.contains(id)) {
+    for id in &kafka.answering_brokers() {
         match cluster.connect_broker(*id).await {
             Ok(broker) if serves_new_protocols(&broker) => serving.push(broker),
             Ok(_) => kafka.classic_brokers.push(*id),

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::extensions::Extension;
+use broker_common::probe::probe_broker;
 use proto::kafka::listener::{address_of, protocol_of, split_listener};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::admin::{Keys, Resource, WithLogs};
+use proto_client::kafka_client::admin::{Keys, Resource};
 use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
@@ -19,7 +20,7 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::certificates::clients_from_tags;
-use proto_status::findings::damage::{DirStatus, Question};
+use proto_status::findings::damage::DirStatus;
 use proto_status::findings::outlook::Outlook;
 
 use super::checks::{differences, settings};
@@ -93,8 +94,8 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
     let closed = kafka.brokers.keys().zip(are_open).filter(|(_, is)| !is);
     kafka.unreachable = closed.map(|(id, _)| *id).collect();
     add_settings(&mut cluster, &mut kafka).await?;
+    probe_brokers(&mut cluster, &mut kafka).await;
     add_broker_settings(&mut cluster, &mut kafka).await;
-    add_log_dirs(&mut cluster, &mut kafka).await;
     super::group_protocols::add_group_protocols(&mut cluster, &mut kafka).await;
     add_hidden_topics(&mut cluster, &mut kafka).await?;
     add_record_times(&mut cluster, &mut kafka).await?;
@@ -160,8 +161,7 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
 async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
     let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain(differences::broker_keys());
     let keys: Vec<&str> = keys.collect();
-    let ids = kafka.brokers.keys();
-    for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
+    for id in &kafka.answering_brokers() {
         let name = [id.to_string()];
         let results = cluster.describe_configs(Resource::Broker, &name, Keys::Only(&keys)).await;
         let results = results.unwrap_or_default();
@@ -181,19 +181,19 @@ async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
     }
 }
 
-async fn add_log_dirs(cluster: &mut Cluster, kafka: &mut Kafka) {
-    let mut questions = Outlook::question();
-    Extension::Scrub.add_to(&mut questions, Question::default().to_json());
+/// Adds the log directories of each broker, or notes that it does not answer.
+async fn probe_brokers(cluster: &mut Cluster, kafka: &mut Kafka) {
+    for id in &kafka.answering_brokers() {
+        let probe = async { probe_broker(&cluster.connect_broker(*id).await?).await };
+        let answer = match probe.await {
+            Ok(Some(answer)) => answer,
+            Ok(None) => continue,
+            Err(silence) => {
+                kafka.silent.insert(*id, silence.refusal);
+                continue;
+            }
+        };
 
-    let ids = kafka.brokers.keys();
-    for id in ids.filter(|id| !kafka.unreachable.contains(*id)) {
-        // one that has just gone is found by its partitions
-        let Ok(broker) = cluster.connect_broker(*id).await else {
-            continue;
-        };
-        let Ok(answer) = broker.describe_log_dirs(WithLogs::All, questions.clone()).await else {
-            continue;
-        };
         // brokers before 3.2 refuse with an empty list and no error code
         kafka.is_cluster_forbidden |= answer.results.is_empty();
         let dirs = answer.results.iter().map(|dir| log_dir(*id, dir));
@@ -254,7 +254,7 @@ async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<()
     let mut led: Vec<TopicPartition> = Vec::new();
     for topic in &kafka.topics {
         let partitions = topic.partitions.iter();
-        let asked = partitions.filter(|one| !kafka.unreachable.contains(&one.leader));
+        let asked = partitions.filter(|one| !kafka.has_failed_probe(one.leader));
         led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
     }
     // version 0 answers by the times of files

@@ -306,6 +306,8 @@ pub struct Kafka {
     pub settings: BTreeMap<i32, BTreeMap<String, String>>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
+    /// registered brokers that take a connection and do not answer, each with the reason if the handshake or the login fails
+    pub silent: BTreeMap<i32, Option<String>>,
     /// brokers that do not serve the group protocols of Kafka 4
     pub classic_brokers: Vec<i32>,
     /// running groups that use those protocols; asked for only if there is such a broker
@@ -315,6 +317,17 @@ pub struct Kafka {
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
     pub is_cluster_forbidden: bool,
     pub forbidden_topics: BTreeSet<String>,
+}
+
+impl Kafka {
+    pub fn has_failed_probe(&self, id: i32) -> bool {
+        self.unreachable.contains(&id) || self.silent.contains_key(&id)
+    }
+
+    /// Returns the registered brokers that have failed no probe so far.
+    pub fn answering_brokers(&self) -> Vec<i32> {
+        self.brokers.keys().copied().filter(|id| !self.has_failed_probe(*id)).collect()
+    }
 }
 
 /// Reason why there are no answers of the brokers.
@@ -401,7 +414,7 @@ impl Facts {
             return "localhost:9092";
         };
         let brokers = kafka.brokers.iter();
-        let reachable = brokers.filter(|(id, _)| !kafka.unreachable.contains(id));
+        let reachable = brokers.filter(|(id, _)| !kafka.has_failed_probe(**id));
         let mut addresses = reachable.map(|(_, address)| name_or(address, ""));
         let address = addresses.find(|address| !address.is_empty());
         address.unwrap_or("HOST:9092")

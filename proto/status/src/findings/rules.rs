@@ -98,7 +98,7 @@ rules! {
     NoZooKeeper: None, Some("no-zookeeper");
     NoController: None, Some("no-controller");
     BrokerDown: Some("brokers"), Some("broker-down");
-    BrokerSilent: None, Some("broker-silent");
+    BrokerSilent: Some("broker-silent"), Some("broker-silent");
     LogDirFailed: Some("log-dir"), Some("log-dir-failed");
     Factor: Some("factor"), None;
     OffsetsTopic: Some("offsets"), None;

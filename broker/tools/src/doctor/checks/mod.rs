@@ -16,6 +16,7 @@ use proto_status::doctor::checks::Check;
 
 pub(super) const CHECKS: &[Check] = &[
     access::check_reachable_brokers,
+    access::check_silent_brokers,
     storage::check_remote_disks,
     storage::check_disk_forecast,
     outlook::check_outlooks,

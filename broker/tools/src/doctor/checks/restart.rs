@@ -30,7 +30,10 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     }
     let needed = |topic: &Topic| topic.settings.as_ref().map_or(1, |set| set.min_in_sync);
     let stops = |topic: &Topic, one: &Partition| {
-        one.in_sync.contains(&id) && one.in_sync.len() <= needed(topic)
+        // A broker that hangs stays in the ISR for a while, and cannot take over.
+        let can_take_over = |other: &&i32| **other != id && !kafka.silent.contains_key(other);
+        one.in_sync.contains(&id)
+            && one.in_sync.iter().filter(can_take_over).count() < needed(topic)
     };
     let can_catch_up = |topic: &Topic, one: &Partition| one.replicas.len() > needed(topic);
     let now = partition_names(facts, |topic, one| stops(topic, one) && can_catch_up(topic, one));

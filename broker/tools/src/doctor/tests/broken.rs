@@ -319,6 +319,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "pi2:2181 cannot be reached from here",
     ),
+    (
+        "broker-silent",
+        |f| kafka(f).silent = [(2, None)].into(),
+        "broker 2 is registered, but does not answer",
+    ),
     ("port", |f| kafka(f).unreachable = [2].into(), "pi2:9092 cannot be reached from here"),
     (
         "fsync",

@@ -6,6 +6,7 @@ use proto_runtime::format::text::format_count;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::runner::Runner;
+use proto_security::tls::{Connector, Settings};
 use proto_status::findings::{Finding, Rule};
 use proto_status::page::ensemble::{self, Server, State};
 
@@ -39,7 +40,7 @@ impl Servers {
                 false => Server {
                     id,
                     host,
-                    client: client_address(net, line, listed),
+                    client: client_address(line, line.client.as_ref(), net.bound.get(), listed),
                     ..Server::default()
                 },
             }
@@ -47,6 +48,7 @@ impl Servers {
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all, None).await;
+        query_secure_ports(net, listed, &mut all).await;
         fill_from_own_view(net, &mut all);
         check_missing(net, &mut all).await;
         Self { all, view: Some(view) }
@@ -134,15 +136,58 @@ fn host_of(server: &QuorumServer) -> &str {
     server.addresses.first().map_or("", |(host, ..)| host.as_str())
 }
 
-/// The client address in a server's line. Without one, servers on machines of their own have this server's port.
-fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Option<(String, u16)> {
+/// Returns the address that is `written` in a server's line. Without one, servers on machines of their own have this
+/// server's port.
+fn client_address(
+    server: &QuorumServer,
+    written: Option<&(String, u16)>,
+    own_port: Option<u16>,
+    all: &[QuorumServer],
+) -> Option<(String, u16)> {
     let host = host_of(server);
-    match &server.client {
+    match written {
         Some((client, port)) if is_every_interface(client) => Some((host.to_owned(), *port)),
         Some(client) => Some(client.clone()),
         None => {
             let is_alone = all.iter().filter(|other| host_of(other) == host).count() == 1;
-            Some((host.to_owned(), net.bound.get().filter(|_| is_alone)?))
+            is_alone.then_some((host.to_owned(), own_port?))
+        }
+    }
+}
+
+/// Asks the servers that have not answered again, with TLS and this server's certificate, as the doctor does. A secured
+/// member opens its other port only to its own machine, and its connection for elections stays open while it hangs.
+async fn query_secure_ports(net: &Net, listed: &[QuorumServer], all: &mut [Server]) {
+    let Some(own_port) = net.secure_bound.get() else {
+        return;
+    };
+
+    let with_secure_port = |server: &Server| {
+        let line = listed.iter().find(|line| Some(line.id) == server.id)?;
+        let client = client_address(line, line.secure_client.as_ref(), Some(own_port), listed)?;
+        Some(Server { client: Some(client), is_silent: false, ..server.clone() })
+    };
+    let missing = all.iter().filter(|server| matches!(server.state, State::Down | State::Unknown));
+    let mut asked: Vec<Server> = missing.filter_map(with_secure_port).collect();
+    if asked.is_empty() {
+        return;
+    }
+
+    // The connector reads and decrypts the stores.
+    let settings = Settings { checks_names: false, ..net.config.tls.settings.clone() };
+    let connector =
+        tokio::task::spawn_blocking(|| Connector::new("the status page", settings).ok());
+    let Ok(Some(connector)) = connector.await else {
+        return;
+    };
+    ensemble::query_servers(&mut asked, Some(&connector)).await;
+
+    // A refusal proves nothing, because a server's certificate need not be valid for clients.
+    asked
+        .retain(|server| server.is_silent || !matches!(server.state, State::Down | State::Running));
+    for server in all {
+        if let Some(result) = asked.iter().find(|result| result.id == server.id) {
+            server.clone_from(result);
         }
     }
 }

@@ -1,23 +1,24 @@
-//! `kafka-cluster`: prints the id of a cluster (Java: `ClusterTool` of 3.9).
+//! `kafka-cluster`: prints the id or the brokers of a cluster (Java: `ClusterTool`).
 
 use broker_common::arguments::asks_for_help;
-use broker_common::flags::{Table, options, takes_value, usage};
+use broker_common::flags::{Table, flag, options, takes_value, usage};
 use clap::{Arg, Command};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
 use proto_client::kafka_client::Cluster;
+use proto_security::secrets::shown_value;
 
 use crate::errors::{self, Failure};
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
 
-const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
+const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
                      The Kafka cluster tool. Options may be shortened to -b, -C, -c and -i.";
 
 const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: usage_error };
 
-const COMMANDS: [&str; 2] = ["cluster-id", "unregister"];
+const COMMANDS: [&str; 3] = ["cluster-id", "unregister", "list-endpoints"];
 const SHORT_NAMES: [(&str, &str); 4] = [
     ("-b", "--bootstrap-server"),
     ("-C", "--bootstrap-controller"),
@@ -39,12 +40,14 @@ options! {
         ),
         config: Option<String> = COMMAND_CONFIG.or_named("command-config"),
         id: Option<i32> = takes_value("ID", "Broker to unregister. A cluster on ZooKeeper does that by itself"),
+        include_fenced_brokers: bool = flag("With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none"),
     }
 }
 
 pub(super) fn command(name: &'static str) -> Command {
     let command = Arg::new("COMMAND").required(true).value_parser(COMMANDS);
-    Options::command(name).arg(command.help("Print the id of the cluster, or unregister a broker"))
+    Options::command(name)
+        .arg(command.help("Print the id of the cluster, unregister a broker, or list the brokers"))
 }
 
 fn usage_error(message: &str) -> i32 {
@@ -64,7 +67,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if let Err(message) = check(&options, &words) {
         return usage_error(&message);
     }
-    match execute(&options).await {
+    match execute(&words[0], &options).await {
         Ok(line) => {
             println!("{line}");
             0
@@ -99,7 +102,10 @@ fn check(options: &Options, words: &[String]) -> Result<(), String> {
     };
     let servers = (&options.bootstrap_server, &options.bootstrap_controller);
     let message = match (command, options.id, servers) {
-        ("cluster-id", Some(_), _) => "unrecognized arguments: '--id'",
+        ("cluster-id" | "unregister", ..) if options.include_fenced_brokers => {
+            "unrecognized arguments: '--include-fenced-brokers'"
+        }
+        ("cluster-id" | "list-endpoints", Some(_), _) => "unrecognized arguments: '--id'",
         (.., (Some(_), Some(_))) => {
             "argument --bootstrap-controller/-C: not allowed with argument --bootstrap-server/-b"
         }
@@ -112,8 +118,8 @@ fn check(options: &Options, words: &[String]) -> Result<(), String> {
     Err(message.to_owned())
 }
 
-/// Returns the line to print.
-async fn execute(options: &Options) -> Result<String, Failure> {
+/// Returns the text to print.
+async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
     if let Some(controllers) = &options.bootstrap_controller {
         return Err(refuse_controllers(controllers, options).await);
     }
@@ -122,10 +128,35 @@ async fn execute(options: &Options) -> Result<String, Failure> {
     if options.id.is_some() {
         return unregister(&mut cluster).await;
     }
+    if command == "list-endpoints" {
+        return Ok(format_endpoints(&cluster));
+    }
     Ok(match cluster.fetch_metadata(Some(&[])).await?.cluster_id {
         Some(id) => format!("Cluster ID: {id}"),
         None => "No cluster ID found. The Kafka version is probably too old.".to_owned(),
     })
+}
+
+/// Returns the table of the registered brokers, with the columns of Java's tool.
+fn format_endpoints(cluster: &Cluster) -> String {
+    let mut brokers: Vec<_> = cluster.brokers().iter().collect();
+    brokers.sort_by_key(|broker| broker.node_id);
+
+    let host_width = brokers.iter().map(|broker| broker.host.len()).max().unwrap_or(0);
+    let racks = brokers.iter().filter_map(|broker| broker.rack.as_deref());
+    let rack_width = racks.map(str::len).max().unwrap_or(10);
+    let format_row = |[id, host, port, rack, state, kind]: [&str; 6]| {
+        format!("{id:10} {host:host_width$} {port:10} {rack:rack_width$} {state:10} {kind:15}")
+    };
+
+    let mut rows = vec![format_row(["ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE"])];
+    for broker in brokers {
+        let id = broker.node_id.to_string();
+        let port = broker.port.to_string();
+        let rack = shown_value("broker.rack", broker.rack.as_deref().unwrap_or("null"));
+        rows.push(format_row([&id, &broker.host, &port, &rack, "unfenced", "broker"]));
+    }
+    rows.join("\n")
 }
 
 async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use broker_common::arguments::print_version;
-use broker_common::flags::{options, takes_value};
+use broker_common::flags::{Table, options, takes_value};
 use bytes::Bytes;
 use clap::{Arg, Command, ValueHint};
 use proto::kafka::Str;
@@ -22,7 +21,7 @@ use tokio::time::timeout;
 
 use crate::errors::Failure;
 use crate::shared::options::{
-    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, on_standard_error, run_tool,
+    ALWAYS, AdminClient, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, on_standard_error, run_tool,
 };
 use crate::shared::producing::{connect, producer_options};
 use crate::shared::settings::Settings;
@@ -35,7 +34,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 
 const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
     ("broker_list", "Brokers to connect to: host:port, separated by commas"),
-    ("topic", "Topic to send the messages through"),
+    ("topic_name", "Topic to send the messages through"),
     ("num_messages", "Number of messages to send"),
     ("producer_acks", "Acknowledgements to wait for: 1 or all"),
     ("message_size_bytes", "Size of a message"),
@@ -44,85 +43,89 @@ const PROPERTIES_FILE: &str = "properties_file";
 
 // Since Kafka 4.2 the arguments also have names.
 options! {
-    NamedArguments {
+    Options {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER.needed_with(ALWAYS),
         topic: Option<String> = takes_value("TOPIC", REQUIRED_ARGUMENTS[1].1).needed_with(ALWAYS),
-        num_records: Option<String> = takes_value("COUNT", REQUIRED_ARGUMENTS[2].1).needed_with(ALWAYS),
+        num_records: Option<usize> = takes_value("COUNT", REQUIRED_ARGUMENTS[2].1).needed_with(ALWAYS),
         producer_acks: Option<String> = takes_value("ACKS", REQUIRED_ARGUMENTS[3].1).needed_with(ALWAYS),
-        record_size: Option<String> = takes_value("BYTES", REQUIRED_ARGUMENTS[4].1).needed_with(ALWAYS),
+        record_size: Option<usize> = takes_value("BYTES", REQUIRED_ARGUMENTS[4].1).needed_with(ALWAYS),
+        record_key_size: Option<usize> = takes_value("BYTES", "Size of a key (default: no key)"),
+        num_headers: Option<usize> = takes_value("COUNT", "Number of headers of a message (default: 0)"),
+        record_header_key_size: Option<usize> = takes_value("BYTES", "Size of a header's key (default: 0)"),
+        record_header_size: Option<i32> = takes_value("BYTES", "Size of a header's value, or -1 for null (default: 0)"),
         command_config: Option<String> = COMMAND_CONFIG,
     }
 }
 
 pub(super) fn command(name: &'static str) -> Command {
-    let required = |(id, help)| Arg::new(id).help(help).required(true).value_hint(ValueHint::Other);
+    let word = |(id, help)| Arg::new(id).help(help).value_hint(ValueHint::Other);
     let file = Arg::new(PROPERTIES_FILE).help("Property file for the producer and the consumer");
-    Command::new(name)
-        .disable_help_flag(true)
-        .args(REQUIRED_ARGUMENTS.map(required))
+    Options::command(name)
+        .args(REQUIRED_ARGUMENTS.map(word))
         .arg(file.value_hint(ValueHint::FilePath))
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    if args == ["--version"] {
-        return print_version();
-    }
-    if args.iter().any(|arg| arg.starts_with("--bootstrap-server")) {
-        return run_tool((Parser::JoptSimple, USAGE), args, run_named).await;
+    if args.first().is_some_and(|first| first.starts_with('-')) {
+        return run_tool((Parser::JoptSimple, USAGE), args, run_benchmark).await;
     }
 
-    // This form has no options, so "--" makes every argument a value.
-    let args = ["", "--"].map(str::to_owned).into_iter().chain(args);
-    let Ok(matches) = command("").try_get_matches_from(args) else {
-        return on_standard_error(USAGE);
-    };
-    let value = |id| matches.get_one::<String>(id).map_or("", String::as_str);
-    let values = REQUIRED_ARGUMENTS.map(|(id, _)| value(id));
-    let file = Some(value(PROPERTIES_FILE)).filter(|file| !file.trim().is_empty());
-    match check_and_run(values, file).await {
-        Ok(()) => 0,
-        Err(failure) => on_standard_error(&failure.0),
+    let result = async { run_benchmark(Options::from_words(&args)?).await };
+    result.await.unwrap_or_else(|failure| on_standard_error(&failure.0))
+}
+
+impl Options {
+    /// Reads the arguments without names, as Kafka took them up to 4.1.
+    fn from_words(words: &[String]) -> Result<Self, Failure> {
+        let ([servers, topic, count, acks, size] | [servers, topic, count, acks, size, _]) = words
+        else {
+            return Err(Failure::new(USAGE));
+        };
+        let number = |text: &str| {
+            text.parse::<usize>().map_err(|_| Failure(format!("For input string: \"{text}\"")))
+        };
+
+        Ok(Self {
+            bootstrap_server: Some(servers.clone()),
+            topic: Some(topic.clone()),
+            num_records: Some(number(count)?),
+            producer_acks: Some(acks.clone()),
+            record_size: Some(number(size)?),
+            record_key_size: None,
+            num_headers: None,
+            record_header_key_size: None,
+            record_header_size: None,
+            command_config: words.get(5).filter(|file| !file.trim().is_empty()).cloned(),
+        })
+    }
+
+    fn make_record(&self, number: usize) -> ProducerRecord {
+        let letter = b'A' + (number % 26) as u8;
+        let filled = |size: usize| Bytes::from(vec![letter; size]);
+
+        let header_key = filled(self.record_header_key_size.unwrap_or(0));
+        let header_value = usize::try_from(self.record_header_size.unwrap_or(0)).ok().map(filled);
+        ProducerRecord {
+            timestamp: now_ms(),
+            key: self.record_key_size.map(filled),
+            value: self.record_size.map(filled),
+            headers: vec![(header_key, header_value); self.num_headers.unwrap_or(0)],
+        }
     }
 }
 
-async fn run_named(named: NamedArguments) -> Result<i32, Failure> {
-    let values = [
-        &named.bootstrap_server,
-        &named.topic,
-        &named.num_records,
-        &named.producer_acks,
-        &named.record_size,
-    ];
-    let values = values.map(|value| value.as_deref().unwrap_or_default());
-    check_and_run(values, named.command_config.as_deref()).await?;
-    Ok(0)
-}
-
-/// Runs the test with the values of [`REQUIRED_ARGUMENTS`].
-async fn check_and_run(values: [&str; 5], file: Option<&str>) -> Result<(), Failure> {
-    let [servers, topic, count, acks, size] = values;
-    let number = |text: &str| {
-        text.parse::<usize>().map_err(|_| Failure(format!("For input string: \"{text}\"")))
-    };
-    let count = number(count)?;
-    let size = number(size)?;
+async fn run_benchmark(options: Options) -> Result<i32, Failure> {
+    let servers = options.bootstrap_server.as_deref().unwrap_or_default();
+    let topic = options.topic.as_deref().unwrap_or_default();
+    let count = options.num_records.unwrap_or_default();
+    let acks = options.producer_acks.as_deref().unwrap_or_default();
     if !["1", "all"].contains(&acks) {
         return Err(Failure::new(
             "Latency testing requires synchronous acknowledgement. Please use 1 or all",
         ));
     }
 
-    run_benchmark(servers, topic, (count, size), acks, file).await
-}
-
-async fn run_benchmark(
-    servers: &str,
-    topic: &str,
-    (count, size): (usize, usize),
-    acks: &str,
-    file: Option<&str>,
-) -> Result<(), Failure> {
-    let mut set = Settings::load(file, "properties_file", &[])?;
+    let mut set = Settings::load(options.command_config.as_deref(), "properties_file", &[])?;
     set.override_with_flag("acks", "producer_acks", Some(acks));
     let producing = producer_options(&mut set)?;
     let client_id = set.get("client.id").unwrap_or("e2e-latency").to_owned();
@@ -131,7 +134,13 @@ async fn run_benchmark(
     let mut producer = connect(servers, &client_id, topic, producing, security.clone()).await?;
     let client =
         ClientOptions { client_id: Str::from(&client_id), security, ..ClientOptions::default() };
-    let mut cluster = Cluster::new(parse_addresses(servers)?, client);
+    let admin = AdminClient {
+        addresses: parse_addresses(servers)?,
+        options: client,
+        api_timeout: RECORD_TIMEOUT,
+    };
+    let mut cluster = admin.connect().await?;
+
     let partitions = ensure_topic(&mut cluster, topic).await?;
     let times: BTreeMap<_, _> = (0..partitions).map(|n| ((Str::from(topic), n), LATEST)).collect();
     let mut fetcher = Fetcher::new(cluster, FetchOptions::default());
@@ -141,17 +150,15 @@ async fn run_benchmark(
     }
     let mut latencies = Vec::with_capacity(count.min(1 << 20));
     for number in 0..count {
-        let letter = b'A' + (number % 26) as u8;
-        let latency =
-            measure_round_trip(&mut producer, &mut fetcher, Bytes::from(vec![letter; size]))
-                .await?;
+        let record = options.make_record(number);
+        let latency = measure_round_trip(&mut producer, &mut fetcher, record).await?;
         if number % 1000 == 0 {
             println!("{number}\t{}", millis(latency));
         }
         latencies.push(latency);
     }
     print_results(&mut latencies);
-    Ok(())
+    Ok(0)
 }
 
 fn millis(time: Duration) -> f64 {
@@ -200,16 +207,13 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
 async fn measure_round_trip(
     producer: &mut Producer,
     fetcher: &mut Fetcher,
-    value: Bytes,
+    record: ProducerRecord,
 ) -> Result<Duration, Failure> {
+    let value = record.value.clone().unwrap_or_default();
+
     // the request waits at the broker for the record
     fetcher.start().await?;
     let begun = Instant::now();
-    let record = ProducerRecord {
-        value: Some(value.clone()),
-        timestamp: now_ms(),
-        ..ProducerRecord::default()
-    };
     let sent = producer.send(record).await;
     let lost = sent.err().into_iter().chain(producer.flush().await).next();
     if let Some(lost) = lost {

@@ -4,6 +4,7 @@
     reason = "reads the payloads that the user names, measures time"
 )]
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use broker_common::flags::{flag, options, takes_value, takes_values};
@@ -29,6 +30,10 @@ options! {
     Options {
         topic: Option<String> = takes_value("TOPIC", "Topic to produce to").needed_with(ALWAYS),
         num_records: Option<u64> = takes_value("COUNT", "Number of records to send").needed_with(ALWAYS),
+        warmup_records: Option<i64> = takes_value(
+            "COUNT",
+            "Print a second summary, without this number of records from the beginning",
+        ),
         record_size: Option<usize> = takes_value("BYTES", "Size of a record"),
         payload_file: Option<String> = takes_value("FILE", "File with payloads. Each record gets one at random"),
         payload_delimiter: Option<String> = takes_value(
@@ -134,6 +139,12 @@ fn split(text: &Bytes, delimiter: &[u8]) -> Vec<Bytes> {
 }
 
 async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
+    let count = options.num_records.unwrap_or_default();
+    let warmup = u64::try_from(options.warmup_records.unwrap_or(0)).unwrap_or(0);
+    if warmup > 0 && warmup >= count {
+        return Err(Failure::new("--warmup-records must be less than --num-records."));
+    }
+
     let payload = Payload::from_options(options)?;
     let file = options.producer_config.as_deref();
     if file.is_none() && options.producer_props.is_empty() && options.bootstrap_server.is_none() {
@@ -174,7 +185,11 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
         duration = Some(each);
     }
 
-    let count = options.num_records.unwrap_or_default();
+    if warmup > 0 {
+        println!(
+            "Warmup first {warmup} records. Steady state results will print after the complete test summary."
+        );
+    }
     let mut seed = 0x9e37_79b9_7f4a_7c15;
     let pace = Pace::new(options.throughput.unwrap_or(-1.0));
     let mut records = make_records(pace, move |number| {
@@ -184,7 +199,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
             ..ProducerRecord::default()
         })
     });
-    let mut stats = Stats::new(options.reporting_interval.unwrap_or(DEFAULT_REPORT_INTERVAL_MS));
+    let mut stats =
+        Stats::new(options.reporting_interval.unwrap_or(DEFAULT_REPORT_INTERVAL_MS), warmup);
     let mut lost = 0;
     let tell = |sent| match sent {
         Sent::Acked(acked) => stats.record(&acked),
@@ -239,22 +255,68 @@ impl Window {
     }
 }
 
+/// The records of a line at the end of the test.
+#[derive(Debug)]
+struct Summary {
+    totals: Window,
+    /// the number of records for each latency in milliseconds
+    latencies: BTreeMap<i64, u64>,
+}
+
+impl Summary {
+    fn new() -> Self {
+        Self { totals: Window::new(), latencies: BTreeMap::new() }
+    }
+
+    fn record(&mut self, latency: i64, bytes: usize) {
+        self.totals.record(latency, bytes);
+        *self.latencies.entry(latency).or_default() += 1;
+    }
+
+    /// The latency that this part of all records has at most.
+    fn percentile(&self, part: f64) -> i64 {
+        let rank = (part * self.totals.count as f64) as u64;
+        let mut seen = 0;
+        let mut reached = self.latencies.iter().filter(|(_, count)| {
+            seen += **count;
+            seen > rank
+        });
+        reached.next().map_or(self.totals.most, |(latency, _)| *latency)
+    }
+
+    fn print(&self, label: &str) {
+        let (records, megabytes, latency) = self.totals.rates();
+        println!(
+            "{} {label} sent, {records:.6} records/sec ({megabytes:.2} MB/sec), {latency:.2} ms avg latency, {:.2} ms max \
+             latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.",
+            self.totals.count,
+            self.totals.most as f64,
+            self.percentile(0.5),
+            self.percentile(0.95),
+            self.percentile(0.99),
+            self.percentile(0.999)
+        );
+    }
+}
+
 #[derive(Debug)]
 struct Stats {
-    all: Window,
+    all: Summary,
+    warmup_records: u64,
+    /// the records that were acknowledged after the warm-up
+    steady: Option<Summary>,
     window: Window,
     report_interval: Duration,
-    /// the number of records for each latency in milliseconds
-    latencies: std::collections::BTreeMap<i64, u64>,
 }
 
 impl Stats {
-    fn new(report_interval_ms: u64) -> Self {
+    fn new(report_interval_ms: u64, warmup_records: u64) -> Self {
         Self {
-            all: Window::new(),
+            all: Summary::new(),
+            warmup_records,
+            steady: None,
             window: Window::new(),
             report_interval: Duration::from_millis(report_interval_ms),
-            latencies: std::collections::BTreeMap::new(),
         }
     }
 
@@ -263,10 +325,17 @@ impl Stats {
         for record in &acked.records {
             let latency = (now - record.timestamp).max(0);
             let bytes = record.value.as_ref().map_or(0, Bytes::len);
+            if self.warmup_records > 0 && self.all.totals.count == self.warmup_records {
+                self.begin_steady_state(latency);
+            }
+
             self.all.record(latency, bytes);
             self.window.record(latency, bytes);
-            *self.latencies.entry(latency).or_default() += 1;
+            if let Some(steady) = &mut self.steady {
+                steady.record(latency, bytes);
+            }
         }
+
         if self.window.begun.elapsed() >= self.report_interval {
             let (records, megabytes, latency) = self.window.rates();
             println!(
@@ -278,39 +347,31 @@ impl Stats {
         }
     }
 
-    /// The latency that this part of all records has at most.
-    fn percentile(&self, part: f64) -> i64 {
-        let rank = (part * self.all.count as f64) as u64;
-        let mut seen = 0;
-        let mut reached = self.latencies.iter().filter(|(_, count)| {
-            seen += **count;
-            seen > rank
-        });
-        reached.next().map_or(self.all.most, |(latency, _)| *latency)
+    /// The steady state began when its first record was sent, which was `latency_ms` ago.
+    fn begin_steady_state(&mut self, latency_ms: i64) {
+        println!("In steady state.");
+        let mut steady = Summary::new();
+        let sent =
+            steady.totals.begun.checked_sub(Duration::from_millis(latency_ms.unsigned_abs()));
+        steady.totals.begun = sent.unwrap_or(self.all.totals.begun);
+        self.steady = Some(steady);
     }
 
     fn print_total(&self) {
-        let (records, megabytes, latency) = self.all.rates();
-        println!(
-            "{} records sent, {records:.6} records/sec ({megabytes:.2} MB/sec), {latency:.2} ms avg latency, {:.2} ms max \
-             latency, {} ms 50th, {} ms 95th, {} ms 99th, {} ms 99.9th.",
-            self.all.count,
-            self.all.most as f64,
-            self.percentile(0.5),
-            self.percentile(0.95),
-            self.percentile(0.99),
-            self.percentile(0.999)
-        );
+        self.all.print("records");
+        if let Some(steady) = &self.steady {
+            steady.print("steady state records");
+        }
     }
 
     /// Prints the metrics of Java's producer that this one has, in Java's format.
     fn print_metrics(&self, client_id: &str, lost: u64) {
-        let (records, megabytes, _) = self.all.rates();
+        let (records, megabytes, _) = self.all.totals.rates();
         let rows = [
             ("outgoing-byte-rate", megabytes * (1 << 20) as f64),
             ("record-error-total", lost as f64),
             ("record-send-rate", records),
-            ("record-send-total", self.all.count as f64),
+            ("record-send-total", self.all.totals.count as f64),
         ];
         print_metrics("producer-metrics", client_id, &rows);
     }
@@ -333,14 +394,14 @@ mod tests {
 
     #[test]
     fn percentiles_are_those_of_sorted_latencies() {
-        let mut stats = Stats::new(DEFAULT_REPORT_INTERVAL_MS);
+        let mut stats = Stats::new(DEFAULT_REPORT_INTERVAL_MS, 0);
         let now = now_ms();
         let records =
             (0..1000).map(|n| ProducerRecord { timestamp: now - n, ..ProducerRecord::default() });
         stats.record(&Acked { partition: 0, base_offset: 0, records: records.collect() });
-        let least = stats.latencies.keys().next().copied().unwrap();
+        let least = stats.all.latencies.keys().next().copied().unwrap();
         for (part, wanted) in [(0.0, 0), (0.5, 500), (0.99, 990), (1.0, 999)] {
-            assert_eq!(stats.percentile(part) - least, wanted, "{part}");
+            assert_eq!(stats.all.percentile(part) - least, wanted, "{part}");
         }
     }
 

@@ -7,6 +7,7 @@ use broker_common::arguments::asks_for_help;
 use broker_common::flags::{Table, options, takes_value, usage};
 use broker_common::names::TRANSACTIONS_TOPIC;
 use broker_common::names::TopicPartition;
+use broker_common::patterns;
 use clap::{Arg, Command};
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
@@ -22,6 +23,7 @@ use proto::kafka::messages::write_txn_markers::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::admin::retry::Patience;
+use proto_client::kafka_client::transactions::{TransactionOptions, Transactions};
 use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::process::clock::now_ms;
 
@@ -35,7 +37,7 @@ use crate::shared::options::{
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
                      This tool is used to analyze the transactional state of producers in the cluster. It can be used to \
                      detect and recover from hanging transactions.\n\n\
-                     commands: list, describe, describe-producers, abort, find-hanging";
+                     commands: list, describe, describe-producers, abort, find-hanging, forceTerminateTransaction";
 
 const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: on_standard_error };
 
@@ -44,11 +46,13 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Partitions in one request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;
 
-const DESCRIBE: &[&str] = &["describe"];
+const TERMINATE: &str = "forceTerminateTransaction";
+const OF_TRANSACTION: &[&str] = &["describe", TERMINATE];
 const PRODUCERS: &[&str] = &["describe-producers", "find-hanging"];
 const OF_PARTITION: &[&str] = &["describe-producers", "find-hanging", "abort"];
 const ABORT: &[&str] = &["abort"];
-const COMMANDS: [&str; 5] = ["list", "describe", "describe-producers", "abort", "find-hanging"];
+const COMMANDS: [&str; 6] =
+    ["list", "describe", "describe-producers", "abort", "find-hanging", TERMINATE];
 
 options! {
     Options {
@@ -58,7 +62,14 @@ options! {
             "MS",
             "With list, print only transactions that have run longer than this",
         ).only_with(&["list"]),
-        transactional_id: Option<String> = takes_value("ID", "Transactional id for describe").needed_with(DESCRIBE),
+        transactional_id: Option<String> = takes_value(
+            "ID",
+            "Transactional id for describe and forceTerminateTransaction. Also named --transactionalId",
+        ).or_named("transactionalId").needed_with(OF_TRANSACTION),
+        transactional_id_pattern: Option<String> = takes_value(
+            "REGEX",
+            "With list, print only transactions whose whole id matches this pattern",
+        ).only_with(&["list"]),
         topic: Option<String> = takes_value(
             "TOPIC",
             "Topic for describe-producers, abort and find-hanging",
@@ -138,6 +149,7 @@ async fn execute(command: &str, options: &Options) -> Result<(), Failure> {
         "describe" => describe(&mut cluster, options).await,
         "describe-producers" => describe_producers(&mut cluster, options).await,
         "abort" => abort(&mut cluster, options).await,
+        TERMINATE => terminate(&mut cluster, options).await,
         _ => find_hanging(&mut cluster, options).await,
     }
 }
@@ -189,7 +201,21 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
         duration_filter: options.duration_filter.unwrap_or(-1),
         ..ListTransactionsRequest::default()
     };
-    let rows = list_transactions(cluster, &request).await?.into_iter().map(|(broker, one)| {
+    let mut listed = list_transactions(cluster, &request).await?;
+
+    // Brokers in ZooKeeper mode do not take a pattern.
+    if let Some(pattern) =
+        options.transactional_id_pattern.as_deref().filter(|text| !text.is_empty())
+    {
+        let ids = listed.iter().map(|(_, one)| one.transactional_id.to_string()).collect();
+        let matching = patterns::matching(pattern, ids).map_err(|why| {
+            failure_with_cause(&format!("The pattern `{pattern}` is invalid"), why)
+        })?;
+        let matching = BTreeSet::from_iter(matching);
+        listed.retain(|(_, one)| matching.contains(one.transactional_id.as_str()));
+    }
+
+    let rows = listed.into_iter().map(|(broker, one)| {
         vec![
             one.transactional_id.to_string(),
             broker.to_string(),
@@ -275,6 +301,21 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         "TopicPartitions",
     ];
     print_table(&headers, &[row]);
+    Ok(())
+}
+
+/// Aborts the open transaction of an id and fences its producer, as the start of its next producer would.
+async fn terminate(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+    let id = options.transactional_id.as_deref().unwrap_or_default();
+    let mut successor = Transactions::new(TransactionOptions {
+        transactional_id: id.into(),
+        transaction_timeout: COORDINATOR_TIMEOUT,
+        retry_backoff: Duration::from_millis(100),
+        max_block: COORDINATOR_TIMEOUT,
+    });
+
+    let what = format!("Failed to force terminate transactionalId `{id}`");
+    successor.init(cluster).await.map_err(|why| failure_with_cause(&what, why))?;
     Ok(())
 }
 

@@ -73,6 +73,7 @@ options! {
         broker: Option<String> = takes_value("ID", "Select this broker"),
         broker_logger: Option<String> = takes_value("ID", "Select the log levels of this broker"),
         ip: Option<String> = takes_value("ADDRESS", "Select this IP address"),
+        client_metrics: Option<String> = takes_value("NAME", ""),
         client_defaults: bool = flag("Select the default for all clients"),
         user_defaults: bool = flag("Select the default for all users"),
         broker_defaults: bool = flag("Select the default for all brokers"),
@@ -108,6 +109,7 @@ impl Options {
             (Kind::Broker, &self.broker),
             (Kind::BrokerLogger, &self.broker_logger),
             (Kind::Ip, &self.ip),
+            (Kind::ClientMetrics, &self.client_metrics),
         ];
         let defaults = [
             (Kind::Client, self.client_defaults),

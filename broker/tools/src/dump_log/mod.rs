@@ -40,6 +40,7 @@ options! {
         transaction_log_decoder: bool = flag("Decode the records of __transaction_state"),
         cluster_metadata_decoder: bool = flag(""),
         remote_log_metadata_decoder: bool = flag(""),
+        share_group_state_decoder: bool = flag("Decode the states of share groups, which this broker keeps in __consumer_offsets"),
         verify_index_only: bool = flag("Compare indexes with their segments, and print no entries"),
         index_sanity_check: bool = flag("Check indexes as a broker does at its start, and print no entries"),
     }
@@ -148,6 +149,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
 
 fn decoder_is_named(options: &Options) -> bool {
     options.offsets_decoder
+        || options.share_group_state_decoder
         || options.transaction_log_decoder
         || options.cluster_metadata_decoder
         || options.remote_log_metadata_decoder

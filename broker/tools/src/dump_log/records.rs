@@ -59,7 +59,7 @@ pub(super) enum Decoder {
 
 impl Decoder {
     pub(super) fn from_options(options: &Options) -> Result<Self, Failure> {
-        if options.offsets_decoder {
+        if options.offsets_decoder || options.share_group_state_decoder {
             return Ok(Self::Offsets);
         }
         if options.transaction_log_decoder {

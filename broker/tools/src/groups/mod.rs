@@ -18,6 +18,8 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::flags::Table;
+use broker_common::patterns;
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::{ErrorCode, Str};
@@ -46,6 +48,9 @@ pub async fn run(args: Vec<String>) -> i32 {
         Ok(options) => options,
         Err(code) => return code,
     };
+    if let Some(pattern) = &options.validate_regex {
+        return validate_regex(&options, pattern);
+    }
     if let Some(hosts) = &options.zookeeper {
         return run_old(&options, hosts).await;
     }
@@ -63,6 +68,20 @@ pub async fn run(args: Vec<String>) -> i32 {
     if let Err(failure) = execute(&options, action, &filters).await {
         // Java's tool ends with 0 here, and scripts may have come to rely on it.
         print_failure(&failure.0);
+    }
+    0
+}
+
+/// Prints whether a broker would accept the pattern. As in Java, an invalid pattern is not a failure of the tool.
+fn validate_regex(options: &Options, pattern: &str) -> i32 {
+    if let Some((other, _)) = options::ACTIONS.iter().find(|(name, _)| options.is_given(name)) {
+        eprintln!("Command must include exactly one action: --{other}, --validate-regex");
+        return 1;
+    }
+
+    match patterns::matching::<&str>(pattern, Vec::new()) {
+        Ok(_) => println!("The regular expression `{pattern}` is valid."),
+        Err(reason) => println!("The regular expression `{pattern}` is invalid: {reason}."),
     }
     0
 }

@@ -25,6 +25,7 @@ options! {
         delete: bool = flag("Delete groups"),
         reset_offsets: bool = flag("Set the offsets of groups without active members"),
         delete_offsets: bool = flag("Delete offsets of a group"),
+        validate_regex: Option<String> = takes_value("REGEX", "Check the pattern of a subscription with group.protocol=consumer"),
         timeout: Option<u64> = takes_value("MS", "Time that a request may take"),
         dry_run: bool = flag("Only print the offsets that --reset-offsets would set"),
         execute: bool = flag("Set the offsets of --reset-offsets"),

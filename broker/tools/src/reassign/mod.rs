@@ -299,6 +299,26 @@ fn random_below(below: usize) -> Result<usize, Failure> {
     Ok(number as usize % below.max(1))
 }
 
+/// Refuses a change of a replication factor. Only the controllers of KRaft can check that themselves.
+fn check_factors(
+    current: &Replicas,
+    under_way: &BTreeMap<TopicPartition, Assignment>,
+    proposed: &Replicas,
+) -> Result<(), Failure> {
+    for (partition, target) in proposed {
+        // A partition that moves has both its former and its new replicas.
+        let leaving = under_way.get(partition).map_or(0, |moving| moving.removing.len());
+        let factor = current.get(partition).map_or(0, Vec::len).saturating_sub(leaving);
+        if factor != target.len() {
+            return Err(Failure(format!(
+                "The replication factor of {partition} would change from {factor} to {}. No reassignment was begun.",
+                target.len()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Begins a reassignment. Gives the moves between log directories that are wanted too.
 async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, End> {
     let (proposed, dirs) = plan::parse_and_check(&read(options.reassignment_json_file.as_ref())?)?;
@@ -319,6 +339,9 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
     if !missing.is_empty() {
         let text = format!("Unable to find partition: {}", join_commas(missing));
         return Err(Failure::new(text).into());
+    }
+    if options.disallow_replication_factor_change {
+        check_factors(&current, &under_way, &proposed)?;
     }
     println!(
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \

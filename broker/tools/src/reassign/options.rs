@@ -45,6 +45,8 @@ options! {
         ).only_with(&["execute", "cancel"]),
         additional: bool = flag("Add to the active reassignments, or change their throttle")
             .only_with(&["execute"]),
+        disallow_replication_factor_change: bool = flag("Begin no reassignment if the file changes a partition's number of replicas")
+            .only_with(&["execute"]),
         preserve_throttles: bool = flag("Keep the throttles").only_with(&["verify", "cancel"]),
     }
 }

@@ -88,7 +88,7 @@ pub async fn try_become_controller(
         info!(
             target: super::CONTROLLER,
             "[Controller id={id}] elected, epoch {epoch}: {id} successfully elected as the controller. Epoch incremented to \
-             {epoch} and epoch zk version is incumbent {}",
+             {epoch} and epoch zk version is now {}",
             stat.version + 1
         );
         return Ok(ElectionResult::Here { epoch, epoch_version: stat.version + 1 });

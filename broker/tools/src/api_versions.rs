@@ -42,7 +42,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     for broker in cluster.brokers().to_vec() {
         let served = cluster.connect_broker(broker.node_id).await;
@@ -51,7 +52,9 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             |connection| format_versions(connection.versions()),
         );
         let rack = broker.rack.as_deref().unwrap_or("null");
-        let (host, port, id) = (&broker.host, broker.port, broker.node_id);
+        let host = &broker.host;
+        let port = broker.port;
+        let id = broker.node_id;
         println!("{host}:{port} (id: {id} rack: {rack}) -> {served}");
     }
     Ok(0)

@@ -205,7 +205,8 @@ struct TopicLeaders<'a> {
 impl Leaders for TopicLeaders<'_> {
     async fn fetch_offsets(&self, partitions: &[i32], timestamp: i64) -> HashMap<i32, i64> {
         let times = partitions.iter().map(|index| ((self.name.into(), *index), timestamp));
-        let (times, mut cluster) = (times.collect(), self.cluster.lock().await);
+        let times = times.collect();
+        let mut cluster = self.cluster.lock().await;
         let Ok(Ok((found, _))) =
             timeout(ANSWER_TIMEOUT, list_reachable_offsets(&mut cluster, &times, 0)).await
         else {

@@ -48,9 +48,11 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
-    let (list, now_ms) = (fetch_list(&mut cluster).await?, now_ms());
+    let list = fetch_list(&mut cluster).await?;
+    let now_ms = now_ms();
     if options.json {
         let clients: Value = list.clients.iter().map(|one| to_json(one, now_ms)).collect();
         let all = json!({ "version": 1, "complete": list.is_complete, "notes": list.notes, "clients": clients });

@@ -98,10 +98,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let random = || format!("perf-consumer-{}", RandomState::new().hash_one(0) % 100_000);
     let group = options.group.clone().unwrap_or_else(random);
     if !options.hide_header {
-        let first = match options.show_detailed_stats {
-            true => "time, threadId",
-            false => "start.time, end.time",
-        };
+        let first =
+            if options.show_detailed_stats { "time, threadId" } else { "start.time, end.time" };
         println!(
             "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, \
              fetch.MB.sec, fetch.nMsg.sec"
@@ -122,7 +120,8 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     read.rebalancing = millis(consumer.rebalancing());
     Interrupt::close(ended, consumer.close()).await;
     if !options.show_detailed_stats {
-        let (start, end) = (dates.format_millis(begun.time), dates.format_millis(read.time));
+        let start = dates.format_millis(begun.time);
+        let end = dates.format_millis(read.time);
         println!("{start}, {end}, {}", read.format_since(&begun));
     }
     if options.print_metrics {
@@ -166,8 +165,8 @@ impl Progress {
         let per_second = |amount: f64| {
             if fetching <= 0 { 0.0 } else { amount / fetch_seconds }
         };
-        let (new, count) =
-            (megabytes(self.bytes - before.bytes), (self.messages - before.messages) as f64);
+        let new = megabytes(self.bytes - before.bytes);
+        let count = (self.messages - before.messages) as f64;
         format!(
             "{:.4}, {:.4}, {}, {:.4}, {rebalancing}, {fetching}, {:.4}, {:.4}",
             megabytes(self.bytes),
@@ -190,7 +189,8 @@ async fn consume(
     let failed = |error: &dyn std::fmt::Display| Failure(error.to_string());
     let wanted = options.messages.unwrap_or_default();
     let timeout = options.timeout.unwrap_or(10_000);
-    let (mut last_message, mut reported) = (now_ms(), *read);
+    let mut last_message = now_ms();
+    let mut reported = *read;
     while read.messages < wanted && now_ms() - last_message <= timeout as i64 {
         let polled = consumer.poll(Some(Duration::from_millis(100))).await;
         if polled.map_err(|e| failed(&e))? {
@@ -198,10 +198,7 @@ async fn consume(
         }
         let drained = consumer.drain_records(|message| {
             read.add(&message);
-            match read.messages < wanted {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
-            }
+            if read.messages < wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         drained.map_err(|e| failed(&e)).map(drop)?;
         let now = now_ms();

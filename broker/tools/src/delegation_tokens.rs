@@ -74,7 +74,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     }
     let owners = parse_principals(&options.owner_principal)?;
     let renewers = parse_principals(&options.renewer_principal)?;
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     let broker = cluster.connect_any().await?;
     match action {
@@ -186,7 +187,8 @@ async fn renew_or_expire(
     let hmac = STANDARD.decode(text);
     let hmac = hmac.map_err(|_| Failure::new("--hmac is not base64: copy it from --describe"))?;
     let period = options.renew_time_period.or(options.expiry_time_period);
-    let (hmac, period) = (hmac.into(), period.unwrap_or(-1));
+    let hmac = hmac.into();
+    let period = period.unwrap_or(-1);
     println!("Calling {action} token operation with hmac :{text} , {action}-time-period :{period}");
     let (code, expiry) = if options.renew {
         let request =
@@ -253,8 +255,10 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
             "" => owner.clone(),
             kind => Principal::new(kind, &token.token_requester_principal_name),
         };
-        let renewers = token.renewers.iter();
-        let renewers = renewers.map(|one| format!("{}:{}", one.principal_type, one.principal_name));
+        let renewers = token
+            .renewers
+            .iter()
+            .map(|one| format!("{}:{}", one.principal_type, one.principal_name));
         row([
             token.token_id.as_str(),
             &STANDARD.encode(&token.hmac),

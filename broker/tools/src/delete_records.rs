@@ -44,11 +44,12 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let text = std::fs::read(path);
     let text = text.map_err(|error| Failure::new(format!("{path}: {error}")))?;
     let offsets = parse_offsets(&proto::java::text::decode(&text))?;
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     println!("Executing records delete operation");
-    let offsets = offsets.into_iter();
-    let offsets = offsets.map(|(tp, offset)| ((Str::from(&*tp.topic), tp.partition), offset));
+    let offsets =
+        offsets.into_iter().map(|(tp, offset)| ((Str::from(&*tp.topic), tp.partition), offset));
     let deleted = follow_leaders(offsets.collect(), async |offsets| {
         delete_records(&mut cluster, offsets, OF_BROKERS).await
     })

@@ -257,10 +257,8 @@ async fn fetch_state(
 }
 
 fn partitions_of(state: &TransactionState) -> Vec<TopicPartition> {
-    let topics = state.topics.iter();
-    let each = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|partition| TopicPartition::new(&topic.topic, *partition))
+    let each = state.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| TopicPartition::new(&topic.topic, *partition))
     });
     each.collect()
 }

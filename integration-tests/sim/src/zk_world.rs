@@ -267,7 +267,7 @@ impl ZkWorld {
                 }
                 // The world's clients keep few requests under way.
                 Output::Pause { .. } | Output::Resume { .. } => {}
-                Output::Choke { conn } => choked.push(conn),
+                Output::Backpressure { conn } => choked.push(conn),
                 Output::Append { zxid, record } => self.work.push_back(Work::Append(zxid, record)),
                 Output::CheckTicket(_) => panic!("the world has no Kerberos"),
                 Output::RollLog => self.work.push_back(Work::Roll),

@@ -125,7 +125,8 @@ pub(crate) async fn exchange(
 ) -> io::Result<Vec<u8>> {
     within(limits.step, stream.write_all(question)).await?;
     within(limits.step, stream.flush()).await?;
-    let (mut stream, mut answer) = (stream.take(limits.answer_bytes), Vec::new());
+    let mut stream = stream.take(limits.answer_bytes);
+    let mut answer = Vec::new();
     loop {
         match within(limits.step, stream.read_buf(&mut answer)).await {
             Ok(0) => return Ok(answer),

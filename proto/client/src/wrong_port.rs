@@ -46,7 +46,8 @@ pub async fn kafka_port_hint(connect: &str) -> Option<String> {
     let servers = ConnectString::parse(connect).ok()?.servers;
     for server in &servers {
         // ZooKeeper logs a warning about a Kafka request, and this client may only be waiting for its quorum.
-        let (host, port) = (&server.host, server.port);
+        let host = &server.host;
+        let port = server.port;
         if is_zookeeper(host, port).await || !is_kafka(host, port).await {
             return None;
         }

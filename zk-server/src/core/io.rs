@@ -172,7 +172,7 @@ pub enum Output {
     },
     /// Answer with `Input::Drained` once this connection has few bytes left to write: until then it
     /// gets no further replies, and nothing need be read from it.
-    Choke {
+    Backpressure {
         conn: ConnId,
     },
     /// Check this ticket with the keytab, and answer with `Input::TicketChecked`.

@@ -548,7 +548,7 @@ impl Core {
                     conn.resume();
                 }
             }
-            Output::Choke { conn } => {
+            Output::Backpressure { conn } => {
                 if let Some(conn) = state.conns.get(&conn) {
                     conn.apply_backpressure();
                 }

@@ -78,7 +78,8 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         return Err(Failure::new("--authorizer-properties needs zookeeper.connect=host:port"));
     };
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
-    let (tls_file, timeout) = (options.zk_tls_config_file.as_deref(), znodes::CONNECT_TIMEOUT);
+    let tls_file = options.zk_tls_config_file.as_deref();
+    let timeout = znodes::CONNECT_TIMEOUT;
     let (client, _events) = znodes::connect_with(tls_file, hosts.trim(), timeout, refusal).await?;
     let done = Store::ZooKeeper(client.clone()).execute(options).await;
     client.close().await;
@@ -182,8 +183,9 @@ impl Store {
             .await?
             .call(&CreateAclsRequest { creations, ..CreateAclsRequest::default() })
             .await?;
-        let results = answer.results.iter();
-        check(results.map(|result| (result.error_code, result.error_message.as_ref())))
+        check(
+            answer.results.iter().map(|result| (result.error_code, result.error_message.as_ref())),
+        )
     }
 
     async fn delete(&mut self, filters: &[AclFilter]) -> Result<(), Failure> {
@@ -236,8 +238,8 @@ impl Store {
         check([(answer.error_code, answer.error_message.as_ref())].into_iter())?;
         let mut found = Found::new();
         for one in &answer.resources {
-            let (resource_type, pattern_type) =
-                (ResourceType::by_code(one.resource_type), PatternType::by_code(one.pattern_type));
+            let resource_type = ResourceType::by_code(one.resource_type);
+            let pattern_type = PatternType::by_code(one.pattern_type);
             let resource = Resource::new(resource_type, pattern_type, &one.resource_name);
             let entries = one.acls.iter().filter_map(|acl| {
                 Some(AclEntry {

@@ -500,8 +500,8 @@ impl Brokers {
         };
         self.retry(async |this| {
             let response = this.connect_leader(partition).await?.call(&request).await?;
-            let topics = response.responses.iter();
-            let answer = topics.flat_map(|topic| &topic.partition_responses).next();
+            let answer =
+                response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
             let answer = answer.ok_or(NO_ANSWER)?;
             match answer.error_code {
                 ErrorCode::NONE => Ok(Some(answer.base_offset)),

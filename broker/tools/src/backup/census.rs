@@ -36,9 +36,11 @@ pub(super) async fn list_topics(
         let metadata = brokers.fetch_metadata(None).await?;
         let waited =
             Duration::from_millis(since_first_answer.get_or_insert_with(Clock::start).uptime_ms());
-        let listed = metadata.topics.iter();
-        let counts: BTreeMap<&str, usize> =
-            listed.filter_map(|one| Some((one.name.as_deref()?, one.partitions.len()))).collect();
+        let counts: BTreeMap<&str, usize> = metadata
+            .topics
+            .iter()
+            .filter_map(|one| Some((one.name.as_deref()?, one.partitions.len())))
+            .collect();
         let count_listed = |name: &str| counts.get(name).copied().unwrap_or(0);
         let current = manifest.topics.iter().filter(|one| one.state == State::Current);
         let missing: Vec<&Topic> = current

@@ -31,8 +31,8 @@ pub(super) fn records<'a>(
 /// Returns an upper bound of the bytes of a record in a batch, before compression.
 pub(super) fn record_bytes(record: &Record<'_>) -> usize {
     let len = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len);
-    let headers = record.headers.iter();
-    let headers = headers.map(|one| one.key.len() + len(one.value) + RECORD_OVERHEAD_BYTES);
+    let headers =
+        record.headers.iter().map(|one| one.key.len() + len(one.value) + RECORD_OVERHEAD_BYTES);
     len(record.key) + len(record.value) + headers.sum::<usize>() + RECORD_OVERHEAD_BYTES
 }
 
@@ -83,7 +83,8 @@ impl Survey {
                 }
                 continue;
             }
-            let (mut count, demands) = (0, &mut survey.demands);
+            let mut count = 0;
+            let demands = &mut survey.demands;
             for record in records(&batch, partition.start_offset, &mut scratch)? {
                 let record = record?;
                 if record.offset < start {

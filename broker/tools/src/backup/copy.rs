@@ -186,9 +186,10 @@ async fn run_pass(
     }
     for part in &unmatched {
         let failure = BackupError::NoMatch(part.clone());
-        match topic_list::is_name(part) || topics.is_empty() {
-            true => run.report_failure("--topic", &failure),
-            false => eprintln!("--topic: {failure}"),
+        if topic_list::is_name(part) || topics.is_empty() {
+            run.report_failure("--topic", &failure)
+        } else {
+            eprintln!("--topic: {failure}")
         }
     }
     if topics.is_empty() && filter.is_some() && unmatched.is_empty() && failures.is_empty() {
@@ -202,7 +203,9 @@ async fn run_pass(
     run.copy_all(&topics, are_topics_missing).await?;
     *misses = run.misses;
     run.backup.end_run(run.failures == 0 && run.misses == 0)?;
-    let (topics, bytes, dir) = (run.topics, run.bytes, run.backup.dir().display());
+    let topics = run.topics;
+    let bytes = run.bytes;
+    let dir = run.backup.dir().display();
     println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
     if run.failures > 0 {
         return Err(BackupError::PartsFailed(run.failures));
@@ -513,7 +516,8 @@ impl Run<'_> {
                 ..Partition::default()
             });
         }
-        let (mut topic, bytes_before) = (saved.clone(), saved.bytes());
+        let mut topic = saved.clone();
+        let bytes_before = saved.bytes();
         let mut index = 0;
         while index < count {
             self.prefetch(&source, &topic.partitions, index, |known| Some(known.end_offset)).await;
@@ -536,9 +540,10 @@ impl Run<'_> {
             for (index, offset) in &mut offsets {
                 *offset = topic.partitions[*index].end_offset.min(*offset);
             }
-            match self.share_groups.contains(&group) {
-                true => topic.share_groups.insert(group.clone()),
-                false => topic.share_groups.remove(&group),
+            if self.share_groups.contains(&group) {
+                topic.share_groups.insert(group.clone());
+            } else {
+                topic.share_groups.remove(&group);
             };
             topic.groups.insert(group, offsets);
         }
@@ -590,9 +595,10 @@ impl Run<'_> {
     async fn check_unchanged(&mut self, source: &Source) -> Result<(), BackupError> {
         let metadata = self.brokers.fetch_metadata(Some(&source.name)).await?;
         let mut topics = metadata.topics.iter();
-        match topics.any(|topic| !topic.partitions.is_empty() && id_of(topic) == source.id) {
-            true => Ok(()),
-            false => Err(BackupError::TopicDeleted),
+        if topics.any(|topic| !topic.partitions.is_empty() && id_of(topic) == source.id) {
+            Ok(())
+        } else {
+            Err(BackupError::TopicDeleted)
         }
     }
 

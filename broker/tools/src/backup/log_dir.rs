@@ -141,7 +141,8 @@ fn execute(
     to: &Path,
 ) -> Result<(), BackupError> {
     // Premise: the log directory has nothing but the files of an interrupted restore. See `check_target`.
-    let (copying, copied) = (to.join(COPYING), to.join(COPIED));
+    let copying = to.join(COPYING);
+    let copied = to.join(COPIED);
     if copied.exists() {
         // The interrupted restore may have been that of another backup.
         for (name, (topic, index)) in chosen {
@@ -153,7 +154,8 @@ fn execute(
         remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
         let mut unsynced = Unsynced::default();
         for (name, (topic, index)) in chosen {
-            let (partition, dir) = (&topic.partitions[*index], copying.join(name));
+            let partition = &topic.partitions[*index];
+            let dir = copying.join(name);
             if !dir.exists() || Reader::verify(&dir, partition).is_err() {
                 let from = backup.partition_dir(topic, *index);
                 copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
@@ -207,9 +209,10 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
             progress::advance(size as u64);
         }
     }
-    match checksum == partition.checksum {
-        true => Ok(()),
-        false => Err(io::Error::other("the backup has changed since it was verified")),
+    if checksum == partition.checksum {
+        Ok(())
+    } else {
+        Err(io::Error::other("the backup has changed since it was verified"))
     }
 }
 

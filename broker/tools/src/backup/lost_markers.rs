@@ -89,7 +89,8 @@ struct Sequel {
 
 impl Sequel {
     fn new(known: &Partition, headers: impl Iterator<Item = BatchHeader>, end: i64) -> Self {
-        let (mut sequel, mut position) = (Self::default(), known.end_offset);
+        let mut sequel = Self::default();
+        let mut position = known.end_offset;
         for header in headers.filter(|header| header.next_offset() > known.end_offset) {
             let gap = position..header.offset.min(end);
             if header.magic >= 2 && !gap.is_empty() {
@@ -120,9 +121,11 @@ impl Sequel {
         log_start: i64,
     ) -> Result<Markers, BackupError> {
         removed.sort_by_key(|id| self.next_offset_of(*id));
-        let gaps = self.gaps.iter();
-        let mut free =
-            gaps.flat_map(|(gap, next)| gap.clone().map(move |at| (at, next))).peekable();
+        let mut free = self
+            .gaps
+            .iter()
+            .flat_map(|(gap, next)| gap.clone().map(move |at| (at, next)))
+            .peekable();
         let mut markers = Markers::new();
         for id in removed {
             let own = self.next.get(&id).filter(|next| next.is_control());
@@ -130,7 +133,8 @@ impl Sequel {
             let place = own.map(|own| (own.offset, own));
             match place.or_else(|| free.next_if(|(at, _)| *at < self.next_offset_of(id))) {
                 Some((offset, near)) => {
-                    let (leader_epoch, timestamp) = (near.leader_epoch, near.max_timestamp);
+                    let leader_epoch = near.leader_epoch;
+                    let timestamp = near.max_timestamp;
                     markers
                         .insert(offset, Abort { producer: (id, epoch), leader_epoch, timestamp });
                 }
@@ -152,7 +156,8 @@ mod tests {
     /// Returns the offsets and producers of the markers for a backup with the batches `ab`, which the leader no longer has.
     /// `log` has a sign for each offset: a small letter for records of that producer, a capital for its marker, or a gap.
     fn place(log: &str, end: i64) -> Option<Vec<(i64, char)>> {
-        let (mut known, mut headers) = (Partition::default(), Vec::new());
+        let mut known = Partition::default();
+        let mut headers = Vec::new();
         for (base_offset, sign) in (0..).zip(log.bytes()).filter(|(_, sign)| *sign != b'.') {
             let mut builder = BatchBuilder::new(BatchOptions {
                 base_offset,

@@ -171,15 +171,13 @@ pub(super) struct Partition {
 
 impl Partition {
     pub(super) fn first_restored_offset(&self, includes_deleted: bool) -> i64 {
-        match includes_deleted {
-            true => self.start_offset,
-            false => self.start_offset.max(self.deleted_below),
-        }
+        if includes_deleted { self.start_offset } else { self.start_offset.max(self.deleted_below) }
     }
 
     /// Counts a batch at the end of the segment with this base offset.
     pub(super) fn count(&mut self, batch: &Batch<'_>, segment: i64) {
-        let (header, size) = (&batch.header, batch.bytes.len() as u64);
+        let header = &batch.header;
+        let size = batch.bytes.len() as u64;
         let same_segment = self.tail.filter(|tail| tail.segment == segment);
         self.bytes += size;
         self.checksum =
@@ -226,9 +224,10 @@ impl Tail {
             return (is_compacted || has_first_offset) && found.offset >= self.next_offset;
         }
         let is_rewritten = found.count <= found.last_offset_delta || found.has_delete_horizon();
-        match is_compacted || is_rewritten {
-            true => found.leader_epoch == self.leader_epoch,
-            false => found.crc == self.crc,
+        if is_compacted || is_rewritten {
+            found.leader_epoch == self.leader_epoch
+        } else {
+            found.crc == self.crc
         }
     }
 }
@@ -332,8 +331,11 @@ impl Backup {
 
     /// Returns the path of [`LOG_STARTS`], and the text that it must have.
     pub(super) fn log_starts_file(&self) -> (PathBuf, String) {
-        let topics = self.manifest.topics.iter();
-        let in_logs = topics.filter(|topic| matches!(topic.state, State::Current | State::Deleted));
+        let in_logs = self
+            .manifest
+            .topics
+            .iter()
+            .filter(|topic| matches!(topic.state, State::Current | State::Deleted));
         let text = log_starts_text(in_logs, false);
         (self.dir.join(LOGS).join(LOG_STARTS), text)
     }
@@ -379,9 +381,13 @@ impl Backup {
     }
 
     fn finish_moves(&mut self) -> Result<(), BackupError> {
-        let topics = self.manifest.topics.iter();
-        let moving: Vec<Topic> =
-            topics.filter(|topic| topic.state == State::Moving).cloned().collect();
+        let moving: Vec<Topic> = self
+            .manifest
+            .topics
+            .iter()
+            .filter(|topic| topic.state == State::Moving)
+            .cloned()
+            .collect();
         for mut topic in moving {
             let home = self.replaced_dir(&topic);
             fs::create_dir_all(&home).map_err(error_at(&home))?;

@@ -183,9 +183,10 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
     if let Some(log_dir) = log_dir {
         return log_dir::run(&mut backup, &log_dir, options);
     }
-    match options.verify {
-        true => println!("{}", verify::run(&mut backup)?.join("\n")),
-        false => list(&backup),
+    if options.verify {
+        println!("{}", verify::run(&mut backup)?.join("\n"));
+    } else {
+        list(&backup);
     }
     Ok(0)
 }
@@ -197,7 +198,8 @@ fn parse_folder(option: &'static str, name: Option<&str>) -> Result<Option<PathB
 
 async fn connect(options: &Options) -> Result<Brokers, BackupError> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(DEFAULT_TIMEOUT_MS));
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
     let timeout = client.api_timeout;
     Ok(Brokers::new(client.connect().await?, timeout))

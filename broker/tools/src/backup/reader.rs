@@ -67,7 +67,8 @@ impl<'a> Reader<'a> {
         let batch = batch.ok_or_else(|| damaged(&path(), Damage::CutOff))?;
         batch.check_crc().map_err(|why| damaged(&path(), why))?;
         if !self.is_in_sequence(&batch.header) {
-            let (offset, epoch) = (batch.header.offset, batch.header.leader_epoch);
+            let offset = batch.header.offset;
+            let epoch = batch.header.leader_epoch;
             return Err(damaged(&path(), Damage::OutOfSequence { offset, epoch }));
         }
         self.found.count(&batch, self.segment);
@@ -77,7 +78,8 @@ impl<'a> Reader<'a> {
 
     /// Checks the name of the segment, and the fields that the CRC of a batch does not cover.
     fn is_in_sequence(&self, header: &BatchHeader) -> bool {
-        let (previous, expected) = (self.found.tail, self.expected);
+        let previous = self.found.tail;
+        let expected = self.expected;
         let end = expected.end_offset.min(i64::MAX - i64::from(i32::MAX) - 1);
         if !(self.found.end_offset..end).contains(&header.offset) {
             return false;
@@ -96,7 +98,8 @@ impl<'a> Reader<'a> {
     }
 
     fn difference_at_end(&self) -> Option<Damage> {
-        let (found, expected) = (&self.found, self.expected);
+        let found = &self.found;
+        let expected = self.expected;
         if found.tail != expected.tail
             || found.end_offset > expected.end_offset
             || found.open_transactions != expected.open_transactions

@@ -127,8 +127,8 @@ fn choose_topic<'a>(
     name: &str,
     generation: Option<u32>,
 ) -> Result<&'a Topic, BackupError> {
-    let topics = backup.manifest.topics.iter();
-    let named: Vec<&Topic> = topics.filter(|topic| topic.name == name).collect();
+    let named: Vec<&Topic> =
+        backup.manifest.topics.iter().filter(|topic| topic.name == name).collect();
     let chosen = match (&named[..], generation) {
         ([], _) => {
             let dir = backup.dir().to_owned();
@@ -207,7 +207,8 @@ impl Plan<'_> {
         let Some(found) = topics.iter().find(|one| one.name.as_ref() == Some(&self.name)) else {
             return Ok(());
         };
-        let (partitions, expected) = (found.partitions.len(), self.topic.partitions.len());
+        let partitions = found.partitions.len();
+        let expected = self.topic.partitions.len();
         if partitions != expected {
             return Err(BackupError::PartitionCountDiffers {
                 name: self.name.clone(),
@@ -233,7 +234,8 @@ impl Plan<'_> {
     fn print(&self) {
         let name = &self.name;
         println!("Restore of {}", describe(self.topic));
-        let (partitions, replicas) = (self.surveys.len(), self.replication_factor);
+        let partitions = self.surveys.len();
+        let replicas = self.replication_factor;
         let verb = self.begun.as_ref().map_or("create", |_| "continue");
         println!("{verb} {name} with {partitions} partition(s) and {replicas} replica(s)");
         for (key, value) in &self.configs {
@@ -283,11 +285,10 @@ impl Plan<'_> {
                 let is_resumable = !matches!(error, BackupError::OtherWriter);
                 let error =
                     BackupError::InPartition { name: name.clone(), index, error: Box::new(error) };
-                match is_resumable {
-                    true => {
-                        BackupError::Interrupted { error: Box::new(error), advice: advice.clone() }
-                    }
-                    false => error,
+                if is_resumable {
+                    BackupError::Interrupted { error: Box::new(error), advice: advice.clone() }
+                } else {
+                    error
                 }
             })?);
         }
@@ -340,8 +341,7 @@ impl Plan<'_> {
         producer: (i64, i16),
         index: usize,
     ) -> Result<BTreeMap<i64, i64>, BackupError> {
-        let groups = self.topic.groups.values();
-        let committed = groups.filter_map(|offsets| offsets.get(&index));
+        let committed = self.topic.groups.values().filter_map(|offsets| offsets.get(&index));
         let mut committed: BTreeSet<i64> = committed.copied().collect();
         let mut translated = BTreeMap::new();
         let mut sender = Sender {
@@ -390,9 +390,10 @@ impl Plan<'_> {
                         *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
                     }
                 }
-                match is_share_group {
-                    true => brokers.set_start_offsets(group, &offsets).await,
-                    false => brokers.commit(group, &offsets).await,
+                if is_share_group {
+                    brokers.set_start_offsets(group, &offsets).await
+                } else {
+                    brokers.commit(group, &offsets).await
                 }
             };
             let result = commit.await;

@@ -35,14 +35,17 @@ pub(super) async fn count_restored(
     }
     // offsets and digests of the fetched records. Compaction may have left gaps.
     let mut fetched = VecDeque::new();
-    let (mut offset, mut position, mut scratch) = (0, 0, Vec::new());
+    let mut offset = 0;
+    let mut position = 0;
+    let mut scratch = Vec::new();
     let compare = async |record: &Record<'_>, _| {
         if offset >= end {
             return Ok(ControlFlow::Break(()));
         }
         while position <= offset {
             let bytes = brokers.fetch(partition, position, MAX_FETCH_BYTES).await?;
-            let (bytes, start) = (bytes.unwrap_or_default(), position);
+            let bytes = bytes.unwrap_or_default();
+            let start = position;
             for batch in Batches::new(&bytes) {
                 let batch = batch?;
                 let header = &batch.header;

@@ -128,9 +128,11 @@ fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
     let Some(Tail { leader_epoch, timestamp, .. }) = partition.tail else {
         return Ok(Vec::new());
     };
-    let open = partition.open_transactions.iter();
-    let markers =
-        open.map(|(id, epoch)| Abort { producer: (*id, *epoch), leader_epoch, timestamp });
+    let markers = partition.open_transactions.iter().map(|(id, epoch)| Abort {
+        producer: (*id, *epoch),
+        leader_epoch,
+        timestamp,
+    });
     markers.zip(partition.end_offset..i64::MAX).map(|(marker, at)| marker.encode(at)).collect()
 }
 
@@ -166,7 +168,8 @@ impl<'a> Writer<'a> {
     }
 
     fn roll_back(&mut self) -> io::Result<()> {
-        let (dir, tail) = (self.dir, self.partition.tail);
+        let dir = self.dir;
+        let tail = self.partition.tail;
         // An earlier attempt may have created the folder, and failed before its name was synced.
         if tail.is_none() {
             fs::create_dir_all(dir)?;
@@ -209,9 +212,10 @@ impl<'a> Writer<'a> {
                 self.flush()?;
                 self.unsynced.add(self.dir);
                 // A compressed message of the old formats has the offset of its last record.
-                match header.magic < 2 && header.is_compressed() {
-                    true => self.partition.end_offset,
-                    false => header.offset,
+                if header.magic < 2 && header.is_compressed() {
+                    self.partition.end_offset
+                } else {
+                    header.offset
                 }
             }
         };

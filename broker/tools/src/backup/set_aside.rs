@@ -111,8 +111,11 @@ struct Survey {
 
 impl Survey {
     fn scan(cut: Cut) -> Result<Self, BackupError> {
-        let (mut total, mut aborted_records, mut damaged_bytes) = (0, 0, 0);
-        let (mut aborted, mut scratch) = (HashSet::new(), Vec::new());
+        let mut total = 0;
+        let mut aborted_records = 0;
+        let mut damaged_bytes = 0;
+        let mut aborted = HashSet::new();
+        let mut scratch = Vec::new();
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         for part in [cut.clone()].into_iter().chain(continuations(&cut)) {
@@ -169,7 +172,8 @@ impl Survey {
         &self,
         mut visit: impl AsyncFnMut(&Record<'_>) -> Result<(), BackupError>,
     ) -> Result<(), BackupError> {
-        let (mut aborting, mut scratch) = (HashSet::new(), Vec::new());
+        let mut aborting = HashSet::new();
+        let mut scratch = Vec::new();
         let mut reader = self.cut.batches();
         while let Some(batch) = reader.next_batch().map_err(error_at(&self.cut.path))? {
             let header = batch.header;
@@ -261,7 +265,8 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
     let replicas = original.iter().map(|one| one.replica_nodes.len()).min().unwrap_or(1);
     let new = (original.len().max(1), replicas.clamp(1, metadata.brokers.len()));
     let existing = partitions_of(topic).map(<[_]>::len);
-    let (name, index) = (Str::from(topic), origin.partition % existing.unwrap_or(new.0) as i32);
+    let name = Str::from(topic);
+    let index = origin.partition % existing.unwrap_or(new.0) as i32;
     if existing.is_none() {
         println!(
             "create {name} with {} partition(s) and {} replica(s), without retention",

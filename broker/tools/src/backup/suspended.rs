@@ -50,7 +50,8 @@ impl Suspended {
     ) -> Self {
         let text = |key: &str| effective.get(key).map(|value| value.trim());
         let number = |key: &str| text(key)?.parse::<i64>().ok();
-        let (mut values, mut warnings) = (BTreeMap::new(), Vec::new());
+        let mut values = BTreeMap::new();
+        let mut warnings = Vec::new();
         for (key, value) in TIMESTAMP_KEYS {
             if text(key).is_some_and(|set| set != value) {
                 values.insert(key, value.to_owned());

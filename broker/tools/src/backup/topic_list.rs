@@ -26,7 +26,8 @@ pub(super) fn is_name(part: &str) -> bool {
 /// Splits at the commas and bars outside brackets, and inside those that enclose a whole part.
 fn split(list: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
-    let (mut depth, mut is_escaped) = (0, false);
+    let mut depth = 0;
+    let mut is_escaped = false;
     for sign in list.chars() {
         match sign {
             _ if is_escaped => {}

@@ -22,9 +22,10 @@ pub(super) struct Findings {
 impl Findings {
     /// Fails with the damage and the consequence, if there is damage.
     pub(super) fn refuse_damage(self, consequence: Consequence) -> Result<Self, BackupError> {
-        match self.damage.is_empty() {
-            true => Ok(self),
-            false => Err(BackupError::DamagedPartitions { errors: self.damage, consequence }),
+        if self.damage.is_empty() {
+            Ok(self)
+        } else {
+            Err(BackupError::DamagedPartitions { errors: self.damage, consequence })
         }
     }
 }
@@ -68,7 +69,8 @@ fn scan_partition(
     findings: &mut Findings,
 ) -> Result<Partition, BackupError> {
     let topic = &backup.manifest.topics[at];
-    let (dir, partition) = (backup.partition_dir(topic, index), &topic.partitions[index]);
+    let dir = backup.partition_dir(topic, index);
+    let partition = &topic.partitions[index];
     let found = Reader::verify(&dir, partition)?;
     let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
@@ -88,7 +90,8 @@ fn scan_partition(
 /// Carries out `--verify`. Returns the lines of its report.
 pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
     let findings = scan(backup, |_| true);
-    let (manifest, dir) = (&backup.manifest, backup.dir().display());
+    let manifest = &backup.manifest;
+    let dir = backup.dir().display();
     let findings = findings.refuse_damage(Consequence::NotWhole(backup.dir().to_owned()))?;
     if let Some(path) = findings.wrong_files.first() {
         return Err(BackupError::WrongDerivedFiles {

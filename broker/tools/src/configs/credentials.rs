@@ -65,13 +65,15 @@ impl NewCredential {
     }
 
     pub(super) fn salted_password(&self, salt: &[u8]) -> Vec<u8> {
-        let (mechanism, iterations) = (self.mechanism, self.iterations);
+        let mechanism = self.mechanism;
+        let iterations = self.iterations;
         mechanism.salted_password(&self.password, salt, iterations)
     }
 
     /// Returns the part that a server stores.
     pub(super) fn credential(&self) -> Result<ScramCredential, Failure> {
-        let (mechanism, iterations) = (self.mechanism, self.iterations);
+        let mechanism = self.mechanism;
+        let iterations = self.iterations;
         let salt = new_salt()?;
         Ok(ScramCredential::new(mechanism, &self.password, salt, iterations))
     }

@@ -83,7 +83,8 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         let tls_file = options.zk_tls_config_file.as_deref();
         return zookeeper::execute((hosts, tls_file), options.alter, entities, changes).await;
     }
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let mut cluster = client.connect().await?;
     let kind = entities.kind();
@@ -186,7 +187,8 @@ fn is_own(config: &DescribeConfigsResourceResult, resource: Resource, name: &str
 fn format_config(config: &DescribeConfigsResourceResult) -> String {
     let value = |value: &Option<Str>| value.as_deref().unwrap_or("null").to_owned();
     let synonyms = config.synonyms.iter().map(|synonym| {
-        let (name, value) = (&synonym.name, value(&synonym.value));
+        let name = &synonym.name;
+        let value = value(&synonym.value);
         format!("{}:{name}={value}", source_name(synonym.source))
     });
     let synonyms: Vec<String> = synonyms.collect();

@@ -68,9 +68,8 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
 
 pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Result<(), End> {
     for entry in find(cluster, entities).await? {
-        let values = entry.values.iter();
         let values: Vec<String> =
-            values.map(|v| format!("{}={}", v.key, format_double(v.value))).collect();
+            entry.values.iter().map(|v| format!("{}={}", v.key, format_double(v.value))).collect();
         println!("Quota configs for {} are {}", describe_entity(&entry.entity), values.join(", "));
     }
     let is_default = entities.names.iter().any(String::is_empty);

@@ -78,9 +78,12 @@ async fn describe_or_alter(
             let is_in_clear = |key: &str, value: &str| {
                 kind == Kind::Broker && is_secret(key) && !password_encoder::is_encoded(value)
             };
-            let pairs = configs.iter().map(|(key, value)| match is_in_clear(key, value) {
-                true => format!("{key}={HIDDEN}"),
-                false => format!("{key}={value}"),
+            let pairs = configs.iter().map(|(key, value)| {
+                if is_in_clear(key, value) {
+                    format!("{key}={HIDDEN}")
+                } else {
+                    format!("{key}={value}")
+                }
             });
             let pairs: Vec<String> = pairs.collect();
             println!("Configs for {whose} are {}", pairs.join(","));
@@ -139,8 +142,7 @@ pub(super) fn check_deleted(
     configs: &BTreeMap<String, String>,
     changes: &Changes,
 ) -> Result<(), End> {
-    let deleted = changes.deleted.iter();
-    let unknown = deleted.filter(|key| !configs.contains_key(*key));
+    let unknown = changes.deleted.iter().filter(|key| !configs.contains_key(*key));
     let unknown: Vec<&str> = unknown.map(String::as_str).collect();
     if unknown.is_empty() {
         return Ok(());

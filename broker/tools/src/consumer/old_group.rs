@@ -84,7 +84,8 @@ fn range_assignment(partitions: &[i32], threads: &BTreeSet<String>, me: &str) ->
     let Some(rank) = threads.iter().position(|t| t == me) else {
         return Vec::new();
     };
-    let (each, more) = (partitions.len() / threads.len(), partitions.len() % threads.len());
+    let each = partitions.len() / threads.len();
+    let more = partitions.len() % threads.len();
     let start = each * rank + rank.min(more);
     let count = each + usize::from(rank < more);
     partitions[start..start + count].to_vec()
@@ -231,7 +232,8 @@ impl OldGroup {
         partition: &TopicPartition,
         offset: i64,
     ) -> Result<(), Failure> {
-        let (path, text) = (self.offset_path(partition), offset.to_string());
+        let path = self.offset_path(partition);
+        let text = offset.to_string();
         let data = text.as_bytes();
         match self.zookeeper.set_data(&path, Some(data), -1).await {
             Ok(_) => Ok(()),

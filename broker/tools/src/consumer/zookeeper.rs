@@ -100,7 +100,8 @@ fn topic_selection(options: &Options) -> Result<Wanted, Failure> {
 
 pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Failure> {
     let mut shown = Shown::new(build_formatter(options)?, options);
-    let (wanted, plan) = (topic_selection(options)?, build_plan(options)?);
+    let wanted = topic_selection(options)?;
+    let plan = build_plan(options)?;
     let refusal = format!("Unable to connect to zookeeper server {connect}");
     let (zookeeper, events) = znodes::connect(connect, plan.session_timeout, &refusal).await?;
     let group = OldGroup::new(zookeeper, &plan.group, consumer_id(&plan.group), wanted);

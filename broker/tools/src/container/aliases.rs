@@ -124,7 +124,8 @@ fn resolve_protocol_names(variables: &mut Variables) {
         return;
     };
     let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
-    let (host, port) = (take("KAFKA_HOST_NAME"), take("KAFKA_PORT"));
+    let host = take("KAFKA_HOST_NAME");
+    let port = take("KAFKA_PORT");
     let mut bound =
         format!("{inner}://{}:{}", host.unwrap_or_default(), port.as_deref().unwrap_or("9092"));
     let mut advertised = bound.clone();

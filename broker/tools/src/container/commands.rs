@@ -38,7 +38,8 @@ pub(super) fn choose(arguments: &[String], variables: &Variables) -> Result<Acti
             let usage = "create-topic [-p PARTITIONS] [-r REPLICAS] [-c POLICY] TOPIC";
             let line = Line::parse(rest, "", "prc", usage)?;
             let policy = format!("--config=cleanup.policy={}", line.get('c').unwrap_or("delete"));
-            let (partitions, factor) = (line.get('p').unwrap_or("1"), line.get('r').unwrap_or("1"));
+            let partitions = line.get('p').unwrap_or("1");
+            let factor = line.get('r').unwrap_or("1");
             let words = vec![
                 "--create",
                 "--partitions",
@@ -87,10 +88,7 @@ impl<'a> Line<'a> {
             }
         }
         let rest: Vec<&str> = words.collect();
-        match rest.is_empty() {
-            true => refuse(format!("Usage: {usage}")),
-            false => Ok(Self { options, rest }),
-        }
+        if rest.is_empty() { refuse(format!("Usage: {usage}")) } else { Ok(Self { options, rest }) }
     }
 
     fn get(&self, letter: char) -> Option<&'a str> {

@@ -77,7 +77,8 @@ pub(super) fn choose_folder(
                 None => !is_in_use(host, folder),
             }
     };
-    let (own, mut found) = (own_folder(host), all_folders(host));
+    let own = own_folder(host);
+    let mut found = all_folders(host);
     found.retain(is_of_this_broker);
     // A folder that names this cluster is more recent than those that name none.
     let is_proven = |folder: &String| {

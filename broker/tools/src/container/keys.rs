@@ -90,12 +90,10 @@ fn read_value(key: &str, value: &str) -> String {
 }
 
 fn join_continued_lines(value: &str) -> String {
-    let (mut joined, mut is_continued) = (String::new(), false);
+    let mut joined = String::new();
+    let mut is_continued = false;
     for line in value.split_inclusive('\n') {
-        let line = match is_continued {
-            true => line.trim_start_matches([' ', '\t']),
-            false => line,
-        };
+        let line = if is_continued { line.trim_start_matches([' ', '\t']) } else { line };
         let text = line.trim_end_matches(['\r', '\n']);
         let backslashes = text.len() - text.trim_end_matches('\\').len();
         is_continued = text != line && backslashes % 2 == 1;

@@ -47,7 +47,8 @@ pub(super) fn on_all_interfaces(advertised: &str) -> String {
 /// Returns `PROTOCOL HOST PORT` for the health check: of the first listener without TLS, or else of the last one.
 pub(super) fn health_address(in_effect: &Report) -> String {
     let value = |key| in_effect.value(key);
-    let (host, port) = (value("host.name").unwrap_or(""), value("port").unwrap_or("9092"));
+    let host = value("host.name").unwrap_or("");
+    let port = value("port").unwrap_or("9092");
     let legacy = format!("PLAINTEXT://{host}:{port}");
     let list = value("listeners").or(Some(&legacy));
     let all = parse(list, value("listener.security.protocol.map"));

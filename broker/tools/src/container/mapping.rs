@@ -79,13 +79,14 @@ fn set_listeners(config: &mut Config, has_default_port: bool) {
     };
     let has_default =
         has_default_port && advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
-    let list = match has_default {
-        true => format!(
+    let list = if has_default {
+        format!(
             "PLAINTEXT://{}:{}",
             config.get("host.name").unwrap_or(""),
             config.get("port").unwrap_or("9092")
-        ),
-        false => listeners::on_all_interfaces(advertised),
+        )
+    } else {
+        listeners::on_all_interfaces(advertised)
     };
     config.set_default("listeners", &list);
 }
@@ -110,8 +111,12 @@ fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
 }
 
 fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<String>) {
-    let mounted = config.mounted.iter();
-    notes.extend(mounted.map(|file| format!("{}/server.properties is in effect.", file.folder)));
+    notes.extend(
+        config
+            .mounted
+            .iter()
+            .map(|file| format!("{}/server.properties is in effect.", file.folder)),
+    );
     let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
     if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {
         let note = "Docker's socket is not used: if the published port is not 9092, set KAFKA_ADVERTISED_PORT.";

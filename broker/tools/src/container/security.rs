@@ -155,7 +155,8 @@ impl Security<'_> {
     }
 
     fn add_zookeeper_tls(&mut self) -> Result<()> {
-        let (names, keys) = ("KAFKA_ZOOKEEPER_TLS", "zookeeper.ssl");
+        let names = "KAFKA_ZOOKEEPER_TLS";
+        let keys = "zookeeper.ssl";
         self.config.settings.set("zookeeper.ssl.client.enable", "true");
         let socket = "org.apache.zookeeper.ClientCnxnSocketNetty";
         self.config.set_default("zookeeper.clientCnxnSocket", socket);

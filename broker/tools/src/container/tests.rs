@@ -15,9 +15,10 @@ const CONNECT: &str = "KAFKA_ZOOKEEPER_CONNECT=z:2181";
 
 /// Returns the variables of `lines`, with a ZooKeeper unless they name one.
 fn variables(lines: &str) -> Variables {
-    match lines.contains("ZOOKEEPER_CONNECT=") || lines.contains("_2181_TCP=") {
-        true => Variables::from_lines(lines),
-        false => Variables::from_lines(&format!("{CONNECT}\n{lines}")),
+    if lines.contains("ZOOKEEPER_CONNECT=") || lines.contains("_2181_TCP=") {
+        Variables::from_lines(lines)
+    } else {
+        Variables::from_lines(&format!("{CONNECT}\n{lines}"))
     }
 }
 
@@ -149,9 +150,10 @@ fn data_goes_to_the_volume_of_any_image() {
         ("KAFKA_LOG_DIR=/d", "/var/lib/kafka/data", "/var/lib/kafka/data"),
         ("KAFKA_LOG_DIR=/d", "/d", "/d"),
     ] {
-        let host = match volume.starts_with("/var/lib/kafka") {
-            true => FakeHost::default(),
-            false => FakeHost::default().with_anonymous_volume("/var/lib/kafka/data"),
+        let host = if volume.starts_with("/var/lib/kafka") {
+            FakeHost::default()
+        } else {
+            FakeHost::default().with_anonymous_volume("/var/lib/kafka/data")
         };
         let plan = start(lines, &host.with_volume(volume)).plan;
         assert_eq!(plan.data_folders, [folder]);

@@ -73,9 +73,10 @@ pub(super) async fn create(connect: &str, entries: &[String]) -> Result<()> {
             failed.push(topic.name);
         }
     }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => refuse(format!("These topics are not created: {}.", failed.join(", "))),
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        refuse(format!("These topics are not created: {}.", failed.join(", ")))
     }
 }
 
@@ -91,7 +92,8 @@ async fn wait_for_brokers(connect: &str, topic: &Topic<'_>) -> std::result::Resu
                 break;
             }
             if live > 0 && !std::mem::replace(&mut is_noted, true) {
-                let (name, wanted) = (topic.name, topic.replicas);
+                let name = topic.name;
+                let wanted = topic.replicas;
                 driver::print_note(&format!("The topic {name} waits for {wanted} brokers."));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

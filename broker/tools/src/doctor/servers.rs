@@ -81,9 +81,8 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
         Cluster::new(client.addresses, client.options).with_retry_timeout(BROKER_TIMEOUT);
     cluster.connect_any_within(client.api_timeout).await?;
     let metadata = cluster.fetch_metadata(None).await?;
-    let brokers = metadata.brokers.iter();
     let mut kafka = Kafka {
-        brokers: brokers.map(|one| (one.node_id, address(one))).collect(),
+        brokers: metadata.brokers.iter().map(|one| (one.node_id, address(one))).collect(),
         topics: metadata.topics.iter().map(to_topic).collect(),
         ..Kafka::default()
     };
@@ -245,16 +244,14 @@ async fn offsets_at(
 ) -> Result<BTreeMap<TopicPartition, i64>, CallError> {
     let times = partitions.iter().map(|one| (one.clone(), time)).collect();
     let (found, _) = list_reachable_offsets(cluster, &times, 0).await?;
-    let found = found.into_iter();
-    let offsets = found.filter_map(|(name, offset)| Some((name, offset.ok()?)));
+    let offsets = found.into_iter().filter_map(|(name, offset)| Some((name, offset.ok()?)));
     Ok(offsets.filter(|(_, offset)| *offset >= 0).collect())
 }
 
 async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
     let mut led: Vec<TopicPartition> = Vec::new();
     for topic in &kafka.topics {
-        let partitions = topic.partitions.iter();
-        let asked = partitions.filter(|one| !kafka.has_failed_probe(one.leader));
+        let asked = topic.partitions.iter().filter(|one| !kafka.has_failed_probe(one.leader));
         led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
     }
     // version 0 answers by the times of files

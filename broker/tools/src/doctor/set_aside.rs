@@ -70,17 +70,18 @@ fn committed_finding(facts: &Facts, cut: &SetAside) -> Finding {
         cut.path
     );
     let path = shell_word(&cut.path);
-    let command = match is_internal(topic) {
-        true => format!(
+    let command = if is_internal(topic) {
+        format!(
             "check the offsets of groups and the open transactions. The records are in the files that this lists: \
              kafka-backup.sh --set-aside {path} --list"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "copy them into a topic of their own: kafka-backup.sh --bootstrap-server {} --set-aside {path} --as {}-recovered \
              --execute",
             facts.broker_address(),
             name_or(topic, "TOPIC")
-        ),
+        )
     };
     Rule::SetAside.warning(sentence, command)
 }
@@ -97,19 +98,22 @@ pub(super) fn check_set_aside(facts: &Facts) -> Vec<Finding> {
                 found.push(committed_finding(facts, cut).on_machine(machine));
             } else {
                 let (count, bytes) = others.entry((&cut.log_dir, cut.is_committed)).or_default();
-                (*count, *bytes) = (*count + 1, bytes.saturating_add(cut.bytes));
+                *count += 1;
+                *bytes = bytes.saturating_add(cut.bytes);
             }
         }
         for ((dir, is_committed), (count, bytes)) in others {
-            let (level, noun, remark) = match is_committed {
-                true => (Level::Warning, "further cut", "that may have been acknowledged"),
-                false => (
+            let (level, noun, remark) = if is_committed {
+                (Level::Warning, "further cut", "that may have been acknowledged")
+            } else {
+                (
                     Level::Note,
                     "cut",
                     "that a repair has replaced, or that a failover has left uncommitted",
-                ),
+                )
             };
-            let (count, size) = (format_count(count, noun), format_size(bytes));
+            let count = format_count(count, noun);
+            let size = format_size(bytes);
             let sentence = format!("{dir} keeps {count} ({size}) of records {remark}");
             let command =
                 format!("list them: kafka-backup.sh --set-aside {} --list", shell_word(dir));

@@ -63,7 +63,8 @@ impl Indexes {
 
     /// As a broker's start does it.
     fn check(&self, path: &Path, bytes: &[u8], size: usize, last: Option<i64>) -> Result<(), Stop> {
-        let (name, base) = (absolute(path), base_offset_of(path)?);
+        let name = absolute(path);
+        let base = base_offset_of(path)?;
         if bytes.len() % size != 0 {
             return Err(Stop::File(Failure(format!(
                 "Index file {name} is corrupt, found {} bytes which is neither positive nor a multiple of {size}",
@@ -84,7 +85,8 @@ impl Indexes {
         path: &Path,
         out: &mut impl Write,
     ) -> Result<(), Stop> {
-        let (base, bytes) = (base_offset_of(path)?, read(path)?);
+        let base = base_offset_of(path)?;
+        let bytes = read(path)?;
         let entries = offset_entries(base, &bytes);
         if entries.is_empty() {
             writeln!(out, "{} is empty.", path.display())?;
@@ -115,7 +117,8 @@ impl Indexes {
         path: &Path,
         out: &mut impl Write,
     ) -> Result<(), Stop> {
-        let (base, bytes) = (base_offset_of(path)?, read(path)?);
+        let base = base_offset_of(path)?;
+        let bytes = read(path)?;
         let decode = |entry: &[u8; 12]| {
             let time = entry.first_chunk().map_or(0, |time| i64::from_be_bytes(*time));
             (time, base + i64::from(i32_at(entry, 8)))
@@ -131,7 +134,8 @@ impl Indexes {
         }
         let positions = offset_entries(base, &read(&sibling_path(path, "index"))?);
         let data = Batches::open(&sibling_path(path, "log"))?;
-        let (name, mut before) = (absolute(path), -1);
+        let name = absolute(path);
+        let mut before = -1;
         for (time, offset) in entries {
             let near = positions.iter().rev().find(|(indexed, _)| *indexed <= offset);
             let position = near.map_or(0, |(_, position)| *position);
@@ -202,7 +206,8 @@ struct Batches(Vec<IndexedBatch>);
 impl Batches {
     fn open(path: &Path) -> Result<Self, Stop> {
         let mut file = LogFile::open(path, u64::MAX)?;
-        let (mut position, mut all) = (0, Vec::new());
+        let mut position = 0;
+        let mut all = Vec::new();
         // what follows damage has no position that counts
         while let Ok(Some(batch)) = file.next_batch() {
             all.push(IndexedBatch {

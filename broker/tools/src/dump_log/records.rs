@@ -172,7 +172,9 @@ pub(super) fn dump(
     let mut file = LogFile::open(path, shown.max_bytes)?;
     let of_file = |why: &dyn Display| Stop::File(Failure(format!("{}: {why}", path.display())));
     let corrupt = |e: RecordsError| of_file(&e);
-    let (mut position, mut last, mut gaps) = (0, None, Vec::new());
+    let mut position = 0;
+    let mut last = None;
+    let mut gaps = Vec::new();
     let mut scratch = Vec::new();
     while let Some(batch) = file.next_batch().map_err(|e| of_file(&e))? {
         print_batch(&batch, position, out)?;
@@ -209,9 +211,10 @@ fn print_batch(batch: &Batch<'_>, position: usize, out: &mut impl Write) -> Resu
     if header.magic < 2 {
         write!(out, "offset: {}", header.offset)?;
     } else {
-        let horizon = match header.has_delete_horizon() {
-            true => format!("OptionalLong[{}]", header.base_timestamp),
-            false => "OptionalLong.empty".to_owned(),
+        let horizon = if header.has_delete_horizon() {
+            format!("OptionalLong[{}]", header.base_timestamp)
+        } else {
+            "OptionalLong.empty".to_owned()
         };
         write!(
             out,
@@ -267,8 +270,10 @@ fn print_record(
             // the brace is Java's
             Some(crc) => write!(out, " isValid: true crc: {crc}}}")?,
             None => {
-                let keys = record.headers.iter();
-                let keys = keys.map(|header| String::from_utf8_lossy(header.key).into_owned());
+                let keys = record
+                    .headers
+                    .iter()
+                    .map(|header| String::from_utf8_lossy(header.key).into_owned());
                 let keys: Vec<String> = keys.collect();
                 let sequence = record.sequence;
                 write!(out, " sequence: {sequence} headerKeys: [{}]", keys.join(","))?;

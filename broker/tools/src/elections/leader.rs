@@ -110,7 +110,8 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
 async fn execute(options: &Options) -> Result<(), Failure> {
     let election_type = options.check().map_err(Failure)?;
     let partitions = options.partitions()?;
-    let (servers, config) = (&options.bootstrap_server, &options.admin_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.admin_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let kind = match election_type {
         ElectionType::Preferred => 0,

@@ -68,8 +68,7 @@ async fn elect(
     let partitions = partitions.map(|all| all.iter().map(|tp| (&*tp.topic, tp.partition)));
     let request = election_request(election_type, partitions, timeout_ms);
     let response = cluster.call_controller(&request, |response| {
-        let results = response.replica_election_results.iter();
-        let mut codes = results.flat_map(|t| &t.partition_result);
+        let mut codes = response.replica_election_results.iter().flat_map(|t| &t.partition_result);
         codes.any(|partition| partition.error_code == ErrorCode::NOT_CONTROLLER)
     });
     let response = response.await.map_err(|error| match error {

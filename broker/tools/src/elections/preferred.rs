@@ -77,7 +77,8 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         client.close().await;
         return done;
     }
-    let (servers, config) = (&options.bootstrap_server, &options.admin_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.admin_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let results = elect(client, 0, partitions.as_ref(), 30_000).await?;
     if !results.elected.is_empty() {
@@ -113,8 +114,10 @@ async fn elect_via_zookeeper(
     let wanted = wanted.unwrap_or_else(|| known.clone());
     let valid: Vec<TopicPartition> = wanted.intersection(&known).cloned().collect();
     let named = valid.iter().map(|tp| (&*tp.topic, tp.partition));
-    let (path, data) = (paths::PREFERRED_ELECTION, encode_partitions(named));
-    let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::Persistent);
+    let path = paths::PREFERRED_ELECTION;
+    let data = encode_partitions(named);
+    let acl = [OwnedAcl::OPEN];
+    let mode = CreateMode::Persistent;
     match client.create(path, Some(&data), &acl, mode).await {
         Err(error) if znodes::has_code(&error, ErrorCode::NodeExists) => {
             let text =

@@ -19,7 +19,8 @@ pub(super) async fn describe(
     group: &DescribedGroup,
     coordinator: &str,
 ) -> Result<(), Failure> {
-    let (id, state) = (&group.group_id, &group.group_state);
+    let id = &group.group_id;
+    let state = &group.group_state;
     let text = if options.members {
         format_members(group, options.verbose)
     } else if options.state.is_some() {
@@ -34,8 +35,9 @@ pub(super) async fn describe(
 }
 
 fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
-    let topics = assignment.topic_partitions.iter();
-    let all = topics
+    let all = assignment
+        .topic_partitions
+        .iter()
         .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_name.clone(), *index)));
     all.collect()
 }
@@ -54,10 +56,8 @@ async fn format_offsets(
     if rows.is_empty() {
         return Ok(String::new());
     }
-    let epochs = match verbose {
-        true => cluster.committed_leader_epochs(id).await?,
-        false => Default::default(),
-    };
+    let epochs =
+        if verbose { cluster.committed_leader_epochs(id).await? } else { Default::default() };
     let rows = rows.into_iter().map(|row| {
         let lag = row.current.zip(row.end).map(|(at, end)| (end - at).to_string());
         [

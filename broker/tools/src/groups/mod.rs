@@ -104,7 +104,8 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
 
 async fn execute(options: &Options, action: Action, filters: &Filters) -> Result<(), Failure> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(5000));
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
     let mut cluster = client.connect().await?.with_retry_timeout(timeout);
     match action {
@@ -200,7 +201,8 @@ async fn list_consumer_groups(
 
 async fn list(cluster: &mut Cluster, options: &Options, filters: &Filters) -> Result<(), Failure> {
     let groups = list_consumer_groups(cluster, &filters.states, &filters.types).await?;
-    let (types, states) = (options.group_type.is_some(), options.state.is_some());
+    let types = options.group_type.is_some();
+    let states = options.state.is_some();
     if types || states {
         print!("{}", view::format_list(&groups, types, states));
     } else {
@@ -241,7 +243,8 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         } else if options.state.is_some() {
             if print_state_note(&group, &found.group_state, true) {
                 let Description { coordinator, .. } = &description;
-                let (assignor, state) = (&found.protocol_data, &found.group_state);
+                let assignor = &found.protocol_data;
+                let state = &found.group_state;
                 print!(
                     "{}",
                     view::format_state(&group, coordinator, assignor, state, members.len())
@@ -305,7 +308,8 @@ async fn offset_rows(
 }
 
 async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for group in selected_groups(cluster, options).await? {
         match cluster.delete_group(&group).await? {
             ErrorCode::NONE => deleted.push(group),

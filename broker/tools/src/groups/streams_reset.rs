@@ -147,7 +147,8 @@ impl Reset<'_> {
     }
 
     async fn remove_members(&mut self) -> Result<(), Failure> {
-        let (id, members) = (self.id, self.members().await?);
+        let id = self.id;
+        let members = self.members().await?;
         if members.is_empty() {
             return Ok(());
         }
@@ -312,7 +313,8 @@ impl Reset<'_> {
                      option to see the list of all internal topics that can be deleted.",
                 ));
             }
-            (kind, topics) = ("specified", specified);
+            kind = "specified";
+            topics = specified;
         }
         println!("Deleting {kind} internal topics [{}]", topics.join(", "));
         topics.sort_unstable();
@@ -386,10 +388,11 @@ async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Fai
         eprintln!("ERROR: deleting topic {}", one.name.as_deref().unwrap_or_default());
         eprintln!("{}", exception_with_reason(one.error_code, one.error_message.as_ref()));
     }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::new(
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::new(
             "java.lang.RuntimeException: Encountered an error deleting one or more topics",
-        )),
+        ))
     }
 }

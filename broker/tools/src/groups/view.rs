@@ -106,7 +106,8 @@ pub(super) fn format_old_offsets(rows: &[OffsetRow]) -> String {
         let lag = row.current.zip(row.end).map(|(at, end)| end - at);
         let (topic, partition) = &row.partition;
         let partition = format_number((*partition >= 0).then_some(i64::from(*partition)));
-        let (current, end) = (format_number(row.current), format_number(row.end));
+        let current = format_number(row.current);
+        let end = format_number(row.end);
         line([topic, &partition, &current, &end, &format_number(lag), &row.consumer_id]);
     }
     out

@@ -63,12 +63,13 @@ impl InternalFormatter {
     ) -> Result<(), Failure> {
         let key = key.map(Bytes::copy_from_slice);
         let value = value.map(Bytes::copy_from_slice);
-        let line = match self.json {
-            true => self.format_json(key.as_ref(), value.as_ref()),
-            false => match &key {
+        let line = if self.json {
+            self.format_json(key.as_ref(), value.as_ref())
+        } else {
+            match &key {
                 Some(key) => self.format_text(key, value.as_ref()),
                 None => return Ok(()),
-            },
+            }
         };
         if let Some(line) = line.map_err(|e| Failure::new(e.to_string()))? {
             out.extend_from_slice(line.as_bytes());
@@ -245,8 +246,7 @@ fn state_of(stored: &TransactionLogValue) -> &'static str {
 fn partitions_of(stored: &TransactionLogValue) -> Vec<String> {
     let topics = stored.transaction_partitions.iter().flatten();
     let partitions = topics.flat_map(|topic| {
-        let partitions = topic.partition_ids.iter();
-        partitions.map(move |partition| {
+        topic.partition_ids.iter().map(move |partition| {
             let hash = 31_i32.wrapping_add(*partition).wrapping_mul(31);
             let hash = hash.wrapping_add(hash_code(&topic.topic));
             (hash, format!("{}-{partition}", topic.topic))
@@ -325,9 +325,10 @@ fn share_state_json(stored: &StoredShareState) -> String {
 }
 
 fn group_json(version: i16, stored: &GroupMetadataValue) -> String {
-    match dumped::is_of_new_protocol(stored) {
-        true => dumped::group_json(version, stored),
-        false => group_json_with(version, stored, |_, bytes| json_base64(bytes)),
+    if dumped::is_of_new_protocol(stored) {
+        dumped::group_json(version, stored)
+    } else {
+        group_json_with(version, stored, |_, bytes| json_base64(bytes))
     }
 }
 

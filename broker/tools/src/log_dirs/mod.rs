@@ -152,8 +152,7 @@ fn dir_json(dir: &DescribeLogDirsResult, topics: &BTreeSet<String>) -> Value {
     let is_wanted =
         |topic: &&DescribeLogDirsTopic| topics.is_empty() || topics.contains(&*topic.name);
     let partitions = dir.topics.iter().filter(is_wanted).flat_map(|topic| {
-        let each = topic.partitions.iter();
-        each.map(|partition| {
+        topic.partitions.iter().map(|partition| {
             json!({
                 "partition": format!("{}-{}", topic.name, partition.partition_index),
                 "size": partition.partition_size,

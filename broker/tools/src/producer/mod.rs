@@ -51,7 +51,8 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
     let mut producer = connect(&servers, &client_id, &topic, producer, security).await?;
     let mut lines = stdin_lines();
     let topic = topic.as_str();
-    let (mut lost, mut unreadable) = (0, None);
+    let mut lost = 0;
+    let mut unreadable = None;
     'read: while let Some(chunk) = lines.recv().await {
         for line in &chunk {
             let record = match reader.read(line, now_ms()) {
@@ -174,7 +175,8 @@ fn read_lines(
     let mut after_return = false;
     loop {
         let chunk = input.fill_buf()?;
-        let (taken, mut lines) = (chunk.len(), Vec::new());
+        let taken = chunk.len();
+        let mut lines = Vec::new();
         let mut rest = chunk;
         while let Some(at) = rest.iter().position(|b| matches!(b, b'\n' | b'\r')) {
             let second_half = at == 0 && rest[at] == b'\n' && after_return;

@@ -30,9 +30,10 @@ impl LineReader {
         };
         let flag = |key: &str| properties.get(key).is_some_and(|v| is_word(trim(v), "true"));
         let null_marker = properties.get("null.marker").cloned();
-        let (key, delimiter) = (text("key.separator", "\t"), text("headers.delimiter", "\t"));
-        let (separator, pair) =
-            (text("headers.separator", ","), text("headers.key.separator", ":"));
+        let key = text("key.separator", "\t");
+        let delimiter = text("headers.delimiter", "\t");
+        let separator = text("headers.separator", ",");
+        let pair = text("headers.key.separator", ":");
         let marker = null_marker.as_deref();
         for (equal, names) in [
             (delimiter == separator, "headers.delimiter and headers.separator"),

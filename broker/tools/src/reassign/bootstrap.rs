@@ -160,8 +160,7 @@ impl super::Cluster for Cluster {
     }
 
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End> {
-        let partitions = proposed.iter();
-        let partitions = partitions.map(|(tp, replicas)| (tp, Some(replicas.clone())));
+        let partitions = proposed.iter().map(|(tp, replicas)| (tp, Some(replicas.clone())));
         let refused = alter(self, partitions).await?;
         if refused.is_empty() {
             return Ok(());

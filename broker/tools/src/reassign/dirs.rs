@@ -90,9 +90,10 @@ async fn locate_replicas(
                     let partition = TopicPartition::new(&topic.name, found.partition_index);
                     let place = places.entry(Replica { broker, partition }).or_default();
                     let dir = Some(dir.log_dir.to_string());
-                    match found.is_future_key {
-                        true => place.future = dir,
-                        false => place.current = dir,
+                    if found.is_future_key {
+                        place.future = dir;
+                    } else {
+                        place.current = dir;
                     }
                 }
             }
@@ -105,7 +106,8 @@ async fn locate_replicas(
 pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, Failure> {
     let places = locate_replicas(cluster, dirs).await?;
     let unknown = Place::default();
-    let (mut lines, mut all_done) = (Vec::new(), true);
+    let mut lines = Vec::new();
+    let mut all_done = true;
     for (replica, wanted) in dirs {
         let place = places.get(replica).unwrap_or(&unknown);
         let (line, is_done) = place.verify_line(replica, wanted);

@@ -103,7 +103,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 async fn execute(options: &Options, action: Action) -> Result<(), End> {
     let zookeeper = options.zookeeper.as_deref();
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     if servers.is_some() {
         if zookeeper.is_some() {
             println!(
@@ -285,9 +286,9 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
                 error => error.to_string(),
             })
         })?;
-        let made = made.into_iter();
-        proposed
-            .extend(made.map(|(index, replicas)| (TopicPartition::new(topic, index), replicas)));
+        proposed.extend(
+            made.into_iter().map(|(index, replicas)| (TopicPartition::new(topic, index), replicas)),
+        );
     }
     println!("Current partition replica assignment\n{}\n", plan::to_json(&current));
     println!("Proposed partition reassignment configuration\n{}", plan::to_json(&proposed));

@@ -201,8 +201,7 @@ pub(super) fn throttled_replicas(
         leaders.extend(one.sources.iter().map(replica));
         followers.extend(one.destinations.iter().map(replica));
     }
-    let topics = topics.into_iter();
-    topics.map(|(topic, replicas)| (topic, replicas.map(join_commas))).collect()
+    topics.into_iter().map(|(topic, replicas)| (topic, replicas.map(join_commas))).collect()
 }
 
 pub(super) fn brokers_of(moves: &BTreeMap<TopicPartition, Move>) -> BTreeSet<i32> {

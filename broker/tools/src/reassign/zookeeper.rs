@@ -77,8 +77,10 @@ impl Cluster for ZooKeeper {
     }
 
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End> {
-        let (path, data) = (paths::REASSIGN_PARTITIONS, encode_reassignment(proposed));
-        let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::Persistent);
+        let path = paths::REASSIGN_PARTITIONS;
+        let data = encode_reassignment(proposed);
+        let acl = [OwnedAcl::OPEN];
+        let mode = CreateMode::Persistent;
         match self.client.create(path, Some(&data), &acl, mode).await {
             Err(error) if znodes::has_code(&error, ErrorCode::NodeExists) => {
                 Err(End::Refused(IN_PROGRESS.to_owned()))

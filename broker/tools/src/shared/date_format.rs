@@ -47,7 +47,8 @@ impl DateFormat {
     fn format_time(&self, time: &LocalTime) -> String {
         let date = time.java_date().to_string();
         let mut words = date.split(' ');
-        let (day, month) = (words.next().unwrap_or_default(), words.next());
+        let day = words.next().unwrap_or_default();
+        let month = words.next();
         let shown = self.0.iter().map(|part| {
             let (letter, count) = match part {
                 Part::Text(text) => return text.clone(),
@@ -117,7 +118,8 @@ fn week_year(time: &LocalTime) -> i64 {
 fn format_zone_offset(seconds: i32, letter: char, count: usize) -> String {
     let sign = if seconds < 0 { '-' } else { '+' };
     let minutes = seconds.unsigned_abs() / 60;
-    let (hours, minutes) = (minutes / 60, minutes % 60);
+    let hours = minutes / 60;
+    let minutes = minutes % 60;
     match (letter, count) {
         ('X', _) if seconds == 0 => "Z".to_owned(),
         ('X', 1) => format!("{sign}{hours:02}"),

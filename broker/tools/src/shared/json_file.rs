@@ -75,9 +75,10 @@ fn field<'a>(json: &'a Value, key: &str) -> Result<&'a Value, Failure> {
     let missing = || {
         let keys = json.as_object().map(|fields| fields.keys());
         let keys: Vec<String> = keys.into_iter().flatten().map(|key| format!("`{key}`")).collect();
-        let there = match keys.is_empty() {
-            true => format!(", in {json}"),
-            false => format!(", there is {}", keys.join(", ")),
+        let there = if keys.is_empty() {
+            format!(", in {json}")
+        } else {
+            format!(", there is {}", keys.join(", "))
         };
         Failure(format!("No such field exists: `{key}`{there}"))
     };

@@ -94,8 +94,7 @@ pub async fn brokers(client: &ZkClient) -> Result<Vec<(String, u16)>, Failure> {
             continue;
         };
         let info = BrokerInfo::decode(&data).map_err(|e| Failure::new(e.to_string()))?;
-        let points = info.end_points.into_iter();
-        addresses.extend(points.map(|p| (p.host, p.port)));
+        addresses.extend(info.end_points.into_iter().map(|p| (p.host, p.port)));
     }
     Ok(addresses)
 }

@@ -168,8 +168,7 @@ impl Bootstrap {
         }
         let request = self.cluster.deletion_request(&names, TIMEOUT_MS).await?;
         let response = self.cluster.connect_controller().await?.call(&request).await?;
-        let done = response.responses.iter();
-        let done = done.filter(|topic| topic.error_code == ErrorCode::NONE);
+        let done = response.responses.iter().filter(|topic| topic.error_code == ErrorCode::NONE);
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
             println!("{remark}");
         }

@@ -79,7 +79,8 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
         zookeeper.close().await;
         return result;
     }
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
     let mut topics = Bootstrap::connect(client).await?;
     match action {

@@ -200,7 +200,8 @@ impl Options {
     pub(super) fn configs(&self) -> Result<Vec<(String, String)>, Failure> {
         let pair = |text: &String| {
             let (name, value) = text.split_once('=')?;
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             (!name.is_empty() && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
         };
         self.config.iter().map(pair).collect::<Option<_>>().ok_or_else(|| {

@@ -70,7 +70,8 @@ impl PartitionView {
             list(&self.isr)
         );
         if !self.adding.is_empty() || !self.removing.is_empty() {
-            let (adding, removing) = (list(&self.adding), list(&self.removing));
+            let adding = list(&self.adding);
+            let removing = list(&self.removing);
             let _ = write!(line, "\tAdding Replicas: {adding}\tRemoving Replicas: {removing}");
         }
         if style == Style::Broker {

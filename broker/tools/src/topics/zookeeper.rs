@@ -117,8 +117,8 @@ impl ZooKeeper {
             Some(all) => (0..).zip(all).collect(),
             None => {
                 let count = |n: Option<i32>| usize::try_from(n.unwrap_or(0)).unwrap_or(0);
-                let (partitions, factor) =
-                    (count(options.partitions), count(options.replication_factor));
+                let partitions = count(options.partitions);
+                let factor = count(options.replication_factor);
                 let brokers = self.assignable_brokers(options).await?;
                 let start = random_start(brokers.len());
                 assign_replicas(&brokers, partitions, factor, 0, start)
@@ -185,7 +185,8 @@ impl ZooKeeper {
         topic: &str,
         configs: &BTreeMap<String, String>,
     ) -> Result<(), Error> {
-        let (path, data) = (paths::topic_config(topic), encode_config(configs));
+        let path = paths::topic_config(topic);
+        let data = encode_config(configs);
         match self.client.set_data(&path, Some(&data), -1).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {
                 self.create_znode(&path, &data).await
@@ -340,7 +341,8 @@ impl ZooKeeper {
         for (index, replicas) in fresh {
             known.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
         }
-        let (path, known) = (paths::topic(topic), known.encode());
+        let path = paths::topic(topic);
+        let known = known.encode();
         let set = self.client.set_data(&path, Some(&known), -1).await;
         set.map_err(|error| write_failure(error, &known))?;
         println!("Adding partitions succeeded!");

@@ -170,9 +170,12 @@ impl Reader<'_> {
 
     fn read(&mut self) -> Result<(), proto_client::kafka_client::consumer::ConsumerError> {
         let mut read: BTreeMap<TopicPartition, Summary> = BTreeMap::new();
-        let (left, verbose) = (&mut self.left, self.options.verbose);
+        let left = &mut self.left;
+        let verbose = self.options.verbose;
         let _ = self.consumer.drain_records(|message| {
-            let (topic, partition, record) = (message.topic, message.partition, &message.record);
+            let topic = message.topic;
+            let partition = message.partition;
+            let record = &message.record;
             let offset = record.offset;
             let new = Summary { count: 0, least: offset, most: offset };
             let summary = read.entry((topic.clone(), partition)).or_insert(new);
@@ -198,7 +201,8 @@ impl Reader<'_> {
         })?;
         let count: u64 = read.values().map(|summary| summary.count).sum();
         let partitions = read.iter().map(|((topic, partition), summary)| {
-            let (topic, Summary { count, least, most }) = (json!(topic.as_str()), summary);
+            let topic = json!(topic.as_str());
+            let Summary { count, least, most } = summary;
             format!(
                 "{{\"topic\":{topic},\"partition\":{partition},\"count\":{count},\"minOffset\":{least},\"maxOffset\":{most}}}"
             )

@@ -91,7 +91,8 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
             (number < most).then(|| record(number, begun, &options))
         })
     };
-    let (mut acked, mut lost) = (0, 0);
+    let mut acked = 0;
+    let mut lost = 0;
     let mut tell = |sent| match sent {
         Sent::Acked(batch) => {
             acked += batch.records.len();

@@ -73,7 +73,8 @@ fn compare_batch<'a>(
 ) -> Option<i64> {
     let first = replicas.next()?;
     for seen in replicas {
-        let (one, other) = (first.broker, seen.broker);
+        let one = first.broker;
+        let other = seen.broker;
         if first.last_offset != seen.last_offset {
             comparison.lines.push(format!(
                 "partition {partition}: replica {one}'s offset {} doesn't match replica {other}'s offset {}",
@@ -116,7 +117,8 @@ mod tests {
 
     /// A batch for each text, with a record for each letter.
     fn answer(high_watermark: i64, texts: &[&str]) -> PartitionData {
-        let (mut bytes, mut offset) = (Vec::new(), 0);
+        let mut bytes = Vec::new();
+        let mut offset = 0;
         for text in texts {
             let mut batch = BatchBuilder::new(BatchOptions::default());
             for letter in text.bytes() {

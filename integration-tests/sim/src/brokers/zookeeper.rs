@@ -180,7 +180,7 @@ impl ZooKeeper {
                         changes.extend(changes_of(&record));
                         logged = Some(Input::Logged { zxid });
                     }
-                    Output::Choke { conn } => inputs.push(Input::Drained { conn }),
+                    Output::Backpressure { conn } => inputs.push(Input::Drained { conn }),
                     Output::Snapshot { image } => {
                         let (zxid, ok) = (image.0.zxid(), true);
                         inputs.push(Input::SnapshotDone { zxid, ok });

@@ -515,7 +515,7 @@ impl World {
             }
             Output::Pause { conn } => self.set_paused(index, conn, true),
             Output::Resume { conn } => self.set_paused(index, conn, false),
-            Output::Choke { conn } => {
+            Output::Backpressure { conn } => {
                 let input = PeerInput::Client(Input::Drained { conn });
                 let at = self.now + 50;
                 self.schedule(at, Event::Input { server: index, life, input });

@@ -37,7 +37,8 @@ pub fn assign_range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32
         if among == 0 {
             continue;
         }
-        let (each, more) = (count / among, count % among);
+        let each = count / among;
+        let more = count % among;
         let mut next = 0;
         for (rank, member) in (0..among).zip(wanting) {
             let end = next + each + i32::from(rank < more);

@@ -79,12 +79,13 @@ async fn first_of(
             let options = options.clone();
             tries.spawn(async move { Connection::connect(&host, port, options).await });
         }
-        let tried = match addresses.is_empty() {
-            true => tries.join_next().await,
-            false => match timeout(HEAD_START, tries.join_next()).await {
+        let tried = if addresses.is_empty() {
+            tries.join_next().await
+        } else {
+            match timeout(HEAD_START, tries.join_next()).await {
                 Ok(tried) => tried,
                 Err(_) => continue,
-            },
+            }
         };
         match tried {
             Some(Ok(Ok(connection))) => return Ok(connection),
@@ -296,8 +297,10 @@ impl Cluster {
         port: i32,
     ) -> impl Future<Output = Result<Connection, CallError>> + Send + use<> {
         let open = self.connections.get(&id).filter(|c| !c.is_closed());
-        let (open, options) = (open.cloned(), self.options.clone());
-        let (host, port) = (host.to_owned(), port_of(port));
+        let open = open.cloned();
+        let options = self.options.clone();
+        let host = host.to_owned();
+        let port = port_of(port);
         // a broker that is alone has just sent its address itself
         let is_one_of_many = self.brokers.len() > 1;
         // an error about the address that the user typed need not name its broker
@@ -336,7 +339,8 @@ impl Cluster {
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<MetadataResponse, CallError> {
-        let (mut waited, mut pause) = (Duration::ZERO, Duration::from_millis(50));
+        let mut waited = Duration::ZERO;
+        let mut pause = Duration::from_millis(50);
         loop {
             match self.ask_metadata(topics, false).await {
                 Err(error @ CallError::UnknownCluster(_))

@@ -208,7 +208,8 @@ impl Connection {
     async fn with_versions(&self) -> Result<Self, CallError> {
         let answer = self.ask_versions().await?;
         let ranges = answer.api_keys.iter().map(|v| {
-            let (min, max) = (v.min_version, v.max_version);
+            let min = v.min_version;
+            let max = v.max_version;
             (v.api_key, VersionRange { min, max })
         });
         let connection = Self { versions: Arc::new(ranges.collect()), ..self.clone() };
@@ -427,7 +428,8 @@ impl Connection {
             // how long these take is the caller's wish, or that of others
             ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => limited.await,
             _ => {
-                let (address, ms) = (&self.address, after.as_millis());
+                let address = &self.address;
+                let ms = after.as_millis();
                 let waiting =
                     || format!("{address} has not answered {api:?} yet, which may take {ms} ms");
                 self.options.reporter.wait(waiting, limited).await

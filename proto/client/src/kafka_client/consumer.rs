@@ -273,7 +273,8 @@ impl Consumer {
         &mut self,
         metadata: &MetadataResponse,
     ) -> Result<(BTreeMap<Str, usize>, bool), ConsumerError> {
-        let (mut known, mut missing) = (BTreeMap::new(), false);
+        let mut known = BTreeMap::new();
+        let mut missing = false;
         for topic in &metadata.topics {
             let Some(name) = &topic.name else { continue };
             if let Subscription::Pattern(wanted) = &self.subscription {
@@ -306,7 +307,8 @@ impl Consumer {
         if self.joined || self.known.is_empty() {
             return;
         }
-        let (partition, start) = (partition.clone(), *start);
+        let partition = partition.clone();
+        let start = *start;
         self.joined = true;
         if start < 0 {
             self.queue_offset_lookup([(partition, start)]);
@@ -437,7 +439,8 @@ impl Consumer {
     fn queue_offset_lookup(&mut self, times: impl IntoIterator<Item = (TopicPartition, i64)>) {
         let now = Instant::now();
         if self.unplaced.is_empty() {
-            (self.waiting_since, self.next_placing) = (now, now);
+            self.waiting_since = now;
+            self.next_placing = now;
         }
         self.unplaced.extend(times);
     }

@@ -188,7 +188,8 @@ impl Fetcher {
         }
         for (leader, asked) in by_leader {
             let partitions = asked.iter().cloned().collect();
-            let (options, reached) = (self.options, self.cluster.start_connect(leader));
+            let options = self.options;
+            let reached = self.cluster.start_connect(leader);
             self.busy.insert(leader);
             self.running.spawn(async move {
                 let answered = async {

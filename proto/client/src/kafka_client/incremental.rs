@@ -94,8 +94,7 @@ impl IncrementalMember {
                 self.epoch = answer.member_epoch;
                 self.interval = interval_of(answer.heartbeat_interval_ms);
                 if let Some(assignment) = &answer.assignment {
-                    let topics = assignment.topic_partitions.iter();
-                    let all = topics.flat_map(|topic| {
+                    let all = assignment.topic_partitions.iter().flat_map(|topic| {
                         topic.partitions.iter().map(|index| (topic.topic_id, *index))
                     });
                     self.assigned = all.collect();
@@ -118,9 +117,11 @@ impl IncrementalMember {
 
     /// Makes the assignment this member's own, and returns it. A topic that `metadata` does not have waits for a later call.
     pub(super) fn take_assignment(&mut self, metadata: &MetadataResponse) -> Vec<TopicPartition> {
-        let topics = metadata.topics.iter();
-        let names: BTreeMap<Uuid, &Str> =
-            topics.filter_map(|topic| Some((topic.topic_id, topic.name.as_ref()?))).collect();
+        let names: BTreeMap<Uuid, &Str> = metadata
+            .topics
+            .iter()
+            .filter_map(|topic| Some((topic.topic_id, topic.name.as_ref()?)))
+            .collect();
         let named = self.assigned.iter().filter_map(|at| {
             let name = self.owned.get(at).or(names.get(&at.0).copied())?;
             Some((*at, name.detach()))

@@ -311,7 +311,9 @@ impl Login {
                 let mut random = [0; 24];
                 let filled = SystemRandom::new().fill(&mut random);
                 filled.map_err(|_| LoginFailure::NoRandomness)?;
-                let (user, password, nonce) = (&own.user, &own.password, nonce(&random));
+                let user = &own.user;
+                let password = &own.password;
+                let nonce = nonce(&random);
                 let (client, first) =
                     ScramClient::new(*mechanism, user, password, own.is_token, &nonce);
                 let answer = exchange.send(first).await?;
@@ -374,7 +376,8 @@ impl Session {
         let channel = Channel::InUse(writer, waiting);
         let mut exchange = Exchange::new(channel, &self.client_id, self.versions);
         self.login.authenticate(&mut exchange, &self.host).await?;
-        (self.renew_at, self.renewed_at) = (exchange.renew_at, Some(Instant::now()));
+        self.renew_at = exchange.renew_at;
+        self.renewed_at = Some(Instant::now());
         Ok(())
     }
 }

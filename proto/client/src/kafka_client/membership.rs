@@ -127,8 +127,7 @@ pub struct Membership {
 }
 
 fn partition_counts(metadata: &MetadataResponse) -> BTreeMap<Str, i32> {
-    let topics = metadata.topics.iter();
-    let count = topics.filter_map(|t| {
+    let count = metadata.topics.iter().filter_map(|t| {
         let count = i32::try_from(t.partitions.len()).ok()?;
         Some((t.name.clone()?.detach(), count))
     });
@@ -442,7 +441,8 @@ impl Membership {
             group_instance_id: self.options.instance_id.clone(),
             ..HeartbeatRequest::default()
         };
-        let (incremental, mut cluster) = (self.incremental_heartbeat(), self.cluster.clone());
+        let incremental = self.incremental_heartbeat();
+        let mut cluster = self.cluster.clone();
         async move {
             if let Some(request) = incremental {
                 let answer = call_coordinator(&mut cluster, &request.group_id, &request).await;
@@ -462,7 +462,8 @@ impl Membership {
         &self,
         offsets: BTreeMap<TopicPartition, i64>,
     ) -> impl Future<Output = (Cluster, CoordinatorCall)> + Send + use<> {
-        let (who, mut cluster) = (self.committer(), self.cluster.clone());
+        let who = self.committer();
+        let mut cluster = self.cluster.clone();
         async move {
             let ask = async {
                 let coordinator = find(&mut cluster, &who.group, Duration::ZERO).await?;

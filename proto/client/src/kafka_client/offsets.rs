@@ -97,8 +97,8 @@ pub async fn list_reachable_offsets(
     isolation_level: i8,
 ) -> Result<(ByPartition, Option<CallError>), CallError> {
     let (led, without) = group_by_leader(cluster, times).await?;
-    let without = without.into_iter();
-    let mut found: ByPartition = without.map(|(name, error)| (name, Err(error))).collect();
+    let mut found: ByPartition =
+        without.into_iter().map(|(name, error)| (name, Err(error))).collect();
     let mut unreachable = None;
     for (leader, asked) in led {
         let answered = match cluster.connect_broker(leader).await {
@@ -118,8 +118,8 @@ pub async fn delete_records(
     timeout: Duration,
 ) -> Result<ByPartition, CallError> {
     let (led, without) = group_by_leader(cluster, offsets).await?;
-    let without = without.into_iter();
-    let mut found: ByPartition = without.map(|(name, error)| (name, Err(error))).collect();
+    let mut found: ByPartition =
+        without.into_iter().map(|(name, error)| (name, Err(error))).collect();
     for (leader, asked) in led {
         let topics = group_by_topic(asked).into_iter().map(|(name, partitions)| {
             let partition = |(partition_index, offset)| DeleteRecordsPartition {

@@ -381,7 +381,8 @@ impl Producer {
         self.fail_transaction(reason);
         let queues = self.partitions.iter_mut().map(|p| &mut p.queue);
         self.lost.extend(queues.flat_map(|queue| queue.drain(..)).map(|batch| {
-            let (records, reason) = (batch.records, DeliveryError::Explained(reason.to_owned()));
+            let records = batch.records;
+            let reason = DeliveryError::Explained(reason.to_owned());
             Undelivered { records, reason }
         }));
     }
@@ -673,7 +674,8 @@ fn build_record_batch(
     for record in records {
         let headers =
             record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() });
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append(record.timestamp, key, value, headers);
     }
     builder.build()
@@ -686,7 +688,8 @@ fn build_message_set(
 ) -> Result<Vec<u8>, proto::records::RecordsError> {
     let mut builder = MessageSetBuilder::new(magic, compression, None);
     for (offset, record) in records.iter().enumerate() {
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append(offset as i64, record.timestamp, key, value);
     }
     let mut out = Vec::new();

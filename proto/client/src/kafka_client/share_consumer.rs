@@ -263,8 +263,7 @@ impl ShareConsumer {
                 self.epoch = answer.member_epoch;
                 let mut interval = interval_of(answer.heartbeat_interval_ms);
                 if let Some(assignment) = &answer.assignment {
-                    let topics = assignment.topic_partitions.iter();
-                    let all = topics.flat_map(|topic| {
+                    let all = assignment.topic_partitions.iter().flat_map(|topic| {
                         topic.partitions.iter().map(|index| (topic.topic_id, *index))
                     });
                     self.assigned = all.collect();
@@ -355,7 +354,8 @@ impl ShareConsumer {
                 batch_size: options.max_records,
                 ..session.next_request(self.topic_id, wanted)
             };
-            let (open, reached) = (session.connection.clone(), self.cluster.start_connect(leader));
+            let open = session.connection.clone();
+            let reached = self.cluster.start_connect(leader);
             self.running.spawn(async move {
                 let answered = async {
                     let connection = match open {
@@ -414,7 +414,8 @@ impl ShareConsumer {
                     self.schedule_lookup();
                 }
                 error => {
-                    let (topic, partition) = (self.options.topic.clone(), data.partition_index);
+                    let topic = self.options.topic.clone();
+                    let partition = data.partition_index;
                     return Err(ConsumerError::Partition { topic, partition, error });
                 }
             }
@@ -451,7 +452,8 @@ impl Session {
             FetchPartition { partition_index, acknowledgement_batches, ..Default::default() }
         });
         let topic = FetchTopic { topic_id, partitions: partitions.collect(), ..Default::default() };
-        (self.partitions, self.is_busy) = (wanted, true);
+        self.partitions = wanted;
+        self.is_busy = true;
         ShareFetchRequest {
             share_session_epoch: self.epoch,
             topics: Vec::from_iter((!topic.partitions.is_empty()).then_some(topic)),
@@ -489,7 +491,8 @@ fn deliver(
     let mut ranges: VecDeque<_> = data.acquired_records.iter().cloned().collect();
     ranges.make_contiguous().sort_by_key(|range| range.first_offset);
     let records = data.records.bytes().cloned().unwrap_or_default();
-    let (mut scratch, mut end) = (Vec::new(), i64::MIN);
+    let mut scratch = Vec::new();
+    let mut end = i64::MIN;
     for batch in Batches::new(&records) {
         let batch = batch?;
         if options.fetch.check_crcs {

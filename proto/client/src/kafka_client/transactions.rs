@@ -135,7 +135,8 @@ impl Transactions {
         request: &R,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, TransactionError> {
-        let (begun, after) = (Instant::now(), self.options.max_block);
+        let begun = Instant::now();
+        let after = self.options.max_block;
         let mut reported = Reported::default();
         loop {
             let mut pause = self.options.retry_backoff;
@@ -207,8 +208,8 @@ impl Transactions {
 
 /// Where one partition is refused, the others are not looked at.
 fn error_of_partitions(answer: &AddPartitionsToTxnResponse) -> ErrorCode {
-    let topics = answer.results_by_topic_v3_and_below.iter();
-    let partitions = topics.flat_map(|topic| &topic.results_by_partition);
+    let partitions =
+        answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
     let mut errors = partitions.map(|partition| ErrorCode(partition.partition_error_code));
     let is_cause =
         |error: &ErrorCode| error.is_some() && *error != ErrorCode::OPERATION_NOT_ATTEMPTED;
@@ -239,8 +240,8 @@ mod tests {
                 ..AddPartitionsToTxnResponse::default()
             })
         };
-        let (other, cause) =
-            (ErrorCode::OPERATION_NOT_ATTEMPTED, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        let other = ErrorCode::OPERATION_NOT_ATTEMPTED;
+        let cause = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         assert_eq!(answer(&[other, cause, other]), cause);
         assert_eq!(answer(&[ErrorCode::NONE]), ErrorCode::NONE);
     }

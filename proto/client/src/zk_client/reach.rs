@@ -48,8 +48,8 @@ impl ConnectHistory {
     /// `host:port: why` of each server that has failed since the last connection that stood.
     pub fn describe_failures(&self) -> String {
         let known = self.lock();
-        let failures = known.failures.iter();
-        let failures: Vec<_> = failures.map(|(s, why)| format!("{s}: {why}")).collect();
+        let failures: Vec<_> =
+            known.failures.iter().map(|(s, why)| format!("{s}: {why}")).collect();
         failures.join("; ")
     }
 }

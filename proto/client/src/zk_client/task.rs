@@ -194,9 +194,10 @@ impl Connection {
                     {
                         return Poll::Ready(Step::Written(Err(error)));
                     }
-                    match read {
-                        true => pin!(stream.read_buf(input)).poll(context).map(Step::Read),
-                        false => Poll::Pending,
+                    if read {
+                        pin!(stream.read_buf(input)).poll(context).map(Step::Read)
+                    } else {
+                        Poll::Pending
                     }
                 })
                 .await
@@ -390,9 +391,10 @@ impl Task {
             | Step::Read(Err(error))
             | Step::Written(Err(error)) => {
                 tracing::debug!(%error, "connection to ZooKeeper failed");
-                match is_ended_by_server(&error) {
-                    true => self.reach.record_failure(error),
-                    false => self.on_connection_failed(error),
+                if is_ended_by_server(&error) {
+                    self.reach.record_failure(error);
+                } else {
+                    self.on_connection_failed(error);
                 }
                 self.drop_connection(now);
             }

@@ -70,9 +70,10 @@ pub(super) fn write(
         tar.arg("-czf").arg(archive).arg("-C").arg(std::env::temp_dir());
         let packed = tar.arg(&name).output()?;
         let reason = String::from_utf8_lossy(&packed.stderr).trim().to_owned();
-        match packed.status.success() {
-            true => Ok(()),
-            false => Err(Error::Archive { archive: archive.to_owned(), reason }),
+        if packed.status.success() {
+            Ok(())
+        } else {
+            Err(Error::Archive { archive: archive.to_owned(), reason })
         }
     });
     let _ = fs::remove_dir_all(&folder);

@@ -30,9 +30,10 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
         |key: &str, word| file.trimmed_value(key).is_some_and(|text| is_word(text, word));
     let weak_key = WeakAlgorithms::ZOOKEEPER_KEY;
     Settings {
-        client_auth: match is_set_to(&format!("{prefix}clientAuth"), "none") {
-            true => ClientAuth::None,
-            false => ClientAuth::Need,
+        client_auth: if is_set_to(&format!("{prefix}clientAuth"), "none") {
+            ClientAuth::None
+        } else {
+            ClientAuth::Need
         },
         weak: WeakAlgorithms { are_allowed: is_set_to(weak_key, "true"), key: weak_key },
         key_store: store("keyStore"),
@@ -51,9 +52,10 @@ fn zookeeper_usages(file: &Properties, prefix: &str) -> Stores {
     let lists = file.trimmed_value(&format!("{prefix}crl.location"));
     settings.revocation.file = lists.map(Into::into);
     let dials = file.trimmed_value("sslQuorum");
-    let usages = match prefix == "ssl.quorum." && dials.is_some_and(|text| is_word(text, "true")) {
-        true => settings.usages_among_peers(),
-        false => &[Usage::Server],
+    let usages = if prefix == "ssl.quorum." && dials.is_some_and(|text| is_word(text, "true")) {
+        settings.usages_among_peers()
+    } else {
+        &[Usage::Server]
     };
     (settings, usages)
 }

@@ -373,9 +373,10 @@ pub struct Facts {
 impl Machine {
     /// Returns the number of the server that reads a `zoo.cfg`: that of the `myid` in its `dataDir`, or next to a copy.
     pub fn server_id(&self, config: &ConfigFile) -> Option<i64> {
-        let folder = match self.name.is_empty() {
-            true => Path::new(&config.path).parent(),
-            false => config.value("dataDir").map(Path::new),
+        let folder = if self.name.is_empty() {
+            Path::new(&config.path).parent()
+        } else {
+            config.value("dataDir").map(Path::new)
         };
         let mut ids = self.files.iter().filter(|file| file.kind == Kind::MyId);
         ids.find(|file| Path::new(&file.path).parent() == folder)?.number("myid")
@@ -413,8 +414,7 @@ impl Facts {
         let Some(kafka) = self.kafka() else {
             return "localhost:9092";
         };
-        let brokers = kafka.brokers.iter();
-        let reachable = brokers.filter(|(id, _)| !kafka.has_failed_probe(**id));
+        let reachable = kafka.brokers.iter().filter(|(id, _)| !kafka.has_failed_probe(**id));
         let mut addresses = reachable.map(|(_, address)| name_or(address, ""));
         let address = addresses.find(|address| !address.is_empty());
         address.unwrap_or("HOST:9092")
@@ -422,8 +422,10 @@ impl Facts {
 
     /// The files of a kind, with their machines.
     pub fn files(&self, kind: Kind) -> impl Iterator<Item = (&Machine, &ConfigFile)> {
-        let all = self.machines.iter();
-        let files = all.flat_map(|machine| machine.files.iter().map(move |file| (machine, file)));
+        let files = self
+            .machines
+            .iter()
+            .flat_map(|machine| machine.files.iter().map(move |file| (machine, file)));
         files.filter(move |(_, file)| file.kind == kind)
     }
 

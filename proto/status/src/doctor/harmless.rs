@@ -103,7 +103,8 @@ impl Harmless {
         let files = machines.iter_mut().flat_map(|machine| &mut machine.files);
         files.for_each(|file| keep_known_entries(file, kafka));
         // as JSON, so that the rule also holds for a field that is added later
-        let (mut machines, mut names) = (serde_json::to_value(machines)?, BTreeSet::new());
+        let mut machines = serde_json::to_value(machines)?;
+        let mut names = BTreeSet::new();
         keep_plain(&mut machines, &mut names);
         let mut machines: Vec<Machine> = serde_json::from_value(machines)?;
         for (shown, machine) in machines.iter_mut().zip(&facts.machines) {

@@ -37,7 +37,8 @@ impl Finding {
         }
         let id = self.rule.doctor_id().unwrap_or_default();
         let _ = write!(text, "{} [{id}]", self.sentence);
-        let (text, command) = (escape::line(&text), escape::line(&self.command));
+        let text = escape::line(&text);
+        let command = escape::line(&self.command);
         format!("{text}\n        {command}")
     }
 }

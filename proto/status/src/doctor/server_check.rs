@@ -82,7 +82,8 @@ pub(super) fn check_local(
 
 /// Gives a check the arguments, the variables and the working directory of a running server.
 fn imitate(check: &mut Command, server: &ServerProcess) {
-    let (mut variables, options) = (server.environment(), option_variables());
+    let mut variables = server.environment();
+    let options = option_variables();
     if !variables.is_empty() {
         for name in &options {
             check.env_remove(name);
@@ -107,7 +108,8 @@ pub(super) fn check_copy(file: &mut ConfigFile) {
     let Some(program) = server_program(file.kind) else {
         return;
     };
-    let (mut check, path) = (Command::new(program), file.path.clone());
+    let mut check = Command::new(program);
+    let path = file.path.clone();
     for name in option_variables() {
         check.env_remove(name);
     }

@@ -23,7 +23,8 @@ const MIN_UPTIME_SECONDS: u64 = 3600;
 pub(super) fn sync_ms(folder: &Path) -> Option<u64> {
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(folder, flags, Mode::WUSR).ok()?);
-    let (mut slowest, mut second) = (0, 0);
+    let mut slowest = 0;
+    let mut second = 0;
     for _ in 0..SYNCS {
         file.write_all(&[0; 512]).ok()?;
         let begun = Instant::now();
@@ -109,7 +110,8 @@ mod tests {
             let link = root.join("sys/dev/block").join(number);
             std::os::unix::fs::symlink(root.join(name), link).unwrap();
         }
-        let (card, disk) = (rustix::fs::makedev(179, 2), rustix::fs::makedev(8, 1));
+        let card = rustix::fs::makedev(179, 2);
+        let disk = rustix::fs::makedev(8, 1);
         write("proc/uptime", "60.50 100.00\n");
         assert_eq!(sd_card_daily_writes(root, card), None);
         write("proc/uptime", "7200.50 100.00\n");

@@ -47,17 +47,19 @@ struct Target {
 }
 
 fn address(host: &str, port: u16) -> String {
-    match host.contains(':') && !host.starts_with('[') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+    if host.contains(':') && !host.starts_with('[') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 
 /// The ports of a `zoo.cfg` for clients with TLS, or for those without.
 fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
-    let (port_key, host_key) = match has_tls {
-        true => ("secureClientPort", "secureClientPortAddress"),
-        false => ("clientPort", "clientPortAddress"),
+    let (port_key, host_key) = if has_tls {
+        ("secureClientPort", "secureClientPortAddress")
+    } else {
+        ("clientPort", "clientPortAddress")
     };
     let port = file.value(port_key).and_then(|port| port.parse().ok());
     let servers = file.ensemble().servers;
@@ -68,10 +70,7 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
     }
     let each = servers.into_iter().filter_map(|server| {
         let (host, ..) = server.addresses.first()?.clone();
-        let own = match has_tls {
-            true => server.secure_client.clone(),
-            false => server.client.clone(),
-        };
+        let own = if has_tls { server.secure_client.clone() } else { server.client.clone() };
         let (host, port) = match own {
             Some((client, port)) if is_every_interface(&client) => (host, port),
             Some(own) => own,

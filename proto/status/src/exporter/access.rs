@@ -93,7 +93,8 @@ impl Login {
         let Some(colon) = credentials.iter().position(|byte| *byte == b':') else {
             return false;
         };
-        let (user, password) = (&credentials[..colon], &credentials[colon + 1..]);
+        let user = &credentials[..colon];
+        let password = &credentials[colon + 1..];
         let has_password = match self.hashing {
             Hashing::Digest(by) => is_equal(&hash_with_salt(by, &self.salt, password), &self.hash),
             Hashing::Pbkdf2(by, rounds) => {
@@ -151,9 +152,10 @@ fn resolve(node: &Node) -> Result<String, FileError> {
         Some(name) => env_var(name.trim()).unwrap_or_default().trim().to_owned(),
         None => text,
     };
-    match value.trim().is_empty() {
-        true => Err(node.error("is empty, or names a variable that is not set")),
-        false => Ok(value),
+    if value.trim().is_empty() {
+        Err(node.error("is empty, or names a variable that is not set"))
+    } else {
+        Ok(value)
     }
 }
 

@@ -121,13 +121,15 @@ pub(super) struct NamePattern {
 impl NamePattern {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (domain, list) = if text.is_empty() { ("*", "*") } else { text.split_once(':')? };
-        let (mut is_quoted, mut is_escaped) = (false, false);
+        let mut is_quoted = false;
+        let mut is_escaped = false;
         let parts = list.split(|c| {
             is_quoted ^= c == '"' && !is_escaped;
             is_escaped = c == '\\' && !is_escaped;
             c == ',' && !is_quoted
         });
-        let (mut properties, mut allows_others) = (Vec::new(), false);
+        let mut properties = Vec::new();
+        let mut allows_others = false;
         for part in parts {
             match part.split_once('=') {
                 Some((key, value)) => properties.push((key.to_owned(), value.to_owned())),
@@ -158,7 +160,8 @@ impl NamePattern {
 }
 
 fn matches_wildcards(pattern: &str, text: &str) -> bool {
-    let (mut pattern, mut text) = (pattern.chars(), text.chars());
+    let mut pattern = pattern.chars();
+    let mut text = text.chars();
     let mut last_star = None;
     loop {
         let wanted = pattern.next();
@@ -174,7 +177,8 @@ fn matches_wildcards(pattern: &str, text: &str) -> bool {
                 return false;
             };
             rest.next();
-            (pattern, text) = (behind_star.clone(), rest.clone());
+            pattern = behind_star.clone();
+            text = rest.clone();
         }
     }
 }

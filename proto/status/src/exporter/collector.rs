@@ -83,7 +83,9 @@ impl Collector {
     }
 
     pub(super) fn set_rules(&mut self, rules: Rules) {
-        (self.rules, self.cache, self.free_bytes) = (rules, HashMap::new(), MAX_CACHE_BYTES);
+        self.rules = rules;
+        self.cache = HashMap::new();
+        self.free_bytes = MAX_CACHE_BYTES;
     }
 
     pub(super) fn cached_count(&self) -> usize {
@@ -179,8 +181,9 @@ impl Bean<'_> {
 /// add the label `_objectname` to the whole family.
 fn write_family(samples: &Samples, version: AgentVersion, names: &[&str], out: &mut String) {
     let all = || {
-        let samples = samples.iter();
-        samples.filter_map(|(one, number)| Some((&one.key, one.outcome.series.as_ref()?, *number)))
+        samples
+            .iter()
+            .filter_map(|(one, number)| Some((&one.key, one.outcome.series.as_ref()?, *number)))
     };
     let Some((first_key, first, _)) = all().next() else {
         return;

@@ -86,10 +86,11 @@ impl Node {
 
     /// Refuses other keys, which may restrict access.
     pub(super) fn check_keys(&self, known: &[&str]) -> Result<(), FileError> {
-        match self.entries()?.iter().all(|(key, _)| known.contains(&key.as_str())) {
-            true => Ok(()),
+        if self.entries()?.iter().all(|(key, _)| known.contains(&key.as_str())) {
+            Ok(())
+        } else {
             // A key with a missing blank contains its value.
-            false => Err(self.error(format!("supports only the keys {}", known.join(", ")))),
+            Err(self.error(format!("supports only the keys {}", known.join(", "))))
         }
     }
 }

@@ -216,7 +216,8 @@ impl Exporter {
     }
 
     fn own_families(&self, took: Duration) -> [MetricFamily; 5] {
-        let (gauge, counter) = (MetricFamily::gauge, MetricFamily::counter);
+        let gauge = MetricFamily::gauge;
+        let counter = MetricFamily::counter;
         let cached = self.collector.cached_count() as f64;
         [
             gauge("jmx_scrape_duration_seconds", "Seconds of this scrape", took.as_secs_f64()),

@@ -9,7 +9,8 @@ use proto_runtime::process::clock::now_ms;
 use super::collector::Collector;
 
 pub(super) fn export_process(beans: &mut Collector, families: &mut Vec<MetricFamily>) {
-    let (usage, threads) = (Usage::read(), threads().len());
+    let usage = Usage::read();
+    let threads = threads().len();
     usage.export(families);
     let help = "Threads of the process";
     families.push(MetricFamily::gauge("jvm_threads_current", help, threads as f64));

@@ -115,7 +115,8 @@ impl Rules {
         if !self.selects(bean, attribute) {
             return outcome;
         }
-        let (prefix, value) = (without_hidden(prefix), value.to_string());
+        let prefix = without_hidden(prefix);
+        let value = value.to_string();
         let snake_case = to_snake_case(attribute);
         for rule in &self.rules {
             let attribute = if rule.has_snake_case { &snake_case } else { attribute };
@@ -154,9 +155,10 @@ impl Rules {
             }
         };
         let name = to_safe_name(&name, self.has_lowercase_names);
-        let kind = match self.infers_counters && name.ends_with("_total") {
-            true => MetricType::Counter,
-            false => rule.kind.unwrap_or(MetricType::Untyped),
+        let kind = if self.infers_counters && name.ends_with("_total") {
+            MetricType::Counter
+        } else {
+            rule.kind.unwrap_or(MetricType::Untyped)
         };
         let name = match self.version {
             AgentVersion::V0 => &name,
@@ -281,7 +283,8 @@ fn to_safe_name(name: &str, is_lowercase: bool) -> String {
 }
 
 fn to_snake_case(name: &str) -> String {
-    let (mut text, mut is_in_word) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_in_word = false;
     for c in name.chars() {
         if is_in_word && c.is_ascii_uppercase() {
             text.push('_');

@@ -39,7 +39,8 @@ pub fn client_finding(clients: Vec<ClientDays>, command: &str) -> Option<Finding
 }
 
 pub fn clients_to_tags(clients: Vec<ClientDays>) -> Tags {
-    let (ending, mut tags) = (keep_ending(clients), Tags::default());
+    let ending = keep_ending(clients);
+    let mut tags = Tags::default();
     if !ending.is_empty() {
         let data = serde_json::to_vec(&ending).unwrap_or_default().into();
         tags.insert(TaggedField { tag: tags::EXPIRING_CLIENTS, data });

@@ -188,7 +188,8 @@ mod tests {
             first_cells.any(|cell| cell.contains(&format!("`{id}`")))
         };
         for rule in Rule::ALL {
-            let (doctor, page) = (rule.doctor_id(), rule.page_id());
+            let doctor = rule.doctor_id();
+            let page = rule.page_id();
             assert!(doctor.or(page).is_some(), "{rule:?}");
             assert!(doctor.is_none_or(|id| has_id("Checks of the doctor\n", id)), "{rule:?}");
             assert!(page.is_none_or(|id| has_id("Findings of the status page\n", id)), "{rule:?}");

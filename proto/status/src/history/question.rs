@@ -28,7 +28,8 @@ pub enum Question {
 impl Question {
     /// Reads the names and values of a URL's query, or of a tool's options. The error is a sentence for the user.
     pub fn parse(query: &[(String, String)]) -> Result<Self, String> {
-        let (mut question, mut partition) = (Self::Recent, None);
+        let mut question = Self::Recent;
+        let mut partition = None;
         for (name, value) in query {
             let shown = format_name(value);
             let next = match name.as_str() {
@@ -160,10 +161,12 @@ impl Answer {
     /// Adds the events and notes of another answer. The events of each keep their order, also where a clock went back. The
     /// times decide only between the two answers.
     pub fn merge(&mut self, other: Self) {
-        let (mut own, mut others) = (std::mem::take(&mut self.events), other.events);
+        let mut own = std::mem::take(&mut self.events);
+        let mut others = other.events;
         drop_outdated(&mut own, &others);
         drop_outdated(&mut others, &own);
-        let (mut own, mut others) = (VecDeque::from(own), VecDeque::from(others));
+        let mut own = VecDeque::from(own);
+        let mut others = VecDeque::from(others);
         while let (Some(first), Some(second)) = (own.front(), others.front()) {
             // An event of both answers follows all that precede it in either.
             let shared = others.iter().position(|one| one.is_same_event(first));

@@ -84,11 +84,10 @@ impl Recorder {
             }),
             changed: Condvar::new(),
         });
-        let sentence = match has_stopped {
-            true => "The process started.",
-            false => {
-                "The process started. The previous one recorded no stop: it was killed, it failed, or the machine lost power."
-            }
+        let sentence = if has_stopped {
+            "The process started."
+        } else {
+            "The process started. The previous one recorded no stop: it was killed, it failed, or the machine lost power."
         };
         recorder.record(Event::new(Kind::Start, sentence));
         recorder
@@ -123,14 +122,16 @@ impl Recorder {
         };
         let repeated = state.recent.iter().rposition(is_repeated);
         if let Some((_, earlier)) = repeated.and_then(|index| state.recent.remove(index)) {
-            (entry.first_ms, entry.count) = (earlier.first_ms, earlier.count + 1);
+            entry.first_ms = earlier.first_ms;
+            entry.count = earlier.count + 1;
             state.drop_unwritten(|one, _| one.hash == hash);
         }
         while state.recent.len() >= MAX_RECENT_ENTRIES {
             state.recent.pop_front();
         }
         state.recent.push_back((hash, entry.clone()));
-        let (number, line) = (state.next_number, Line::encode(entry, event.subjects));
+        let number = state.next_number;
+        let line = Line::encode(entry, event.subjects);
         state.next_number += 1;
         state.unwritten_bytes += line.len();
         state.unwritten.push_back(Unwritten { number, hash, line });
@@ -151,9 +152,11 @@ impl Recorder {
     fn write(&self) {
         let mut state = self.lock();
         while !state.unwritten.is_empty() {
-            let (end, is_last) = (state.next_number, state.is_closing);
+            let end = state.next_number;
+            let is_last = state.is_closing;
             let lines: Vec<&str> = state.unwritten.iter().map(|one| &*one.line).collect();
-            let (lines, was_failing) = (lines.join("\n"), state.is_failing);
+            let lines = lines.join("\n");
+            let was_failing = state.is_failing;
             drop(state);
             let written = files::append(&self.folder, &lines);
             drop(lines);

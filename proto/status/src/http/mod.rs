@@ -155,7 +155,8 @@ pub async fn serve_with_tls<H, F>(
         let crowded = proto_runtime::process::limits::fd_number(&stream) >= limits.crowded_from;
         let most = if crowded { CROWDED } else { usize::MAX };
         let place = slots.acquire(limits.connections.min(most)).await;
-        let (handler, holder) = (handler.clone(), place.holder.clone());
+        let handler = handler.clone();
+        let holder = place.holder.clone();
         let https = https.clone();
         tokio::spawn(async move {
             let accepted = tokio::select! {
@@ -165,9 +166,12 @@ pub async fn serve_with_tls<H, F>(
             let Some(mut socket) = accepted else {
                 return;
             };
-            let (is_tls, subject) = (socket.is_tls(), socket.subject.take());
+            let is_tls = socket.is_tls();
+            let subject = socket.subject.take();
             let service = service_fn(|request| {
-                let (handler, place, subject) = (&handler, &place, subject.clone());
+                let handler = &handler;
+                let place = &place;
+                let subject = subject.clone();
                 async move {
                     let visit = place.begin_request();
                     let request = read(request, peer, subject, limits, &visit);

@@ -73,14 +73,16 @@ impl Unit {
 
 /// The attribute `d` of a line. A value without neighbours is a dot.
 fn path(values: &[Option<f32>], span: usize, top: f32) -> String {
-    let (mut path, mut is_drawing) = (String::new(), false);
+    let mut path = String::new();
+    let mut is_drawing = false;
     for (age, value) in values.iter().rev().take(span).enumerate() {
         if let Some(value) = value {
             let x = WIDTH - age as f32 * WIDTH / span as f32;
             let y = HEIGHT - (value / top).clamp(0.0, 1.0) * HEIGHT;
-            let _ = match is_drawing {
-                true => write!(path, "L{x:.0} {y:.1}"),
-                false => write!(path, "M{x:.0} {y:.1}h0"),
+            let _ = if is_drawing {
+                write!(path, "L{x:.0} {y:.1}")
+            } else {
+                write!(path, "M{x:.0} {y:.1}h0")
             };
         }
         is_drawing = value.is_some();

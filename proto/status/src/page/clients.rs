@@ -121,7 +121,8 @@ impl Report {
     /// Drops the clients that do not fit into a reply. Those that Kafka 4 would refuse are dropped last.
     pub fn fit_into_reply(&mut self) {
         self.clients.sort_by_key(|one| (one.removed.is_empty(), one.idle_ms));
-        let (count, mut bytes) = (self.clients.len(), 0);
+        let count = self.clients.len();
+        let mut bytes = 0;
         self.clients.retain(|client| {
             bytes += serde_json::to_vec(client).map_or(0, |json| json.len() + 1);
             bytes <= MAX_REPORT_BYTES
@@ -131,7 +132,8 @@ impl Report {
 
     pub fn hide_users_and_topics(&mut self) {
         for client in &mut self.clients {
-            (client.identity.user, client.has_more_topics) = (None, false);
+            client.identity.user = None;
+            client.has_more_topics = false;
             client.writes.clear();
             client.reads.clear();
         }
@@ -177,8 +179,11 @@ pub struct ClientList {
 
 impl ClientList {
     pub fn merge(reports: Vec<(i32, Result<Report, Absence>)>) -> Self {
-        let (mut clients, mut notes, mut young) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut absent, mut uptime_ms) = (BTreeMap::<_, Vec<_>>::new(), RETENTION_MS);
+        let mut clients = Vec::new();
+        let mut notes = Vec::new();
+        let mut young = Vec::new();
+        let mut absent = BTreeMap::<_, Vec<_>>::new();
+        let mut uptime_ms = RETENTION_MS;
         if reports.is_empty() {
             notes.push("No broker is known yet, so the clients are unknown.".to_owned());
         }
@@ -199,12 +204,14 @@ impl ClientList {
             }
         }
         for (absence, ids) in absent {
-            let (brokers, reason) = (format_brokers(&ids), absence.reason());
+            let brokers = format_brokers(&ids);
+            let reason = absence.reason();
             notes.push(format!("The clients of {brokers} are unknown. {reason}"));
         }
         let is_complete = notes.is_empty();
         if !young.is_empty() {
-            let (brokers, time) = (format_brokers(&young), format_duration(uptime_ms));
+            let brokers = format_brokers(&young);
+            let time = format_duration(uptime_ms);
             notes.push(format!("The list has no clients from before the start of {brokers}. The last start was {time} ago."));
         }
         clients.sort_by(|a, b| a.identity.cmp(&b.identity));
@@ -233,9 +240,10 @@ impl ClientList {
                 0 if !self.is_complete => Cell::Unknown,
                 count => Cell::count(count),
             };
-        let list = match self.is_complete {
-            true => Cell::State(Level::Ok, "complete"),
-            false => Cell::State(Level::Warning, "incomplete"),
+        let list = if self.is_complete {
+            Cell::State(Level::Ok, "complete")
+        } else {
+            Cell::State(Level::Warning, "incomplete")
         };
         page.facts = vec![
             ("Clients", count(|_| true)),

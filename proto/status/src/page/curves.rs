@@ -98,7 +98,8 @@ impl Series {
         let mut excess = steps.saturating_sub(MAX_STEPS) as u16;
         while let Some((count, _)) = self.runs.front_mut().filter(|_| excess > 0) {
             let dropped = excess.min(*count);
-            (*count, excess) = (*count - dropped, excess - dropped);
+            *count -= dropped;
+            excess -= dropped;
             if *count == 0 {
                 self.runs.pop_front();
             }
@@ -155,7 +156,8 @@ impl Curves {
         let all = curves.entry(measure).or_default();
         all.retain(|_, series| series.end + MAX_STEPS > step);
         let latest_end = all.values().map(|series| series.end).max().unwrap_or(0);
-        let (mut has_dropped_ended, mut has_made_room) = (false, false);
+        let mut has_dropped_ended = false;
+        let mut has_made_room = false;
         for (subject, value) in values {
             if let Some(series) = all.get_mut(subject) {
                 series.push(step, value);

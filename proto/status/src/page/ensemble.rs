@@ -135,7 +135,9 @@ impl Server {
             None if srvr.is_not_serving => State::NotServing,
             None => State::Running,
         };
-        (self.zxid, self.connections, self.znodes) = (srvr.zxid, srvr.connections, srvr.znodes);
+        self.zxid = srvr.zxid;
+        self.connections = srvr.connections;
+        self.znodes = srvr.znodes;
     }
 
     /// The finding about this server, if it has a problem. `effect` continues the sentence about one that is down.
@@ -171,10 +173,7 @@ impl Server {
             }
             _ => return None,
         };
-        let command = match self.is_silent {
-            true => place.ping_command(),
-            false => command,
-        };
+        let command = if self.is_silent { place.ping_command() } else { command };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
         let mut finding = rule.warning(sentence, command).about(&self.key());
         finding.why.clone_from(&self.refusal);

@@ -13,10 +13,9 @@ const FORMAT_VERSION: u32 = 1;
 
 pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) -> String {
     let verdict = page.verdict();
-    let facts = page.facts.iter();
-    let facts: Map<_, _> = facts.map(|(name, cell)| field_json(name, cell)).collect();
-    let tables = page.tables.iter();
-    let tables: Map<_, _> = tables.map(|one| (one.id.to_owned(), table_json(one))).collect();
+    let facts: Map<_, _> = page.facts.iter().map(|(name, cell)| field_json(name, cell)).collect();
+    let tables: Map<_, _> =
+        page.tables.iter().map(|one| (one.id.to_owned(), table_json(one))).collect();
     let mut value = json!({
         "version": FORMAT_VERSION,
         "service": site.address.service,
@@ -42,8 +41,8 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
 }
 
 fn chart_json(chart: &Chart) -> (String, Value) {
-    let lines = chart.lines.iter();
-    let lines: Map<_, _> = lines.map(|(name, values)| (name.clone(), json!(values))).collect();
+    let lines: Map<_, _> =
+        chart.lines.iter().map(|(name, values)| (name.clone(), json!(values))).collect();
     (field_name(chart.title), json!({ "step_ms": STEP_MS, "lines": lines }))
 }
 
@@ -76,10 +75,10 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         Cell::Names(names) => names.as_slice().into(),
         Cell::Bytes(bytes) => (*bytes).into(),
         Cell::State(_, word) | Cell::LabelledState { value: word, .. } => (*word).into(),
-        Cell::Replicas(replicas) => {
-            let each = replicas.iter();
-            each.map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync })).collect()
-        }
+        Cell::Replicas(replicas) => replicas
+            .iter()
+            .map(|(id, is_in_sync)| json!({ "broker": id, "in_sync": is_in_sync }))
+            .collect(),
         Cell::Disk { free, total } => json!({ "free": free, "total": total }),
     };
     (field_name(name), value)

@@ -136,8 +136,7 @@ impl Partition {
     }
 
     fn replicas_cell(&self) -> Cell {
-        let replicas = self.replicas.iter();
-        Cell::Replicas(replicas.map(|id| (*id, self.is_in_sync(*id))).collect())
+        Cell::Replicas(self.replicas.iter().map(|id| (*id, self.is_in_sync(*id))).collect())
     }
 }
 
@@ -206,8 +205,7 @@ impl Cluster {
     fn partitions_by_health(&self) -> Vec<Rated<'_>> {
         let mut all = Vec::new();
         for (name, topic) in &self.topics {
-            let partitions = topic.partitions.iter();
-            all.extend(partitions.map(|one| (name.as_str(), one, topic.health(one))));
+            all.extend(topic.partitions.iter().map(|one| (name.as_str(), one, topic.health(one))));
         }
         all.sort_by_key(|(topic, _, health)| (Reverse(*health), is_internal(topic)));
         all
@@ -335,7 +333,8 @@ impl Cluster {
             };
             vec![Cell::Code(dir.path.clone()), state, Cell::Bytes(dir.bytes), disk_cell(dir.space)]
         };
-        let (name, columns) = (("log_dirs", "Log directories"), &["Path", "State", "Size", "Disk"]);
+        let name = ("log_dirs", "Log directories");
+        let columns = &["Path", "State", "Size", "Disk"];
         page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
         page.add(outlook::table(query, &broker.log_dirs));
         page.add(scrub::pass_table(query, &broker.log_dirs));
@@ -355,8 +354,8 @@ impl Cluster {
         let Some(topic) = self.topics.get(name) else {
             return Page::missing(title, "This topic does not exist.");
         };
-        let partitions = topic.partitions.iter();
-        let rated: Vec<Rated<'_>> = partitions.map(|one| (name, one, topic.health(one))).collect();
+        let rated: Vec<Rated<'_>> =
+            topic.partitions.iter().map(|one| (name, one, topic.health(one))).collect();
         let (once, all) = topic.sizes();
         let mut page = Page::titled(title);
         page.summary =
@@ -423,7 +422,8 @@ fn broker_findings(
     servers: &[Server],
     runner: &Runner,
 ) -> Vec<Finding> {
-    let (name, host) = (broker.name(id), broker.host());
+    let name = broker.name(id);
+    let host = broker.host();
     let place = Place { runner, host };
     let mut findings = Vec::new();
     let mut add = |level, rule: Rule, sentence: String, command: String| {
@@ -480,7 +480,8 @@ fn broker_findings(
             let command = place.command(shortage.command());
             add(Level::Error, Rule::DiskFull, sentence, command);
         } else if is_disk_low(free, total) {
-            let (free, total) = (format_size(free), format_size(total));
+            let free = format_size(free);
+            let total = format_size(total);
             let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");
             add(Level::Warning, Rule::DiskLow, sentence, place.command("df -h"));
         }
@@ -514,7 +515,8 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
             continue;
         }
         let names = all.clone().map(|(topic, one, _)| format!("{topic}-{}", one.index));
-        let (count, names) = (format_count(count, "partition"), format_first_names(names));
+        let count = format_count(count, "partition");
+        let names = format_first_names(names);
         let sentence = format!("{count} {words}: {names}.");
         let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
         let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);

@@ -31,7 +31,9 @@ impl Address {
     fn socket_name(&self) -> String {
         let ports = self.client_ports.iter().take(MAX_CLIENT_PORTS);
         let ports: Vec<String> = ports.map(u16::to_string).collect();
-        let (service, scheme, port) = (&self.service, self.scheme(), self.port);
+        let service = &self.service;
+        let scheme = self.scheme();
+        let port = self.port;
         format!("{PREFIX}{service}/{scheme}/{port}/{}", ports.join(","))
     }
 

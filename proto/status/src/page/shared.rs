@@ -42,7 +42,8 @@ impl<T: Send + Sync + 'static> Shared<T> {
             return result;
         }
         last.insert(key, (Instant::now(), Arc::downgrade(&result)));
-        let (kept, lifetime) = (result.clone(), self.lifetime);
+        let kept = result.clone();
+        let lifetime = self.lifetime;
         tokio::spawn(async move {
             tokio::time::sleep(lifetime).await;
             drop(kept);

@@ -168,8 +168,11 @@ impl Site {
 
     /// Returns the name of the other service on this machine, and the link to its page for the viewer of `query`.
     pub fn neighbour_link(&self, query: &Query, subject: &Subject) -> Option<(String, String)> {
-        let (other, host) = (self.neighbour()?, query.viewer.host.as_ref()?);
-        let (scheme, port, subject) = (other.scheme(), other.port, subject.href());
+        let other = self.neighbour()?;
+        let host = query.viewer.host.as_ref()?;
+        let scheme = other.scheme();
+        let port = other.port;
+        let subject = subject.href();
         let href = format!("{scheme}://{host}:{port}/status{subject}");
         Some((other.service, href))
     }
@@ -188,7 +191,8 @@ impl Site {
     }
 
     fn remote_access_message(&self) -> String {
-        let (key, port) = (self.key, self.address.port);
+        let key = self.key;
+        let port = self.address.port;
         let Some(tunnel) = self.tunnel_command() else {
             return format!(
                 "The status page opens only inside its container. With {key}=all it opens for every client that reaches this \
@@ -238,16 +242,15 @@ impl Site {
             (_, true) => 404,
             _ => 200,
         };
-        with_security_headers(match query.is_json {
-            true => Response::new(
+        with_security_headers(if query.is_json {
+            Response::new(
                 status,
                 "application/json",
                 escape::json(&json::render_page(self, query, &page, now_ms)).into_owned(),
-            ),
-            false => {
-                let html = html::render_page(self, query, &page, now_ms);
-                Response::new(status, "text/html; charset=utf-8", html)
-            }
+            )
+        } else {
+            let html = html::render_page(self, query, &page, now_ms);
+            Response::new(status, "text/html; charset=utf-8", html)
         })
     }
 

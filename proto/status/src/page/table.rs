@@ -51,10 +51,7 @@ impl Table {
             links.push(("Previous", href(page - 1)));
         }
         if page < pages {
-            links.push(match is_preview {
-                true => ("Show all", href(1)),
-                false => ("Next", href(page + 1)),
-            });
+            links.push(if is_preview { ("Show all", href(1)) } else { ("Next", href(page + 1)) });
         }
         let skipped = (page - 1) * rows;
         let shown = skipped..total.min(skipped + rows);
@@ -135,8 +132,8 @@ mod tests {
 
     fn names(parameters: &[(&str, &str)]) -> Vec<String> {
         let all = [("b", Some(1)), ("10", None), ("Ab", Some(30)), ("9", Some(4))];
-        let pairs = parameters.iter();
-        let pairs: Vec<_> = pairs.map(|(a, b)| (a.to_string(), b.to_string())).collect();
+        let pairs: Vec<_> =
+            parameters.iter().map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];
         let query = Query::parse(&pairs, false);
         let table = Table::new(&query, ("t", "T"), &["Name", "End offset"], 4, &row);

@@ -61,9 +61,10 @@ impl Arguments {
         command: Command,
         args: Vec<String>,
     ) -> Result<Self, i32> {
-        let args = match args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
-            true => vec!["--help".to_owned()],
-            false => respell(args, |typed| look_up(&command, typed)),
+        let args = if args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
+            vec!["--help".to_owned()]
+        } else {
+            respell(args, |typed| look_up(&command, typed))
         };
         args.iter()
             .filter_map(|arg| stray_character_warning(arg))

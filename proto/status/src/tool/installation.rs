@@ -21,9 +21,10 @@ impl Installation {
     pub(crate) fn find() -> io::Result<Self> {
         let program = std::env::current_exe()?.canonicalize()?;
         let own = program.ancestors().nth(2).unwrap_or(Path::new("/"));
-        Ok(match program.ends_with("zk-server") {
-            true => Self { zookeeper: own.to_owned(), kafka: own.with_file_name("kafka") },
-            false => Self { zookeeper: own.with_file_name("zookeeper"), kafka: own.to_owned() },
+        Ok(if program.ends_with("zk-server") {
+            Self { zookeeper: own.to_owned(), kafka: own.with_file_name("kafka") }
+        } else {
+            Self { zookeeper: own.with_file_name("zookeeper"), kafka: own.to_owned() }
         })
     }
 
@@ -63,9 +64,10 @@ impl Installation {
     /// In the container image the file in `config` is only a sample. Root in `docker exec` may not inspect the broker's process.
     fn broker_file(&self) -> PathBuf {
         let written = Path::new("/dev/shm/kafka/server.properties");
-        match Path::new("/opt/container/start").exists() && written.exists() {
-            true => written.to_owned(),
-            false => self.kafka.join("config/server.properties"),
+        if Path::new("/opt/container/start").exists() && written.exists() {
+            written.to_owned()
+        } else {
+            self.kafka.join("config/server.properties")
         }
     }
 
@@ -79,10 +81,7 @@ impl Installation {
         let folder =
             variable("ZOOCFGDIR").map_or_else(|| self.zookeeper.join("conf"), PathBuf::from);
         let named = folder.join(variable("ZOOCFG").as_deref().unwrap_or("zoo.cfg"));
-        match named.exists() {
-            true => named,
-            false => self.zookeeper.join("conf/zoo.cfg"),
-        }
+        if named.exists() { named } else { self.zookeeper.join("conf/zoo.cfg") }
     }
 }
 

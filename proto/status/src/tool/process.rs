@@ -92,7 +92,8 @@ impl ServerArguments {
             }
             _ => return None,
         };
-        let (mut files, mut overrides) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut overrides = Vec::new();
         let mut rest = words[start + 1..].iter().copied();
         while let Some(word) = rest.next() {
             if !word.starts_with('-') {

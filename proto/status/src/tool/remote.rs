@@ -48,8 +48,8 @@ pub(crate) fn run_tool(host: &str, scripts: Scripts, arguments: &str) -> Result<
     let path = |home: &Path, name| {
         shell_word(&home.join("bin").join(name).display().to_string()).into_owned()
     };
-    let (kafka, zookeeper) =
-        (path(&own.kafka, scripts.kafka), path(&own.zookeeper, scripts.zookeeper));
+    let kafka = path(&own.kafka, scripts.kafka);
+    let zookeeper = path(&own.zookeeper, scripts.zookeeper);
     let packaged =
         format!("/opt/kafka/bin/{} /opt/zookeeper/bin/{}", scripts.kafka, scripts.zookeeper);
     let command = format!(

@@ -77,7 +77,8 @@ fn data_folders(file: &ConfigFile) -> Vec<String> {
 
 /// Reads the history in each folder: a broker writes to the first of its directories that works.
 fn read(folders: &[String], question: &Question, count: usize) -> Asked {
-    let (mut answer, mut failures) = (Answer::default(), Vec::new());
+    let mut answer = Answer::default();
+    let mut failures = Vec::new();
     for folder in folders {
         match history::read(Path::new(folder), question, count) {
             Ok(events) => answer.merge(Answer::new(events)),

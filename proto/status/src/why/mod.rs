@@ -73,7 +73,8 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
         }
     };
     let count = given.value("last").unwrap_or(DEFAULT_EVENTS);
-    let (ssh, configs) = (given.value::<String>("ssh"), given.values("config"));
+    let ssh = given.value::<String>("ssh");
+    let configs = given.values("config");
     let asked: Vec<Asked> = match &ssh {
         Some(hosts) => {
             let ask = |host| ask_machine(host, &question, count, &configs);
@@ -84,7 +85,9 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
     if asked.is_empty() {
         eprintln!("--ssh names no machine");
     }
-    let (mut answer, mut answered, mut code) = (Answer::default(), false, 0);
+    let mut answer = Answer::default();
+    let mut answered = false;
+    let mut code = 0;
     for one in asked {
         match one {
             Ok(one) => {
@@ -184,11 +187,12 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
             Question::Topic(..) => " Each broker records only while it runs.",
             _ => "",
         };
-        match has_asked_others {
-            true => println!("No event is recorded on these machines."),
-            false => println!(
+        if has_asked_others {
+            println!("No event is recorded on these machines.")
+        } else {
+            println!(
                 "No event is recorded on this machine.{recorder} --ssh HOST,HOST asks other machines."
-            ),
+            )
         }
     }
     for note in clock_notes(&answer.events).iter().chain(answer.notes.iter().map(|note| &note.text))

@@ -293,7 +293,7 @@ impl Server {
             if full && !conn.has_backpressure && !conn.queue.has_writes() {
                 conn.has_backpressure = true;
                 self.stuck += conn.queue.len();
-                out.push(Output::Choke { conn: conn.id });
+                out.push(Output::Backpressure { conn: conn.id });
             }
         }
     }

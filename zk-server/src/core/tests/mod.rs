@@ -118,7 +118,7 @@ impl World {
                 Output::Close { conn } => self.closed.push(conn),
                 Output::Pause { conn } => self.paused.push(conn),
                 Output::Resume { conn } => self.paused.retain(|c| *c != conn),
-                Output::Choke { conn } => self.backpressured.push(conn),
+                Output::Backpressure { conn } => self.backpressured.push(conn),
                 Output::Append { zxid, record } => {
                     self.log.push(record);
                     self.unsynced.push_back(zxid);

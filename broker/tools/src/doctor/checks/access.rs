@@ -12,8 +12,7 @@ pub(super) fn check_reachable_brokers(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka() else {
         return found;
     };
-    let brokers = kafka.brokers.iter();
-    for (id, address) in brokers.filter(|(id, _)| kafka.unreachable.contains(*id)) {
+    for (id, address) in kafka.brokers.iter().filter(|(id, _)| kafka.unreachable.contains(*id)) {
         let sentence = format!(
             "{address} cannot be reached from here, and broker {id} is registered with that address"
         );

@@ -17,7 +17,8 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let limit = |key: &str, ticks: i64| {
         zoo.number(key).filter(|ms| *ms >= 0).unwrap_or(ticks.saturating_mul(tick))
     };
-    let (min, max) = (limit("minSessionTimeout", 2), limit("maxSessionTimeout", 20));
+    let min = limit("minSessionTimeout", 2);
+    let max = limit("maxSessionTimeout", 20);
     const KEY: &str = "zookeeper.session.timeout.ms";
     let outside = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let wanted = file.number(KEY)?;
@@ -54,7 +55,8 @@ pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
 pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (machine, file) in facts.files(Kind::Broker) {
-        let (id, former) = (file.number("broker.id"), file.number("broker.id.former"));
+        let id = file.number("broker.id");
+        let former = file.number("broker.id.former");
         let id = id.filter(|id| *id >= 0);
         let mut stored = file.stored_ids.iter();
         let other = stored.find(|(_, stored)| ![id, former].contains(&Some(*stored)));

@@ -138,7 +138,8 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
         std::iter::once(&running).chain(&clusters).find_map(|all| describe_difference(all, read))
     };
     let spared = SPARING.into_iter().filter_map(|key| {
-        let (values, (level, effect)) = (compare(&|set| set.read_sparing(key))?, DELETES);
+        let values = compare(&|set| set.read_sparing(key))?;
+        let (level, effect) = DELETES;
         let command = format!("give all brokers the same {key}");
         Some(Rule::Differs.finding(level, format!("{key} is {values}: {effect}"), command))
     });

@@ -66,11 +66,12 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         findings_for_key(facts, key, |value| {
             let factor = usize::try_from(value).ok().filter(|factor| *factor > count)?;
             // More than half of the brokers create this topic, and add the other replicas later.
-            let (level, effect) = match key == OFFSETS_FACTOR
+            let (level, effect) = if key == OFFSETS_FACTOR
                 && (2 * count > factor || starts_small || topics.contains(OFFSETS_TOPIC))
             {
-                true => (Level::Warning, "the offsets of groups have fewer replicas"),
-                false => (level, effect),
+                (Level::Warning, "the offsets of groups have fewer replicas")
+            } else {
+                (level, effect)
             };
             let brokers = format_count(count, "broker");
             let sentence = format!("{key} is {factor}, and the cluster has {brokers}: {effect}");

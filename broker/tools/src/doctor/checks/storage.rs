@@ -69,8 +69,7 @@ pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka().filter(|_| check_own_clock(facts).is_empty()) else {
         return Vec::new();
     };
-    let topics = kafka.topics.iter();
-    let topics = topics.map(|topic| (topic.name.as_str(), topic)).collect();
+    let topics = kafka.topics.iter().map(|topic| (topic.name.as_str(), topic)).collect();
     // `disk-outlook` judges a directory with a limit.
     let dirs = kafka
         .log_dirs

@@ -43,11 +43,10 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
         }
         Unanswered::Silent(why) => {
             let mut servers = facts.machines.iter().flat_map(|machine| &machine.servers);
-            let command = match servers.any(|server| server.name == "broker") {
-                true => {
-                    "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
-                }
-                false => start_command(facts, Kind::Broker),
+            let command = if servers.any(|server| server.name == "broker") {
+                "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
+            } else {
+                start_command(facts, Kind::Broker)
             };
             Rule::BrokerDown.error(format!("no broker answers: {why}"), command)
         }
@@ -187,7 +186,8 @@ pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
     });
     strict
         .map(|topic| {
-            let (name, count) = (&topic.name, min_in_sync(topic));
+            let name = &topic.name;
+            let count = min_in_sync(topic);
             let sentence = format!(
                 "{name} takes acks=all only while all {count} replicas are in sync: one loss stops producers"
             );
@@ -354,10 +354,10 @@ pub(super) fn check_stuck_deletions(facts: &Facts) -> Vec<Finding> {
     let stuck = deletions.filter(|deletion| deletion.waited_ms > DELETION_MS);
     stuck
         .map(|deletion| {
-            let (topic, minutes) = (&deletion.topic, deletion.waited_ms / 60_000);
+            let topic = &deletion.topic;
+            let minutes = deletion.waited_ms / 60_000;
             let sentence = format!("the deletion of {topic} has waited {minutes} minutes");
-            let absent = deletion.absent_brokers.iter();
-            let absent: Vec<String> = absent.map(|id| format!("broker {id}")).collect();
+            let absent: Vec<String> = deletion.absent_brokers.iter().map(|id| format!("broker {id}")).collect();
             if absent.is_empty() {
                 let command = format!(
                     "a reassignment or a failed disk holds it up: grep -F {} in the log of the controller",

@@ -45,7 +45,8 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
 /// Returns the exit code.
 async fn execute(options: &Options, action: Action) -> Result<i32, Failure> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(30_000));
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
     let cluster = &mut client.connect().await?.with_retry_timeout(timeout);
     let group = options.group.first().map_or("", String::as_str);
@@ -179,8 +180,7 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.sort_by_key(|member| &member.member_id);
     let rows = members.iter().map(|member| {
-        let topics = member.assignment.topic_partitions.iter();
-        let all = topics.flat_map(|topic| {
+        let all = member.assignment.topic_partitions.iter().flat_map(|topic| {
             topic.partitions.iter().map(|index| (topic.topic_name.clone(), *index))
         });
         let assigned: Vec<TopicPartition> = all.collect();
@@ -200,7 +200,8 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
 async fn delete(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
     // DeleteGroups deletes a group of any kind.
     let known = list_all_groups(cluster, &[], &[]).await?;
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for id in selected_groups(cluster, options).await? {
         let why = match known.iter().find(|group| *group.group_id == *id) {
             None if has_incomplete_list() => format_exception(ErrorCode::COORDINATOR_NOT_AVAILABLE),
@@ -246,9 +247,10 @@ async fn plan_offsets(
         let missing = || Failure(format!("No reset plan for group {group} found in {path}"));
         return clamp_to_log(cluster, wanted.ok_or_else(missing)?).await;
     }
-    let partitions: Vec<TopicPartition> = match options.topic.is_empty() {
-        true => requests::offsets(cluster, group).await?.into_keys().collect(),
-        false => named_partitions(cluster, &options.topic).await?,
+    let partitions: Vec<TopicPartition> = if options.topic.is_empty() {
+        requests::offsets(cluster, group).await?.into_keys().collect()
+    } else {
+        named_partitions(cluster, &options.topic).await?
     };
     if let Some(offset) = options.to_offset {
         return clamp_to_log(cluster, partitions.into_iter().map(|one| (one, offset)).collect())

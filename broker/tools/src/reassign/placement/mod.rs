@@ -77,10 +77,7 @@ impl From<AdminError> for Stop {
                 (is_temporary, errors::message(why.code, why.reason()))
             }
         };
-        match is_temporary {
-            true => Self::Retry(text),
-            false => Self::Failed(Failure(text)),
-        }
+        if is_temporary { Self::Retry(text) } else { Self::Failed(Failure(text)) }
     }
 }
 
@@ -157,8 +154,9 @@ impl Run {
             let layout = self.read_layout(&snapshot).await?;
             let goal = &self.placement.goal;
             let plan = plan(&layout, goal).or_else(|refusal| fail(refusal.to_string()))?;
-            let running = snapshot.reassignments.iter();
-            let running: Replicas = running
+            let running: Replicas = snapshot
+                .reassignments
+                .iter()
                 .filter(|(name, _)| {
                     goal.covers(&name.topic) && snapshot.partitions.contains_key(name)
                 })
@@ -276,8 +274,8 @@ impl Run {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
             let configs =
                 fetch_configs(&mut self.cluster, Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
-            let minimums = configs.into_iter();
-            let minimums = minimums
+            let minimums = configs
+                .into_iter()
                 .filter_map(|(topic, keys)| Some((topic, keys.get(MIN_IN_SYNC)?.parse().ok()?)));
             layout.min_in_sync = minimums.collect();
         }
@@ -320,7 +318,8 @@ impl Run {
     async fn begin(&mut self, batch: &[Change]) -> Result<(), Stop> {
         let topics = batch.iter().map(|one| &*one.partition.topic).collect();
         let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
-        let (mut current, mut proposed) = (Replicas::new(), Replicas::new());
+        let mut current = Replicas::new();
+        let mut proposed = Replicas::new();
         for Change { partition, from, to, .. } in batch {
             let now = snapshot.partitions.get(partition);
             let replicas = snapshot.reassignments.get(partition).map(target_of);
@@ -386,8 +385,9 @@ impl Run {
     }
 
     async fn report_progress(&mut self, snapshot: &Snapshot) {
-        let moving = self.moving.iter();
-        let blocked = moving
+        let blocked = self
+            .moving
+            .iter()
             .filter_map(|(name, target)| Some((name.clone(), snapshot.obstacle(name, target)?)));
         let blocked: Vec<_> = blocked.collect();
         for line in format_obstacles(&blocked) {
@@ -412,7 +412,8 @@ impl Run {
             let logs = fetch_logs(&mut self.cluster, *id).await?;
             sizes.extend(logs.sizes().map(|(name, bytes)| ((name, *id), bytes)));
         }
-        let (mut copied, mut total) = (0, 0);
+        let mut copied = 0;
+        let mut total = 0;
         for (name, assignment) in &snapshot.reassignments {
             let size = |id: i32| sizes.get(&(name.clone(), id)).copied().unwrap_or(0);
             let leader = snapshot.partitions.get(name).and_then(|one| one.leader);

@@ -111,9 +111,11 @@ pub(super) async fn fetch_snapshot(
         ..MetadataRequest::default()
     };
     let metadata = cluster.connect_controller().await?.call(&request).await?;
-    let brokers = metadata.brokers.iter();
-    let brokers: BTreeMap<i32, Option<String>> =
-        brokers.map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned))).collect();
+    let brokers: BTreeMap<i32, Option<String>> = metadata
+        .brokers
+        .iter()
+        .map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned)))
+        .collect();
     let mut partitions = BTreeMap::new();
     for topic in metadata.topics {
         let name = topic.name.unwrap_or_default();
@@ -190,8 +192,10 @@ pub(super) async fn configure(
     changes: Changes,
 ) -> Result<(), AdminError> {
     let response = cluster.alter_configs(resource, name, changes, Tags::default()).await?;
-    let results = response.responses.into_iter();
-    let mut results = results.filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let mut results = response
+        .responses
+        .into_iter()
+        .filter(|one| one.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     Ok(results.try_for_each(|one| one.error_code.check(one.error_message))?)
 }
 

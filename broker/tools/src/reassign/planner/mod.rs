@@ -172,7 +172,8 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
     check_goal(layout, goal, usable.len())?;
     let racks = number_racks(layout, &usable)?;
     let mut plan = Plan::default();
-    let (mut choices, mut is_open) = (Vec::new(), Vec::new());
+    let mut choices = Vec::new();
+    let mut is_open = Vec::new();
     for (name, partition) in &layout.partitions {
         let mut choice = replica_choice(goal, &name.topic, partition, &usable);
         let obstacle = choice.as_ref().and_then(|one| find_obstacle(goal, partition, one));
@@ -278,9 +279,8 @@ fn replica_choice(
     };
     match goal {
         Goal::Balance => {
-            let cost = |id| match replicas.contains(&id) {
-                true => Cost::from(!in_sync.contains(&id)),
-                false => MOVE_COST,
+            let cost = |id| {
+                if replicas.contains(&id) { Cost::from(!in_sync.contains(&id)) } else { MOVE_COST }
             };
             Some(Choice::fill(Vec::new(), replicas.len(), usable, cost))
         }
@@ -326,12 +326,15 @@ fn choose(layout: &Layout, choices: &[Choice], usable: &[i32], racks: &[usize]) 
     let demands = layout.partitions.iter().zip(choices);
     let demands = demands.map(|((name, partition), choice)| {
         let next = topics.len();
-        let candidates = choice.candidates.iter();
         Demand {
             topic: *topics.entry(&name.topic).or_insert(next),
             bytes: partition.bytes,
             fixed: choice.fixed.iter().filter_map(number).collect(),
-            candidates: candidates.filter_map(|(id, cost)| Some((number(id)?, *cost))).collect(),
+            candidates: choice
+                .candidates
+                .iter()
+                .filter_map(|(id, cost)| Some((number(id)?, *cost)))
+                .collect(),
             count: choice.count,
         }
     });

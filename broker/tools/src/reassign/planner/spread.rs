@@ -223,13 +223,13 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
             let rack_arc = *rack_arcs[racks[broker]].get_or_insert_with(|| {
                 let rack = network.add_node();
                 let arc = network.add_arc(partition, rack, RACK_WEIGHT);
-                let fixed = demand.fixed.iter();
-                for _ in fixed.filter(|other| racks[**other] == racks[broker]) {
+                for _ in demand.fixed.iter().filter(|other| racks[**other] == racks[broker]) {
                     network.push(&[arc], 1);
                 }
                 arc
             });
-            let (from, to) = (network.arcs[rack_arc].to, network.arcs[topic_arc(broker)].from);
+            let from = network.arcs[rack_arc].to;
+            let to = network.arcs[topic_arc(broker)].from;
             let own = network.add_arc(from, to, 0);
             (network.arcs[own].capacity, network.arcs[own].price) = (1, price);
             paths.push([own, rack_arc, topic_arc(broker), broker_arcs[broker]]);

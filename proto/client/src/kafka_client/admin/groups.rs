@@ -106,8 +106,9 @@ impl Cluster {
             }
         };
         let epochs = response.topics.iter().flat_map(|topic| {
-            let partitions = topic.partitions.iter();
-            partitions
+            topic
+                .partitions
+                .iter()
                 .map(|one| ((topic.name.clone(), one.partition_index), one.committed_leader_epoch))
         });
         Ok(epochs.collect())

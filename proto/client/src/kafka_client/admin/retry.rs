@@ -90,7 +90,8 @@ pub async fn follow_leaders(
     mut asked: BTreeMap<TopicPartition, i64>,
     mut ask: impl AsyncFnMut(&BTreeMap<TopicPartition, i64>) -> Result<ByPartition, CallError>,
 ) -> Result<ByPartition, CallError> {
-    let (mut found, mut patience) = (ByPartition::new(), Patience(LEADER_TIMEOUT));
+    let mut found = ByPartition::new();
+    let mut patience = Patience(LEADER_TIMEOUT);
     loop {
         // A failed call may have reached some leaders. Repeating a deletion up to the log's end would delete their newer records.
         found.extend(ask(&asked).await?);

@@ -16,9 +16,10 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
     for machine in &facts.machines {
         let faults = machine.certificates.iter().flat_map(|one| &one.faults);
         for fault in faults.collect::<BTreeSet<_>>() {
-            let command = match fault.is_early {
-                true => set_clock_command(Some(machine)),
-                false => "replace it in that store, which the servers read again within 10 s",
+            let command = if fault.is_early {
+                set_clock_command(Some(machine))
+            } else {
+                "replace it in that store, which the servers read again within 10 s"
             };
             found.push(Rule::Certificate.error(&fault.sentence, command).on_machine(machine));
         }
@@ -29,7 +30,8 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
             let name = format!("the certificate {} in {}", one.subject, one.store);
             let command = "replace it in that store, which the servers read again within 10 s: scripts/secure.sh renews \
                            the certificates that it made";
-            let (day, days) = (&one.last_day, one.days_left);
+            let day = &one.last_day;
+            let days = one.days_left;
             let sentence = match level {
                 Level::Error => format!("{name} expired on {day}"),
                 _ => format!("{name} expires in {days} days, on {day}"),
@@ -83,10 +85,11 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
         let command = format!(
             "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
         );
-        let command = match machine.ensemble.is_certificate_refused {
-            true => "the servers run: correct the certificate or the trust store that zoo.cfg names. zkServer.sh --check prints them".to_owned(),
-            false => command,
-        };
+        let command = if machine.ensemble.is_certificate_refused {
+"the servers run: correct the certificate or the trust store that zoo.cfg names. zkServer.sh --check prints them".to_owned()
+} else {
+command
+};
         Some(Rule::Rights.error(sentence, command).on_machine(machine))
     });
     let doubtful = findings_per_item(
@@ -109,14 +112,16 @@ pub(super) fn check_unreadable(facts: &Facts) -> Vec<Finding> {
         facts,
         |machine| machine.unreadable.iter().collect(),
         |_, one| {
-            let (user, path) = (name_or(&one.user, "USER"), shell_word(&one.path));
+            let user = name_or(&one.user, "USER");
+            let path = shell_word(&one.path);
             let sentence = format!(
                 "the service's user {user} cannot read {}, which its next start needs",
                 one.path
             );
-            let command = match one.is_folder {
-                true => format!("sudo chmod a+x {path}"),
-                false => format!("sudo chgrp \"$(id -g {user})\" {path} && sudo chmod ug+r {path}"),
+            let command = if one.is_folder {
+                format!("sudo chmod a+x {path}")
+            } else {
+                format!("sudo chgrp \"$(id -g {user})\" {path} && sudo chmod ug+r {path}")
             };
             Some(Rule::Unreadable.error(sentence, command))
         },

@@ -11,19 +11,20 @@ const CLOCK_LIMIT_MS: i64 = 1000;
 const MAX_AHEAD_MS: i64 = 60_000;
 
 pub(super) fn set_clock_command(machine: Option<&Machine>) -> &'static str {
-    match machine.is_some_and(|machine| !machine.units.is_empty()) {
-        true => "compare date with a correct clock, then: timedatectl set-ntp true",
-        false => {
-            "compare date with a correct clock, and give the machine a time server. A container has its host's clock"
-        }
+    if machine.is_some_and(|machine| !machine.units.is_empty()) {
+        "compare date with a correct clock, then: timedatectl set-ntp true"
+    } else {
+        "compare date with a correct clock, and give the machine a time server. A container has its host's clock"
     }
 }
 
 /// Returns the machine whose clock most others agree with, and that clock. Of two, that of the doctor's machine decides.
 fn reference_clock(facts: &Facts) -> Option<(&Machine, i64)> {
-    let machines = facts.machines.iter();
-    let mut clocks: Vec<_> =
-        machines.filter_map(|machine| Some((machine, machine.clock_ahead_ms?))).collect();
+    let mut clocks: Vec<_> = facts
+        .machines
+        .iter()
+        .filter_map(|machine| Some((machine, machine.clock_ahead_ms?)))
+        .collect();
     clocks.sort_by_key(|(_, ahead)| *ahead);
     let middle = clocks.get(clocks.len().saturating_sub(1) / 2..=clocks.len() / 2)?;
     middle.iter().copied().min_by_key(|(_, ahead)| ahead.unsigned_abs())
@@ -38,7 +39,8 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
         let error = machine.clock_error_ms + reference.clock_error_ms;
         (apart.abs() - error > CLOCK_LIMIT_MS).then(|| {
             let direction = if apart > 0 { "ahead of" } else { "behind" };
-            let (seconds, name) = (apart.abs() / 1000, &reference.name);
+            let seconds = apart.abs() / 1000;
+            let name = &reference.name;
             let sentence = format!("the clock is {seconds} s {direction} that of {name}");
             Rule::Clock.warning(sentence, set_clock_command(Some(machine))).on_machine(machine)
         })
@@ -48,8 +50,7 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
 
 /// Returns the change that is furthest ahead of a machine's clock.
 fn future_change(machine: &Machine) -> Option<(i64, String)> {
-    let folders = machine.folders.iter();
-    let folders = folders.filter_map(|folder| {
+    let folders = machine.folders.iter().filter_map(|folder| {
         Some((folder.changed_ahead_ms?, format!("the last change in {}", folder.path)))
     });
     let tree = machine.ensemble.tree.as_ref().and_then(|tree| tree.changed_ahead_ms);

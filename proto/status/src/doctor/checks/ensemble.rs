@@ -140,7 +140,8 @@ fn is_same_server(one: &QuorumServer, other: &QuorumServer) -> bool {
 
 /// Only a server's own line may have `0.0.0.0`.
 pub(super) fn check_wildcards(facts: &Facts) -> Vec<Finding> {
-    let (mut found, mut owners) = (Vec::new(), BTreeSet::<i64>::new());
+    let mut found = Vec::new();
+    let mut owners = BTreeSet::<i64>::new();
     for (machine, file) in facts.files(Kind::ZooKeeper) {
         let servers = file.ensemble().servers;
         let ids: Vec<i64> =
@@ -176,7 +177,8 @@ pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
         let more = has.iter().find(|server| !wanted.iter().any(|one| is_same_server(one, server)));
         missing.or(more).map(|server| server.id)
     };
-    let (mut found, mut agreeing) = (Vec::new(), Vec::<(&ConfigFile, &[QuorumServer])>::new());
+    let mut found = Vec::new();
+    let mut agreeing = Vec::<(&ConfigFile, &[QuorumServer])>::new();
     for (machine, file, has) in &lists {
         let mut earlier = agreeing.iter();
         let Some((other, id)) =
@@ -206,7 +208,8 @@ pub(super) fn check_ticks(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (machine, file) in files {
         for key in ["tickTime", "initLimit", "syncLimit"] {
-            let (here, there) = (file.value(key), first.value(key));
+            let here = file.value(key);
+            let there = first.value(key);
             if here != there {
                 let [here, there] = [here, there].map(|value| value.unwrap_or("not set"));
                 let sentence = format!("{key} is {here}, and {there} in {}", first.path);
@@ -357,9 +360,10 @@ pub(super) fn check_znode_sizes(facts: &Facts) -> Vec<Finding> {
     let limit = limits.min().unwrap_or(MAX_BUFFER_BYTES);
     let znodes = facts.tree().into_iter().flat_map(|tree| &tree.largest);
     let large = znodes.filter_map(|znode| {
-        let (bytes, part) = match znode.data_bytes >= znode.children_bytes {
-            true => (znode.data_bytes, "data"),
-            false => (znode.children_bytes, "names of children"),
+        let (bytes, part) = if znode.data_bytes >= znode.children_bytes {
+            (znode.data_bytes, "data")
+        } else {
+            (znode.children_bytes, "names of children")
         };
         (bytes > limit / 5 * 4).then(|| {
             let path = &znode.path;

@@ -46,9 +46,10 @@ pub(super) fn check_host_names(facts: &Facts) -> Vec<Finding> {
         |machine, host| {
             let sentence = format!("{host}, which the configuration names, has no address here");
             let name = name_or(host, "HOST");
-            let otherwise = match machine.is_container() {
-                true => "start the container of that name in the same network".to_owned(),
-                false => format!("write its address: echo 'ADDRESS {name}' >> /etc/hosts"),
+            let otherwise = if machine.is_container() {
+                "start the container of that name in the same network".to_owned()
+            } else {
+                format!("write its address: echo 'ADDRESS {name}' >> /etc/hosts")
             };
             let command = format!("correct the name if it is misspelt, or else {otherwise}");
             let finding = Rule::UnknownHost.error(sentence, command);
@@ -74,11 +75,12 @@ pub(super) fn check_ports(facts: &Facts) -> Vec<Finding> {
                     matches!(name.as_str(), "broker" | "zk-server" | "java")
                 }
             };
-            let command = match must_stay {
-                true => format!(
+            let command = if must_stay {
+                format!(
                     "if that is this server, name the file that it runs with: --config FILE. Else set another port with {key}"
-                ),
-                false => format!("end it, or set another port with {key}"),
+                )
+            } else {
+                format!("end it, or set another port with {key}")
             };
             Some(Rule::PortTaken.error(sentence, command))
         },
@@ -152,9 +154,10 @@ pub(super) fn check_oom(facts: &Facts) -> Vec<Finding> {
     findings_where(facts, is_set, |machine| {
         let kills = machine.oom_kills;
         let sentence = format!("memory ran out, and the kernel killed {kills} processes");
-        let command = match machine.units.is_empty() {
-            true => "dmesg | grep -i 'out of memory'",
-            false => "journalctl -k --grep 'Out of memory'",
+        let command = if machine.units.is_empty() {
+            "dmesg | grep -i 'out of memory'"
+        } else {
+            "journalctl -k --grep 'Out of memory'"
         };
         Rule::Oom.warning(sentence, machine.kernel_command(command))
     })
@@ -196,7 +199,9 @@ pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
     if let Some(last) = known.min_by_key(|machine| machine.installed_ms_ago) {
         let differs = |machine: &Machine| machine.version != last.version;
         found = findings_where(facts, differs, |machine| {
-            let (own, name, other) = (version_of(machine), &last.name, &last.version);
+            let own = version_of(machine);
+            let name = &last.name;
+            let other = &last.version;
             let sentence = format!(
                 "the version is {own} here, and {other} on {name}, which was installed last"
             );

@@ -49,7 +49,8 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
             }
             let (first, there) = *known.entry(host).or_insert((machine, here));
             if !here.iter().any(|address| there.contains(address)) {
-                let (here, there) = (here[0], there[0]);
+                let here = here[0];
+                let there = there[0];
                 let sentence = format!("{host} is {here} here, and {there} on {}", first.name);
                 let host = name_or(host, "HOST");
                 let command = format!("getent hosts {host} on both, then correct /etc/hosts");
@@ -70,8 +71,7 @@ pub fn firewall_command(address: &str) -> String {
 pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
-        let members = machine.ensemble.members.iter();
-        let running = members.filter(|member| {
+        let running = machine.ensemble.members.iter().filter(|member| {
             facts.views_of(member).any(|one| one.mode.is_some() || one.is_waiting)
         });
         for address in running.flat_map(|member| &member.closed) {

@@ -31,9 +31,10 @@ impl Machine {
 
     /// Returns the advice to run a command that concerns the kernel.
     pub(super) fn kernel_command(&self, command: &str) -> String {
-        match self.is_container() {
-            true => format!("on the container's host: {command}"),
-            false => command.to_owned(),
+        if self.is_container() {
+            format!("on the container's host: {command}")
+        } else {
+            command.to_owned()
         }
     }
 }

@@ -98,7 +98,8 @@ fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> 
 }
 
 fn check_ports_of(machine: &Machine, file: &ConfigFile) -> Vec<Finding> {
-    let (servers, own) = (file.ensemble().servers, machine.server_id(file));
+    let servers = file.ensemble().servers;
+    let own = machine.server_id(file);
     // A file without its `myid` may be that of any of its servers.
     let candidates = servers.iter().filter(|server| own.is_none_or(|id| id == server.id));
     let shared: Vec<_> = candidates.map(|server| shared_ports(file, server)).collect();

@@ -71,8 +71,8 @@ pub(super) fn check_scrub(facts: &Facts) -> Vec<Finding> {
 pub(super) fn check_sd_card_wear(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
-        let folders = machine.folders.iter();
-        let cards: BTreeMap<String, u64> = folders.filter_map(|one| one.card.clone()).collect();
+        let cards: BTreeMap<String, u64> =
+            machine.folders.iter().filter_map(|one| one.card.clone()).collect();
         for (card, bytes) in cards.into_iter().filter(|(_, bytes)| *bytes > WEAR_BYTES) {
             let size = format_size(bytes);
             let sentence = format!("the card {card} takes {size} a day, and wears out");
@@ -106,7 +106,8 @@ pub fn low_space_finding(
     folder: &Folder,
     name: &str,
 ) -> Option<Finding> {
-    let (free, total) = (folder.free_bytes, folder.total_bytes);
+    let free = folder.free_bytes;
+    let total = folder.total_bytes;
     let mount_point = format!("\"$(stat -c %m {})\"", shell_word(&folder.path));
     let command = match kind {
         Kind::ZooKeeper => format!(
@@ -120,11 +121,10 @@ pub fn low_space_finding(
     if let Some(shortage) = shortage.filter(|_| total > 0) {
         let free = format_megabytes(free);
         let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
-        let command = match shortage.needs_inodes() {
-            true => {
-                format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
-            }
-            false => command,
+        let command = if shortage.needs_inodes() {
+            format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
+        } else {
+            command
         };
         return Some(Rule::DiskFull.error(sentence, command));
     }

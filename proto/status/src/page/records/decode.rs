@@ -53,8 +53,7 @@ pub(super) struct Decoded {
 impl Filter {
     fn matches(&self, record: &records::Record<'_>) -> bool {
         let has_text = |text: &String| {
-            let headers = record.headers.iter();
-            let headers = headers.flat_map(|header| [Some(header.key), header.value]);
+            let headers = record.headers.iter().flat_map(|header| [Some(header.key), header.value]);
             let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
             let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
             fields.any(|field| field.windows(text.len().max(1)).any(is_text))
@@ -80,7 +79,8 @@ impl Filter {
         scratch: &'a mut Vec<u8>,
     ) -> Result<(VecDeque<records::Record<'a>>, usize), RecordsError> {
         batch.check_crc()?;
-        let (mut kept, mut matches) = (VecDeque::new(), 0);
+        let mut kept = VecDeque::new();
+        let mut matches = 0;
         for record in batch.records(scratch, MAX_BATCH_BYTES)? {
             let record = record?;
             let is_match = self.matches(&record);
@@ -99,7 +99,8 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
     let mut decoded = Decoded { bytes: bytes.len(), ..Decoded::default() };
     let mut aborts: Vec<_> = data.aborted_transactions.iter().flatten().collect();
     aborts.sort_by_key(|abort| std::cmp::Reverse(abort.first_offset));
-    let (mut aborting, mut scratch) = (HashSet::new(), Vec::new());
+    let mut aborting = HashSet::new();
+    let mut scratch = Vec::new();
     for batch in Batches::new(bytes).map_while(Result::ok) {
         let header = batch.header;
         while let Some(abort) = aborts.last().filter(|one| one.first_offset <= header.last_offset())

@@ -94,7 +94,9 @@ fn to_hex(bytes: &[u8]) -> String {
 /// Changes only the blanks of valid JSON, or of its beginning. A parser would round long numbers, and drop repeated names.
 fn indent_json(json: &str) -> String {
     let mut out = String::with_capacity(2 * json.len());
-    let (mut depth, mut is_in_string, mut is_escaped) = (0usize, false, false);
+    let mut depth = 0usize;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     let mut needs_line = false;
     for c in json.chars() {
         if is_in_string {

@@ -82,7 +82,8 @@ impl Reader {
 
     /// Reads the offsets of a filter until it has its records, or `max_spent` bytes are spent.
     async fn scan(&mut self, mut filter: Filter, max_spent: usize) -> Result<Found, String> {
-        let (mut kept, first) = (VecDeque::new(), filter.offsets.start);
+        let mut kept = VecDeque::new();
+        let first = filter.offsets.start;
         while !filter.offsets.is_empty() && self.spent < max_spent {
             let offset = filter.offsets.start;
             let mut data = self.fetch(offset, READ_COMMITTED).await?;
@@ -91,7 +92,9 @@ impl Reader {
                 data = self.fetch(offset, READ_UNCOMMITTED).await?;
                 data.last_stable_offset = stable;
             }
-            let (asked, turn, room) = (filter.clone(), self.turn.clone(), max_spent - self.spent);
+            let asked = filter.clone();
+            let turn = self.turn.clone();
+            let room = max_spent - self.spent;
             let decoded = tokio::task::spawn_blocking(move || {
                 let _turn = turn;
                 decode(&data, &asked, room)
@@ -119,7 +122,8 @@ impl Reader {
             return self.scan(filter.clone(), self.budget).await;
         }
         // A log can only be read forwards, and its records have any size: the steps back begin small.
-        let (mut kept, mut searched) = (VecDeque::new(), filter.offsets.end..filter.offsets.end);
+        let mut kept = VecDeque::new();
+        let mut searched = filter.offsets.end..filter.offsets.end;
         let mut step: i64 = 1;
         while searched.start > filter.offsets.start && self.spent < self.budget {
             let start = searched.start.saturating_sub(step).max(filter.offsets.start);

@@ -87,7 +87,8 @@ impl Records {
             }
         }
         let mut page = Page::titled(title);
-        (page.records, page.notes) = (Some(reading.listing), reading.notes);
+        page.records = Some(reading.listing);
+        page.notes = reading.notes;
         page.facts = reading.facts;
         page
     }
@@ -129,7 +130,8 @@ impl<L: Leaders> Reading<'_, L> {
         all.truncate(MAX_LOCATED_PARTITIONS);
         let indexes: Vec<i32> = all.iter().map(|one| one.index).collect();
         let fetch = |timestamp| self.leaders.fetch_offsets(&indexes, timestamp);
-        let (firsts, ends) = (fetch(EARLIEST).await, fetch(LATEST).await);
+        let firsts = fetch(EARLIEST).await;
+        let ends = fetch(LATEST).await;
         let by_time = match wanted.start {
             Start::Time(ms) => fetch(ms).await,
             _ => Default::default(),
@@ -159,7 +161,8 @@ impl<L: Leaders> Reading<'_, L> {
             };
             Some(Part { index, at, leader, log, offsets })
         };
-        let (mut parts, mut unanswered) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut unanswered = Vec::new();
         for known in all {
             let at = format!("{}-{}", self.name, known.index);
             match part(known.index, at.clone(), known.leader) {
@@ -201,9 +204,10 @@ impl<L: Leaders> Reading<'_, L> {
     /// Notes the offsets of a partition that the page of older records has to read.
     fn leave_for_next_page(&mut self, wanted: &Wanted, index: i32, offsets: Range<i64>) {
         let is_backward = matches!(wanted.start, Start::Before(_)) && !wanted.is_count;
-        match is_backward && !self.is_one_partition(wanted) && !offsets.is_empty() {
-            true => self.listing.cursor.0.insert(index, offsets.end),
-            false => self.listing.cursor.0.remove(&index),
+        if is_backward && !self.is_one_partition(wanted) && !offsets.is_empty() {
+            self.listing.cursor.0.insert(index, offsets.end);
+        } else {
+            self.listing.cursor.0.remove(&index);
         };
     }
 
@@ -222,12 +226,15 @@ impl<L: Leaders> Reading<'_, L> {
             cut: if wanted.is_single { Cut::SINGLE } else { Cut::IN_LIST },
         };
         if wanted.is_count {
-            (filter.count, filter.keeps_last) = (0, true);
+            filter.count = 0;
+            filter.keeps_last = true;
         }
         let max_bytes = if wanted.is_live { MAX_LIVE_BYTES } else { MAX_READ_BYTES };
-        let (began, budget) = (Instant::now(), max_bytes / parts.len().max(1));
+        let began = Instant::now();
+        let budget = max_bytes / parts.len().max(1);
         let mut committed = 0;
-        let (mut failed, mut stopped) = (Vec::new(), Vec::new());
+        let mut failed = Vec::new();
+        let mut stopped = Vec::new();
         for part in parts {
             self.leave_for_next_page(wanted, part.index, part.offsets.clone());
             let is_late = began.elapsed() > MAX_READ_TIME;
@@ -253,13 +260,14 @@ impl<L: Leaders> Reading<'_, L> {
                 }
             };
             if let Some((offset, error)) = reader.skipped {
-                let (offset, at) = (format_thousands(offset), &part.at);
+                let offset = format_thousands(offset);
+                let at = &part.at;
                 self.notes
                     .push(format!("The batch up to offset {offset} of {at} is left out: {error}."));
             }
             if (wanted.is_count || records.len() < filter.count) && searched != part.offsets {
-                let (first, last) =
-                    (format_thousands(searched.start), format_thousands(searched.end - 1));
+                let first = format_thousands(searched.start);
+                let last = format_thousands(searched.end - 1);
                 stopped.push(format!("{} from offset {first} to {last}", part.at));
             }
             if wanted.is_count {

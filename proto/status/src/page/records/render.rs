@@ -71,7 +71,8 @@ pub(in crate::page) fn render_records(query: &Query, listing: &Listing, now_ms: 
 
 fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
     let selection = &query.records;
-    let (partition, cursor) = (selection.partition.parse().unwrap_or(0), listing.cursor.format());
+    let partition = selection.partition.parse().unwrap_or(0);
+    let cursor = listing.cursor.format();
     let is_live = selection.is_live && !query.is_paused;
     let resumed = Query { is_paused: false, ..query.clone() };
     html! {
@@ -105,7 +106,8 @@ fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
 
 fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
     let single = href(query, record.partition, |next| {
-        (next.offset, next.is_single) = (record.offset.to_string(), true);
+        next.offset = record.offset.to_string();
+        next.is_single = true;
     });
     let format = query.records.format;
     let is_cut = record.value.as_ref().is_some_and(|value| value.cut_bytes() > 0);

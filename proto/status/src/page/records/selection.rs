@@ -103,7 +103,8 @@ impl Selection {
             Cursor::parse(text).ok_or_else(|| format!("'{}' is not a cursor.", format_name(text)))
         });
         let Self { is_single, is_live, is_count, .. } = *self;
-        let (partition, cursor) = (partition.transpose()?, cursor.transpose()?);
+        let partition = partition.transpose()?;
+        let cursor = cursor.transpose()?;
         Ok(Wanted { partition, start, cursor, is_single, is_live, is_count })
     }
 }

@@ -35,15 +35,17 @@ impl Servers {
 
         let listed = &view.config().servers;
         let server = |line: &QuorumServer| {
-            let (id, host) = (Some(line.id), host_of(line).to_owned());
-            match id == net.config.server_id {
-                true => Server { id, host, ..own.clone() },
-                false => Server {
+            let id = Some(line.id);
+            let host = host_of(line).to_owned();
+            if id == net.config.server_id {
+                Server { id, host, ..own.clone() }
+            } else {
+                Server {
                     id,
                     host,
                     client: client_address(line, line.client.as_ref(), net.bound.get(), listed),
                     ..Server::default()
-                },
+                }
             }
         };
 

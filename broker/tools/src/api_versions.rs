@@ -70,6 +70,7 @@ fn format_versions(served: &[(i16, VersionRange)]) -> String {
         .range(..=LAST_OF_3_9)
         .map(|(key, (name, _))| (*key, format!("{name}({key}): UNSUPPORTED")))
         .collect();
+
     for (key, VersionRange { min, max }) in served {
         let range = if min == max { min.to_string() } else { format!("{min} to {max}") };
         let line = match known.get(key) {
@@ -81,6 +82,7 @@ fn format_versions(served: &[(i16, VersionRange)]) -> String {
         };
         lines.insert(*key, line);
     }
+
     let lines: Vec<String> = lines.into_values().collect();
     format!("(\n\t{}\n)", lines.join(",\n\t"))
 }

@@ -70,6 +70,7 @@ async fn serve(options: &Options) -> Result<(), Failure> {
     let Some(servers) = options.bootstrap_server.as_deref() else {
         return Err(Failure::new("Missing required option(s) [bootstrap-server]"));
     };
+
     let port = u16::try_from(options.port.unwrap_or(DEFAULT_PORT));
     let port = port.map_err(|_| Failure::new("--port takes a number from 0 to 65535."))?;
     let cannot_listen = |error| {
@@ -81,6 +82,7 @@ async fn serve(options: &Options) -> Result<(), Failure> {
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).map_err(|error| Failure(format!("No random bytes: {error}.")))?;
+
     let address =
         Address { service: "Kafka".to_owned(), port, is_https: false, client_ports: Vec::new() };
     let pages = Arc::new(Pages {
@@ -94,6 +96,7 @@ async fn serve(options: &Options) -> Result<(), Failure> {
         cluster: Mutex::new(connect(Some(servers), options.command_config.as_deref()).await?),
         records: Records::default(),
     });
+
     println!("Open http://127.0.0.1:{port}{}/", pages.prefix);
     println!("This address shows all records that your login may read. Ctrl-C ends it.");
     let handler = move |request| {
@@ -148,6 +151,7 @@ impl Pages {
                 );
             }
         };
+
         let (Subject::Records(name) | Subject::Topic(name)) = &query.subject else {
             return topics_page(query, &topics);
         };
@@ -155,6 +159,7 @@ impl Pages {
             let note = "This topic does not exist, or your login may not see it.";
             return Page::missing(format!("Topic {name}"), note);
         };
+
         let leaders = TopicLeaders { cluster: &self.cluster, name };
         self.records.page(query, &leaders, (name, topic)).await
     }
@@ -189,6 +194,7 @@ fn topics_page(query: &Query, topics: &BTreeMap<String, Topic>) -> Page {
         let link = Cell::Link(name.clone(), Subject::Records(name.clone()).href());
         vec![link, Cell::count(topic.partitions.len())]
     };
+
     let mut page = Page::titled("Records".to_owned());
     page.add(Table::new(query, ("topics", "Topics"), &["Topic", "Partitions"], topics.len(), &row));
     if topics.is_empty() {

@@ -76,6 +76,7 @@ pub(crate) async fn fetch_list(cluster: &mut Cluster) -> Result<ClientList, Fail
     for topic in &metadata.topics {
         ids.extend(topic.partitions.iter().flat_map(|one| &one.replica_nodes));
     }
+
     let mut reports = Vec::new();
     for id in ids {
         let ask = async {

@@ -59,6 +59,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         println!("{ABOUT}\n{}", usage(&Options::flags()));
         return 0;
     }
+
     let args = args.into_iter().map(expand_short_name).collect();
     let (options, words): (Options, _) = match parse_with_words(&TOOL, args) {
         Ok(parsed) => parsed,
@@ -67,6 +68,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if let Err(message) = check(&options, &words) {
         return usage_error(&message);
     }
+
     match execute(&words[0], &options).await {
         Ok(line) => {
             println!("{line}");
@@ -100,6 +102,7 @@ fn check(options: &Options, words: &[String]) -> Result<(), String> {
         [command] => command.as_str(),
         [_, stray, ..] => return Err(format!("unrecognized arguments: '{stray}'")),
     };
+
     let servers = (&options.bootstrap_server, &options.bootstrap_controller);
     let message = match (command, options.id, servers) {
         ("cluster-id" | "unregister", ..) if options.include_fenced_brokers => {
@@ -123,6 +126,7 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
     if let Some(controllers) = &options.bootstrap_controller {
         return Err(refuse_controllers(controllers, options).await);
     }
+
     let mut cluster =
         connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
     if options.id.is_some() {
@@ -131,6 +135,7 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
     if command == "list-endpoints" {
         return Ok(format_endpoints(&cluster));
     }
+
     Ok(match cluster.fetch_metadata(Some(&[])).await?.cluster_id {
         Some(id) => format!("Cluster ID: {id}"),
         None => "No cluster ID found. The Kafka version is probably too old.".to_owned(),

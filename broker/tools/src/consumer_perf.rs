@@ -80,23 +80,27 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     if interval == 0 {
         return Err(Failure::new("Reporting interval must be greater than 0."));
     }
+
     if options.threads.is_some() || options.num_fetch_threads.is_some() {
         println!(
             "WARNING: option [threads] and [num-fetch-threads] have been deprecated and will be ignored by the test"
         );
     }
+
     let pattern = options.date_format.as_deref().unwrap_or("yyyy-MM-dd HH:mm:ss:SSS");
     let dates = DateFormat::new(pattern)?;
     let file = options.consumer_config.as_deref();
     let mut set = Settings::load(file, "command-property", &options.command_property)?;
     set.override_with_flag("max.partition.fetch.bytes", "fetch-size", options.fetch_size);
     set.set_default("check.crcs", false);
+
     // the flag's, and not the file's
     set.get("auto.offset.reset");
     let reset = if options.from_latest { Reset::Latest } else { Reset::Earliest };
     let consuming = consumer_options(&mut set, reset, true)?;
     let random = || format!("perf-consumer-{}", RandomState::new().hash_one(0) % 100_000);
     let group = options.group.clone().unwrap_or_else(random);
+
     if !options.hide_header {
         let first =
             if options.show_detailed_stats { "time, threadId" } else { "start.time, end.time" };
@@ -105,6 +109,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
              fetch.MB.sec, fetch.nMsg.sec"
         );
     }
+
     let mut interrupt = Interrupt::listen()?;
     let begun = Progress { time: now_ms(), ..Progress::default() };
     let mut consumer =
@@ -116,14 +121,17 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
         Ok(done) => done.map(|()| None)?,
         Err(signal) => Some(signal),
     };
+
     read.time = now_ms();
     read.rebalancing = millis(consumer.rebalancing());
     Interrupt::close(ended, consumer.close()).await;
+
     if !options.show_detailed_stats {
         let start = dates.format_millis(begun.time);
         let end = dates.format_millis(read.time);
         println!("{start}, {end}, {}", read.format_since(&begun));
     }
+
     if options.print_metrics {
         let rows = [
             ("bytes-consumed-total", read.bytes as f64),
@@ -167,6 +175,7 @@ impl Progress {
         };
         let new = megabytes(self.bytes - before.bytes);
         let count = (self.messages - before.messages) as f64;
+
         format!(
             "{:.4}, {:.4}, {}, {:.4}, {rebalancing}, {fetching}, {:.4}, {:.4}",
             megabytes(self.bytes),
@@ -196,11 +205,13 @@ async fn consume(
         if polled.map_err(|e| failed(&e))? {
             last_message = now_ms();
         }
+
         let drained = consumer.drain_records(|message| {
             read.add(&message);
             if read.messages < wanted { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         drained.map_err(|e| failed(&e)).map(drop)?;
+
         let now = now_ms();
         if let Some((_, dates)) = interval.filter(|(ms, _)| now - reported.time >= *ms) {
             read.time = now;
@@ -209,6 +220,7 @@ async fn consume(
             reported = *read;
         }
     }
+
     if read.messages < wanted {
         println!(
             "WARNING: Exiting before consuming the expected number of messages: timeout ({timeout} ms) exceeded. You can use \

@@ -64,14 +64,17 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             "Command must include exactly one action: --create, --renew, --expire or --describe",
         ));
     };
+
     if let Some(missing) = options.missing_with(action) {
         return Err(Failure(format!("Missing required argument \"[{missing}]\"")));
     }
+
     if let Some(unfit) = options.unfit_with(action) {
         return Err(Failure(format!(
             "Option \"[{action}]\" can't be used with option \"[{unfit}]\""
         )));
     }
+
     let owners = parse_principals(&options.owner_principal)?;
     let renewers = parse_principals(&options.renewer_principal)?;
     let servers = &options.bootstrap_server;
@@ -140,6 +143,7 @@ async fn create(
         "Calling create token operation with renewers :{} , max-life-time-period :{max_lifetime_ms}",
         list(renewers.iter().map(Principal::to_string))
     );
+
     let renewer = |renewer: &Principal| CreatableRenewers {
         principal_type: renewer.kind().into(),
         principal_name: renewer.name().into(),
@@ -154,6 +158,7 @@ async fn create(
         request.owner_principal_type = Some(owner.kind().into());
         request.owner_principal_name = Some(owner.name().into());
     }
+
     let created = broker.call(&request).await?;
     check(created.error_code)?;
     println!("Created delegation token with tokenId : {}", created.token_id);
@@ -162,6 +167,7 @@ async fn create(
         principal_name: renewer.principal_name,
         ..Default::default()
     };
+
     print_tokens(&[DescribedDelegationToken {
         principal_type: created.principal_type,
         principal_name: created.principal_name,
@@ -190,6 +196,7 @@ async fn renew_or_expire(
     let hmac = hmac.into();
     let period = period.unwrap_or(-1);
     println!("Calling {action} token operation with hmac :{text} , {action}-time-period :{period}");
+
     let (code, expiry) = if options.renew {
         let request =
             RenewDelegationTokenRequest { hmac, renew_period_ms: period, ..Default::default() };
@@ -217,6 +224,7 @@ async fn describe(broker: &Connection, owners: &[Principal]) -> Result<(), Failu
             list(owners.iter().map(Principal::to_string))
         ),
     }
+
     let owner = |owner: &Principal| DescribeDelegationTokenOwner {
         principal_type: owner.kind().into(),
         principal_name: owner.name().into(),
@@ -248,6 +256,7 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
         "EXPIRYDATE",
         "MAXDATE",
     ]);
+
     for token in tokens {
         let owner = Principal::new(&token.principal_type, &token.principal_name);
         // brokers before 3.3 name no requester
@@ -255,6 +264,7 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
             "" => owner.clone(),
             kind => Principal::new(kind, &token.token_requester_principal_name),
         };
+
         let renewers = token
             .renewers
             .iter()

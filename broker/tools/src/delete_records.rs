@@ -48,12 +48,14 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     println!("Executing records delete operation");
+
     let offsets =
         offsets.into_iter().map(|(tp, offset)| ((Str::from(&*tp.topic), tp.partition), offset));
     let deleted = follow_leaders(offsets.collect(), async |offsets| {
         delete_records(&mut cluster, offsets, OF_BROKERS).await
     })
     .await?;
+
     println!("Records delete operation completed:");
     for ((topic, partition), begin) in deleted {
         let name = format!("partition: {topic}-{partition}");
@@ -80,10 +82,12 @@ fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     if json.get("partitions").is_none() {
         return Err(Failure::new("Missing partitions field"));
     }
+
     let mut offsets = Vec::new();
     for one in json_file::list(&json, "partitions")? {
         offsets.push((json_file::parse_partition(one)?, json_file::number_field(one, "offset")?));
     }
+
     let names: Vec<&TopicPartition> = offsets.iter().map(|(partition, _)| partition).collect();
     match json_file::describe_duplicates(&names) {
         Some(twice) => Err(Failure::new(format!(

@@ -175,6 +175,7 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
     if known > 0 {
         return Ok(known);
     }
+
     println!(
         "Topic \"{topic}\" does not exist. Will create topic with 1 partition(s) and replication factor = 1"
     );
@@ -189,6 +190,7 @@ async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure
         println!("Creation of topic {} failed", made.name);
         return Err(Failure::from_code(made.error_code, made.error_message.as_ref()));
     }
+
     let begun = Instant::now();
     while begun.elapsed() < RECORD_TIMEOUT {
         let known = cluster.fetch_metadata(Some(&[topic])).await?;

@@ -74,6 +74,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     if servers.is_none() {
         return Err(Failure::new("Missing required option(s) [bootstrap-server]"));
     }
+
     let rules = parse_rules(options)?;
     let time = parse_time(options.time.as_deref().unwrap_or("latest"))?;
     let config = options.command_config.as_deref();
@@ -90,11 +91,13 @@ async fn execute(options: &Options) -> Result<(), Failure> {
             times.insert((name.clone(), index), time);
         }
     }
+
     if times.is_empty() {
         return Err(Failure::new(
             "Could not match any topic-partitions with the specified filters",
         ));
     }
+
     let mut lines = BTreeMap::new();
     for ((topic, partition), offset) in list_offsets(&mut cluster, times).await? {
         let name = format!("{topic}-{partition}");
@@ -110,6 +113,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
             ),
         }
     }
+
     for line in lines.into_values() {
         println!("{line}");
     }
@@ -165,6 +169,7 @@ impl Rule {
             None if partitions.is_empty() => Some((0, i32::MAX)),
             None => number(partitions, 0).map(|only| (only, only.saturating_add(1))),
         };
+
         let refused = || Failure::new(format!("Invalid rule specification: {text}"));
         let (from, to) = range.ok_or_else(refused)?;
         Ok(Self { topics: TopicFilter::new(topic)?, partitions: Partitions::Between(from..to) })
@@ -180,6 +185,7 @@ fn parse_rules(options: &Options) -> Result<Vec<Rule>, Failure> {
         }
         return split_list(list).map(Rule::parse).collect();
     }
+
     let partitions = match options.partitions.as_deref().unwrap_or_default() {
         "" => Partitions::All,
         list => {

@@ -338,9 +338,11 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
         None if name == container::NAME => |args| Box::pin(container::run(args)),
         None => return run_without_tool(name),
     };
+
     if let Err(error) = proto_runtime::logging::init_for_tool() {
         eprintln!("{error}");
     }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
         Ok(runtime) => match runtime.block_on(run(args)) {

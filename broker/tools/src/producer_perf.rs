@@ -94,11 +94,13 @@ impl Payload {
             None | Some("\\n") => "\n",
             Some(other) => other,
         };
+
         let text = Bytes::from(text);
         let payloads = split(&text, delimiter.as_bytes());
         if text.is_empty() {
             return Err(Failure::new("File does not exist or empty file provided."));
         }
+
         println!("Number of messages read: {}", payloads.len());
         Ok(Self::OneOf(payloads))
     }
@@ -111,6 +113,7 @@ impl Payload {
             *random ^= *random << 17;
             (*random % limit.max(1) as u64) as usize
         };
+
         match self {
             Self::Random(size) => (0..*size).map(|_| b'A' + below(26) as u8).collect(),
             Self::OneOf(payloads) => payloads[below(payloads.len())].clone(),
@@ -131,6 +134,7 @@ fn split(text: &Bytes, delimiter: &[u8]) -> Vec<Bytes> {
         parts.push(text.slice(begin..begin + length));
         begin += length + delimiter.len();
     }
+
     parts.push(text.slice(begin..));
     while parts.len() > 1 && parts.last().is_some_and(Bytes::is_empty) {
         parts.pop();

@@ -67,6 +67,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             return Err(Failure(format!("--zookeeper.acl={other}: write secure or unsecure")));
         }
     };
+
     let hosts = options.connect.as_deref().unwrap_or("localhost:2181");
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
     let tls_file = options.zk_tls_config_file.as_deref();
@@ -90,11 +91,13 @@ async fn migrate(
             return Ok(1);
         }
     }
+
     let mut level = vec!["/".to_owned()];
     set_acls(client, &level, acl_of).await?;
     level.clear();
     level.extend(ROOTS.map(str::to_owned));
     level.retain(|root| there.contains(&root[1..].to_owned()));
+
     let mut count = 1;
     while !level.is_empty() {
         set_acls(client, &level, acl_of).await?;
@@ -106,6 +109,7 @@ async fn migrate(
         });
         level = try_join_bounded(below.collect()).await?.concat();
     }
+
     println!("{count} znodes at {hosts} have new ACLs.");
     Ok(0)
 }

@@ -106,6 +106,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         println!("{ABOUT}\n{}", usage(&Options::flags()));
         return 0;
     }
+
     let (options, words): (Options, _) = match parse_with_words(&TOOL, args) {
         Ok(parsed) => parsed,
         Err(code) => return code,
@@ -121,6 +122,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         }
         [_, stray, ..] => return on_standard_error(&format!("unrecognized arguments: '{stray}'")),
     };
+
     let needs_partition = ["describe-producers", "abort"].contains(&command);
     let missing = [
         ("bootstrap-server", options.bootstrap_server.is_none()),
@@ -135,6 +137,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if let Some(unfit) = options.unfit_with(command) {
         return on_standard_error(&format!("unrecognized arguments: '--{unfit}'"));
     }
+
     match execute(command, &options).await {
         Ok(()) => 0,
         Err(failure) => on_standard_error(&failure.0),
@@ -249,6 +252,7 @@ async fn fetch_state(
             break (coordinator, state);
         }
     };
+
     match state.error_code {
         ErrorCode::NONE => Ok(Some((cluster.broker_id_of(&coordinator), state))),
         ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => Ok(None),
@@ -273,6 +277,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         );
         return Err(failure_with_cause(&what, why));
     };
+
     let begun = Some(state.transaction_start_time_ms).filter(|begun| *begun >= 0);
     let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
     let partitions: Vec<String> = partitions_of(&state).iter().map(ToString::to_string).collect();
@@ -287,6 +292,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         or_none(begun.map(|begun| now_ms() - begun)),
         partitions.join(","),
     ];
+
     let headers = [
         "CoordinatorId",
         "TransactionalId",
@@ -332,12 +338,14 @@ async fn choose_broker(
     if let Some(named) = named {
         return Ok(named);
     }
+
     let known = cluster.fetch_metadata(Some(&[&*of.topic])).await?;
     let topic = known.topics.iter().find(|topic| topic.name.as_deref() == Some(&*of.topic));
     let error = topic.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |topic| topic.error_code);
     if error.is_some() {
         return Err(Failure(errors::message(error, None)));
     }
+
     let mut partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
     match partitions.find(|one| one.partition_index == of.partition) {
         Some(one) if one.leader_id >= 0 => Ok(one.leader_id),
@@ -356,6 +364,7 @@ async fn fetch_producers(
     for one in partitions {
         topics.entry(&one.topic).or_default().push(one.partition);
     }
+
     let topics = topics.into_iter().map(|(name, partition_indexes)| TopicRequest {
         name: name.into(),
         partition_indexes,
@@ -367,6 +376,7 @@ async fn fetch_producers(
     };
     let answer = cluster.connect_broker(broker).await?.call(&request).await?;
     let mut all = Vec::new();
+
     for topic in answer.topics {
         for one in topic.partitions {
             if one.error_code.is_some() {
@@ -392,6 +402,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
             why,
         )
     })?;
+
     let rows = found.into_iter().map(|(_, state)| {
         let begun = Some(state.current_txn_start_offset).filter(|begun| *begun >= 0);
         vec![
@@ -403,6 +414,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
             begun.map_or("None".to_owned(), |begun| begun.to_string()),
         ]
     });
+
     let headers = [
         "ProducerId",
         "ProducerEpoch",
@@ -453,6 +465,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
             (state.producer_id, epoch, state.coordinator_epoch)
         }
     };
+
     let marker = WritableTxnMarker {
         producer_id,
         producer_epoch,
@@ -466,6 +479,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
         coordinator_epoch: coordinator_epoch.max(0),
         ..WritableTxnMarker::default()
     };
+
     let request =
         WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
     let answer = cluster.connect_broker(leader).await?.call(&request).await?;
@@ -512,9 +526,11 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
         ));
     }
+
     if options.partition.is_some() && options.topic.is_none() {
         return Err(Failure::new("The --partition argument requires --topic to be provided"));
     }
+
     let longest = options.max_transaction_timeout.unwrap_or(15).saturating_mul(60_000);
     let mut open = Vec::new();
     for (broker, partitions) in partitions_to_search(cluster, options).await? {
@@ -528,12 +544,14 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
                     why,
                 )
             })?;
+
             let now = now_ms();
             open.extend(active.into_iter().filter(|(_, state)| {
                 state.current_txn_start_offset >= 0 && now - state.last_timestamp > longest
             }));
         }
     }
+
     let expected = known_transactions(cluster, &open).await?;
     open.retain(|(partition, state)| !expected.contains(&(state.producer_id, partition.clone())));
     let rows = open.iter().map(|(partition, state)| {
@@ -548,6 +566,7 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
             ((now_ms() - state.last_timestamp) / 60_000).to_string(),
         ]
     });
+
     let headers = [
         "Topic",
         "Partition",
@@ -572,6 +591,7 @@ async fn known_transactions(
     if ids.is_empty() {
         return Ok(expected);
     }
+
     let request = ListTransactionsRequest {
         producer_id_filters: ids.into_iter().collect(),
         ..ListTransactionsRequest::default()

@@ -27,9 +27,11 @@ pub async fn is_zookeeper(host: &str, port: u16) -> bool {
 /// Whether a Kafka broker answers there, one that can be asked for its versions (since 0.10).
 pub async fn is_kafka(host: &str, port: u16) -> bool {
     const ID: i32 = 0x6b61_666b;
+
     let Ok(request) = frame::encode_request(0, ID, None, &ApiVersionsRequest::default()) else {
         return false;
     };
+
     let request = request.into_bytes().unwrap_or_default();
     // The answer begins with its length and the number of the request.
     let limits = Limits { step: ANSWER_TIMEOUT, answer_bytes: 8 };
@@ -52,6 +54,7 @@ pub async fn kafka_port_hint(connect: &str) -> Option<String> {
             return None;
         }
     }
+
     let names: Vec<_> = servers.iter().map(ToString::to_string).collect();
     Some(format!(
         "a Kafka broker answers at {}, not ZooKeeper: {ZOOKEEPERS_PORT}",

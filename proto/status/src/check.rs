@@ -155,6 +155,7 @@ impl Report {
             let Some((_, key)) = lines.find(|(line, _)| Some(*line) == problem.line) else {
                 continue;
             };
+
             // The message of a typo quotes its key too.
             if problem.kind == ProblemKind::Typo || is_known(trim(key)) {
                 problem.key = Some(trim(key).to_owned());

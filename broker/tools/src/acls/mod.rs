@@ -39,14 +39,17 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if options.bootstrap_server.is_none() && !options.authorizer_properties.is_empty() {
         eprintln!("{DEPRECATED}");
     }
+
     if let Err(mistake) = options.check() {
         return on_standard_error(&mistake);
     }
+
     // Java finds out later what is no principal, and reports it as a failure.
     let names = [&options.allow_principal, &options.deny_principal, &options.principal];
     if let Err(text) = Options::parse_principals(names.into_iter().flatten()) {
         return print_failure(&text);
     }
+
     let mistake = match () {
         () if options.add => options.acls_to_add().err(),
         () if options.remove => options.requested_acls().err(),
@@ -55,6 +58,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if let Some(mistake) = mistake {
         return on_standard_error(&mistake);
     }
+
     match execute(&options).await {
         Ok(()) => 0,
         Err(failure) => print_failure(&failure.0),
@@ -72,11 +76,13 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         let mut store = Store::Brokers(connect(Some(servers), config).await?);
         return store.execute(options).await;
     }
+
     let connect = options.authorizer_properties.iter().rev();
     let mut connect = connect.filter_map(|property| property.split_once('='));
     let Some((_, hosts)) = connect.find(|(name, _)| name.trim() == "zookeeper.connect") else {
         return Err(Failure::new("--authorizer-properties needs zookeeper.connect=host:port"));
     };
+
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
     let tls_file = options.zk_tls_config_file.as_deref();
     let timeout = znodes::CONNECT_TIMEOUT;
@@ -102,6 +108,7 @@ impl Store {
             for warning in warnings.collect::<BTreeSet<_>>() {
                 eprintln!("Warning: {warning}");
             }
+
             for (resource, entries) in wanted {
                 println!(
                     "Adding ACLs for resource `{}`: {}",
@@ -112,23 +119,28 @@ impl Store {
             }
             return Ok(());
         }
+
         if options.remove {
             return self.remove(options.requested_acls().map_err(Failure)?, options.force).await;
         }
+
         let resources = options.resources().map_err(Failure)?;
         let mut filters: Vec<AclFilter> =
             resources.iter().map(|one| acl_filter(one, None)).collect();
         if filters.is_empty() {
             filters.push(AclFilter { name: None, ..acl_filter(&any_resource(), None) });
         }
+
         let mut found = Found::new();
         for filter in &filters {
             found.extend(self.find(filter).await?);
         }
+
         let principals = Options::parse_principals(&options.principal).map_err(Failure)?;
         if principals.is_empty() {
             print_found(&found, None);
         }
+
         for principal in principals {
             println!("ACLs for principal `{principal}`");
             print_found(&found, Some(&principal));
@@ -149,9 +161,11 @@ impl Store {
                     "Are you sure you want to remove ACLs: {entries} from resource filter `{name}`? (y/n)"
                 )
             };
+
             if !is_forced && !ask_confirmation(&question) {
                 continue;
             }
+
             let mut filters: Vec<AclFilter> =
                 entries.iter().map(|entry| acl_filter(&resource, Some(entry))).collect();
             if filters.is_empty() {
@@ -177,6 +191,7 @@ impl Store {
             permission_type: entry.permission.code(),
             ..AclCreation::default()
         };
+
         let creations = entries.iter().map(creation).collect();
         let answer = cluster
             .connect_any()
@@ -204,6 +219,7 @@ impl Store {
             permission_type: filter.permission.code(),
             ..DeleteAclsFilter::default()
         };
+
         let filters = filters.iter().map(filter).collect();
         let answer = cluster
             .connect_any()
@@ -224,6 +240,7 @@ impl Store {
             }
             Self::Brokers(cluster) => cluster,
         };
+
         let request = DescribeAclsRequest {
             resource_type_filter: filter.resource_type.code(),
             resource_name_filter: filter.name.as_deref().map(Str::from),
@@ -234,6 +251,7 @@ impl Store {
             permission_type: filter.permission.code(),
             ..DescribeAclsRequest::default()
         };
+
         let answer = cluster.connect_any().await?.call(&request).await?;
         check([(answer.error_code, answer.error_message.as_ref())].into_iter())?;
         let mut found = Found::new();

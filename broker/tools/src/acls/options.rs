@@ -74,28 +74,34 @@ impl Options {
         if through_brokers && self.authorizer.is_some() {
             return problem("Only one of --bootstrap-server or --authorizer must be specified");
         }
+
         if through_brokers && !self.authorizer_properties.is_empty() {
             return problem(
                 "The --authorizer-properties option can only be used with --authorizer option",
             );
         }
+
         if !through_brokers && self.authorizer_properties.is_empty() {
             return problem("Missing required argument \"[authorizer-properties]\"");
         }
+
         if !through_brokers && self.command_config.is_some() {
             return problem(
                 "The --command-config option can only be used with --bootstrap-server option",
             );
         }
+
         if [self.add, self.remove, self.list].iter().filter(|one| **one).count() != 1 {
             return problem("Command must include exactly one action: --list, --add, --remove. ");
         }
+
         for (used, unfit) in UNFIT {
             let unfit = unfit.iter().find(|unfit| self.is_given(unfit));
             if let Some(unfit) = unfit.filter(|_| self.is_given(used)) {
                 return Err(format!("Option \"[{used}]\" can't be used with option \"[{unfit}]\""));
             }
         }
+
         if !self.principal.is_empty() && !self.list {
             return problem("The --principal option is only available if --list is set");
         }
@@ -105,6 +111,7 @@ impl Options {
         if self.idempotent && !self.producer {
             return problem("The --idempotent option is only available if --producer is set");
         }
+
         let others = !self.producer && (self.cluster || !self.transactional_id.is_empty());
         if self.consumer && (self.topic.is_empty() || self.group.is_empty() || others) {
             return problem(
@@ -122,6 +129,7 @@ impl Options {
         if pattern_type == PatternType::Unknown {
             return Err(format!("Cannot parse argument '{named}' of option resource-pattern-type"));
         }
+
         let all = [
             (ResourceType::Topic, &self.topic),
             (ResourceType::Group, &self.group),
@@ -129,6 +137,7 @@ impl Options {
             (ResourceType::DelegationToken, &self.delegation_token),
             (ResourceType::User, &self.user_principal),
         ];
+
         let all = all.into_iter().flat_map(|(resource_type, names)| {
             let resource =
                 move |name: &String| Resource::new(resource_type, pattern_type, name.trim());
@@ -144,6 +153,7 @@ impl Options {
     /// ACLs that are to be added or removed.
     pub(super) fn requested_acls(&self) -> Result<Wanted, String> {
         use Operation::{All, Create, Describe, IdempotentWrite, Read, Write};
+
         let resources = self.resources()?;
         if resources.is_empty() {
             return Err(
@@ -152,6 +162,7 @@ impl Options {
                     .to_owned(),
             );
         }
+
         let mut wanted = Wanted::new();
         if !self.producer && !self.consumer {
             let named = self.operation.iter().map(|name| Operation::by_name(name.trim()));
@@ -163,6 +174,7 @@ impl Options {
                 wanted.insert(resource.clone(), self.entries(&operations)?);
             }
         }
+
         let roles: [(bool, ResourceType, &[Operation]); 4] = [
             (self.producer, ResourceType::Topic, &[Write, Describe, Create]),
             (self.producer, ResourceType::TransactionalId, &[Write, Describe]),
@@ -175,9 +187,11 @@ impl Options {
                 wanted.entry(resource.clone()).or_default().extend(entries);
             }
         }
+
         if self.idempotent {
             wanted.insert(cluster_resource(), self.entries(&[IdempotentWrite])?);
         }
+
         for (resource, entries) in &wanted {
             check_operations(resource.resource_type, entries)?;
         }
@@ -195,6 +209,7 @@ impl Options {
                 filter.pattern_type.constant_name()
             ));
         }
+
         if wanted.values().any(BTreeSet::is_empty) {
             return Err(
                 "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs."
@@ -258,6 +273,7 @@ fn check_operations(
     if entries.iter().all(|entry| is_known(entry.operation)) {
         return Ok(());
     }
+
     let names = Operation::ALL.iter().filter(|one| is_known(**one));
     let names: Vec<&str> = names.map(|one| one.name()).collect();
     Err(format!(

@@ -172,6 +172,7 @@ impl Brokers {
                 Err(BackupError::Refused(refusal)) if refusal.code.is_retriable() => {}
                 _ => return result,
             }
+
             self.leaders.clear();
             self.prefetched.clear();
             if Duration::from_millis(clock.uptime_ms()) >= self.timeout {
@@ -197,12 +198,14 @@ impl Brokers {
                     self.has_missed_topic = true;
                     return Err(BackupError::TopicDeleted);
                 }
+
                 check(topic.error_code)?;
                 let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
                 let led = led.map(|one| ((name.clone(), one.partition_index), one.leader_id));
                 self.leaders.extend(led);
             }
         }
+
         let leader = self.leaders.get(partition).copied();
         let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
         Ok(self.cluster.connect_broker(leader).await?)
@@ -293,6 +296,7 @@ impl Brokers {
             }],
             ..Default::default()
         };
+
         self.retry(async |this| {
             let response = this.connect_leader(partition).await?.call(&request).await?;
             let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -342,6 +346,7 @@ impl Brokers {
             let Ok(leader) = self.connect_leader(&name).await else {
                 break;
             };
+
             let (_, wanted) =
                 by_leader.entry(self.last_leader(&name)).or_insert((leader, Vec::new()));
             wanted.push(FetchPartition {
@@ -498,6 +503,7 @@ impl Brokers {
             }],
             ..Default::default()
         };
+
         self.retry(async |this| {
             let response = this.connect_leader(partition).await?.call(&request).await?;
             let answer =

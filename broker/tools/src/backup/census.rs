@@ -47,10 +47,12 @@ pub(super) async fn list_topics(
             .chain(seen)
             .filter(|one| is_wanted(&one.name) && count_listed(&one.name) < one.partitions.len())
             .collect();
+
         let mut doubts = Doubts::new();
         if missing.is_empty() && !counts.is_empty() {
             return Ok((metadata, doubts));
         }
+
         for id in metadata.brokers.iter().map(|broker| broker.node_id) {
             let logs = brokers.fetch_logs(id).await;
             // Only former replicas count: Apache's broker keeps a log that was reassigned during its absence.
@@ -71,6 +73,7 @@ pub(super) async fn list_topics(
                     doubts.insert(name.clone(), doubt);
                 }
             }
+
             if counts.is_empty() {
                 let stored = logs
                     .into_iter()
@@ -79,10 +82,12 @@ pub(super) async fn list_topics(
                 doubts.extend(stored.map(|(name, _)| (name, BackupError::UnlistedLogs(id))));
             }
         }
+
         let missing: BTreeSet<Str> = missing.iter().map(|one| Str::from(&one.name)).collect();
         let names = missing.iter().chain(doubts.keys()).cloned().collect();
         let hidden = brokers.find_hidden(&names).await?;
         doubts.retain(|name, _| !hidden.contains(name));
+
         let is_settled = doubts.values().all(|doubt| is_warning(doubt, &metadata));
         if waited >= MIN_ABSENCE && (is_settled || waited >= brokers.timeout()) {
             doubts.extend(

@@ -68,6 +68,7 @@ impl Survey {
     ) -> Result<Self, BackupError> {
         let mut survey =
             Self { dir: dir.clone(), partition: partition.clone(), start, ..Self::default() };
+
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         let mut scratch = Vec::new();
@@ -83,6 +84,7 @@ impl Survey {
                 }
                 continue;
             }
+
             let mut count = 0;
             let demands = &mut survey.demands;
             for record in records(&batch, partition.start_offset, &mut scratch)? {
@@ -97,9 +99,11 @@ impl Survey {
                 let time = Some(record.timestamp).filter(|time| *time >= 0);
                 demands.oldest_timestamp = demands.oldest_timestamp.into_iter().chain(time).min();
             }
+
             if count > 0 {
                 demands.stored_bytes += batch.bytes.len() as u64;
             }
+
             if header.is_transactional() {
                 let transaction = open.entry(header.producer_id).or_insert((header.offset, 0));
                 transaction.1 += count;
@@ -107,6 +111,7 @@ impl Survey {
                 survey.records += count;
             }
         }
+
         for transaction in open.into_values() {
             survey.end_transaction(transaction, false);
         }
@@ -137,13 +142,16 @@ impl Survey {
                 aborting.remove(&header.producer_id);
                 continue;
             }
+
             if self.aborted.contains(&header.offset) {
                 aborting.insert(header.producer_id);
             }
+
             let is_aborted = header.is_transactional() && aborting.contains(&header.producer_id);
             if is_aborted || header.next_offset() <= self.start {
                 continue;
             }
+
             let compression = header.compression()?;
             for record in records(&batch, self.start, &mut scratch)? {
                 if visit(&record?, compression).await?.is_break() {

@@ -99,6 +99,7 @@ pub(super) async fn run(
 ) -> Result<i32, BackupError> {
     let mut seen = Vec::new();
     let mut passes = 0;
+
     // A later pass does not find the records again that the brokers have deleted.
     let mut misses = 0;
     loop {
@@ -139,14 +140,17 @@ async fn run_pass(
         census::list_topics(brokers, &backup.manifest, seen, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
     backup.begin_run()?;
+
     for (at, index) in findings.untidy {
         let topic = &backup.manifest.topics[at];
         let dir = backup.partition_dir(topic, index);
         segments::reset(&dir, &topic.partitions[index], topic.id.as_deref(), &mut backup.unsynced)?;
     }
+
     for path in findings.wrong_files {
         eprintln!("{} was damaged or missing, and is written again.", path.display());
     }
+
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
     let unmatched = list.map_or(Vec::new(), |list| topic_list::unmatched_parts(list, &known));
@@ -154,6 +158,7 @@ async fn run_pass(
         doubts.iter().partition(|(_, doubt)| census::is_warning(doubt, &metadata));
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
+
     let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
     topics.retain(|topic| !doubted.contains(name_of(topic)));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -165,6 +170,7 @@ async fn run_pass(
             topic.state = State::Deleted;
         }
     }
+
     let disk = DiskGuard::new(brokers, backup.dir()).await;
     let mut run = Run {
         brokers,
@@ -178,12 +184,15 @@ async fn run_pass(
         topics: 0,
         bytes: 0,
     };
+
     for (name, doubt) in warnings {
         eprintln!("{name}: {doubt}");
     }
+
     for (name, doubt) in &failures {
         run.report_failure(name, doubt);
     }
+
     for part in &unmatched {
         let failure = BackupError::NoMatch(part.clone());
         if topic_list::is_name(part) || topics.is_empty() {
@@ -192,17 +201,21 @@ async fn run_pass(
             eprintln!("--topic: {failure}")
         }
     }
+
     if topics.is_empty() && filter.is_some() && unmatched.is_empty() && failures.is_empty() {
         run.report_failure("--topic", &BackupError::NoTopics);
     }
+
     seen.extend(topics.iter().map(outline_topic));
     run.brokers.expect_topics(&topics);
+
     // A hidden topic may never return.
     let are_topics_missing =
         failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
     *misses = run.misses;
     run.backup.end_run(run.failures == 0 && run.misses == 0)?;
+
     let topics = run.topics;
     let bytes = run.bytes;
     let dir = run.backup.dir().display();
@@ -359,11 +372,13 @@ impl Run<'_> {
         if topic.partitions.is_empty() {
             return Err(BackupError::Code(topic.error_code));
         }
+
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
         if (0..).zip(&partitions).any(|(index, one)| one.partition_index != index) {
             return Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE));
         }
+
         let mut source = Source {
             name: name.into(),
             id: id_of(topic),
@@ -380,6 +395,7 @@ impl Run<'_> {
                 .collect(),
             ranges: Vec::new(),
         };
+
         let mut min_in_sync = 1;
         for config in self.brokers.fetch_configs(name).await? {
             let is_set = is_set_for_topic(&config);
@@ -395,6 +411,7 @@ impl Run<'_> {
                 source.configs.insert(config.name.into(), value.into());
             }
         }
+
         for (index, partition) in partitions.iter().enumerate() {
             if partition.isr_nodes.len() < partition.replica_nodes.len().min(min_in_sync) {
                 progress::suspend(|| {
@@ -404,6 +421,7 @@ impl Run<'_> {
                     );
                 });
             }
+
             let range = ranges.remove(&source.partition(index));
             let range = range.unwrap_or(Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE)));
             let range = self.ok_or_report(&format!("{name}-{index}"), range);
@@ -419,6 +437,7 @@ impl Run<'_> {
             generation = known.generation + 1;
             let policy = known.configs.get("cleanup.policy");
             source.is_compacted |= policy.is_some_and(|policy| policy.contains("compact"));
+
             if known.state != State::Replaced {
                 let Some(why) = self.mismatch_reason(&known, source).await else {
                     return Ok(known);
@@ -432,6 +451,7 @@ impl Run<'_> {
                 self.backup.retire_topic(known)?;
             }
         }
+
         Ok(Topic {
             name: source.name.to_string(),
             generation,
@@ -472,6 +492,7 @@ impl Run<'_> {
         if has_other_id || source.ranges.len() < known.partitions.len() {
             return Some("was deleted and created again".to_owned());
         }
+
         for (index, partition) in known.partitions.iter().enumerate() {
             let last_offset = |known: &Partition| Some(known.tail?.next_offset - 1);
             self.prefetch(source, &known.partitions, index, last_offset).await;
@@ -506,6 +527,7 @@ impl Run<'_> {
         if self.ok_or_report(&source.name, distinct).is_none() {
             return Ok(());
         }
+
         let mut saved = self.generation_of(&mut source).await?;
         saved.id.clone_from(&source.id);
         let count = source.ranges.len();
@@ -516,6 +538,7 @@ impl Run<'_> {
                 ..Partition::default()
             });
         }
+
         let mut topic = saved.clone();
         let bytes_before = saved.bytes();
         let mut index = 0;
@@ -531,9 +554,11 @@ impl Run<'_> {
                 self.save()?;
             }
         }
+
         if !self.is_unchanged(&source, &saved).await {
             return Ok(());
         }
+
         // Groups that the cluster no longer lists stay: their coordinator may be offline.
         for (group, mut offsets) in self.groups.remove(&source.name).unwrap_or_default() {
             offsets.retain(|index, _| *index < count);
@@ -547,6 +572,7 @@ impl Run<'_> {
             };
             topic.groups.insert(group, offsets);
         }
+
         self.topics += 1;
         self.bytes += topic.bytes() - bytes_before;
         self.backup.put_topic(Topic {
@@ -576,6 +602,7 @@ impl Run<'_> {
                 return is_finished;
             }
         }
+
         self.roll_back(topic, index);
         topic.partitions[index].has_failed = true;
         true

@@ -41,6 +41,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
     };
     verify::scan(backup, is_restored).refuse_damage(Consequence::LogsNotRestored)?;
+
     let topics = || backup.manifest.topics.iter().filter(|one| is_restored(one));
     let chosen = choose_partitions(topics(), options.broker_id)?;
     let partitions = chosen.values().map(|(topic, at)| &topic.partitions[*at]);
@@ -53,10 +54,12 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
             LocalTime::from_millis(time_ms)
         );
     }
+
     println!("copy {summary}");
     if !options.include_deleted {
         print_deleted(backup);
     }
+
     if options.execute {
         let log_starts = log_starts_text(topics(), options.include_deleted);
         make_new_files_private();
@@ -64,6 +67,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         let _lock = lock(to, FlockArg::LockExclusiveNonblock)?;
         check_target(to)?;
         progress::set_advice(CONTINUE);
+
         let step = progress::begin("Restoring the logs", Some(bytes), Unit::Bytes);
         execute(backup, &chosen, &log_starts, to).map_err(|error| BackupError::Interrupted {
             error: Box::new(error),
@@ -74,6 +78,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
     } else {
         println!("Nothing was changed. Add --execute to restore.");
     }
+
     match backup.manifest.incomplete_reason() {
         Some(why) => Err(BackupError::RestoredIncomplete(why)),
         None => Ok(0),
@@ -92,6 +97,7 @@ fn choose_partitions<'a>(
             }
         }
     }
+
     match broker_id.filter(|_| chosen.is_empty()) {
         Some(id) => Err(BackupError::NoReplicaOnBroker(id)),
         None => Ok(chosen),
@@ -120,6 +126,7 @@ fn check_target(to: &Path) -> Result<(), BackupError> {
     if to.to_string_lossy().contains(',') {
         return Err(BackupError::SeveralLogDirs);
     }
+
     let mut names = match entry_names(to) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names.map_err(error_at(to))?,
@@ -127,6 +134,7 @@ fn check_target(to: &Path) -> Result<(), BackupError> {
     if names.iter().any(|name| name == COPIED) {
         return Ok(());
     }
+
     names.retain(|name| name != COPYING && name != "lost+found");
     match names.iter().min() {
         Some(name) => Err(BackupError::LogDirNotEmpty { dir: to.to_owned(), name: name.clone() }),
@@ -191,6 +199,7 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
     if to.exists() {
         fs::remove_dir_all(to)?;
     }
+
     fs::create_dir(to)?;
     let mut checksum = None;
     for (base, size) in counted_segments(from, partition)? {
@@ -209,6 +218,7 @@ fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()
             progress::advance(size as u64);
         }
     }
+
     if checksum == partition.checksum {
         Ok(())
     } else {

@@ -34,6 +34,7 @@ pub(super) async fn find(
     if known.open_transactions.is_empty() {
         return Ok(Markers::new());
     }
+
     let headers = Batches::new(fetched).map_while(Result::ok).map(|batch| batch.header);
     let sequel = Sequel::new(known, headers, log.end);
     let leader = brokers.last_leader(name);
@@ -43,6 +44,7 @@ pub(super) async fn find(
             removed.push(*id);
         }
     }
+
     // Each replica compacts by itself.
     if brokers.last_leader(name) != leader {
         return Err(BackupError::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER));
@@ -71,6 +73,7 @@ async fn has_batch(
             }
             offsets.start = header.next_offset();
         }
+
         if offsets.start <= from {
             return Err(BackupError::NoWholeBatch);
         }
@@ -126,6 +129,7 @@ impl Sequel {
             .iter()
             .flat_map(|(gap, next)| gap.clone().map(move |at| (at, next)))
             .peekable();
+
         let mut markers = Markers::new();
         for id in removed {
             let own = self.next.get(&id).filter(|next| next.is_control());

@@ -191,6 +191,7 @@ impl Partition {
             timestamp: header.max_timestamp,
             crc: header.crc,
         });
+
         let open = &mut self.open_transactions;
         if header.is_control() {
             open.remove(&header.producer_id);
@@ -263,6 +264,7 @@ impl Backup {
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
         let found = read(dir)?;
+
         // Premise: a run overwrites and cuts files only in a backup, and not in one that a broker has written to.
         if found.is_none() {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
@@ -271,9 +273,11 @@ impl Backup {
                 return Err(BackupError::ForeignFiles(dir.to_owned()));
             }
         }
+
         if dir.join(LOGS).join("meta.properties").exists() {
             return Err(BackupError::UsedByBroker(dir.join(LOGS)));
         }
+
         Ok(Self {
             dir: dir.to_owned(),
             manifest: found.unwrap_or(Manifest {
@@ -388,6 +392,7 @@ impl Backup {
             .filter(|topic| topic.state == State::Moving)
             .cloned()
             .collect();
+
         for mut topic in moving {
             let home = self.replaced_dir(&topic);
             fs::create_dir_all(&home).map_err(error_at(&home))?;
@@ -398,12 +403,14 @@ impl Backup {
                     fs::rename(&from, to).map_err(error_at(&from))?;
                 }
             }
+
             let changed = home.ancestors().take(3).map(Path::to_owned);
             for dir in changed.chain([self.dir.join(LOGS)]) {
                 if dir.exists() {
                     folders::sync(&dir).map_err(error_at(&dir))?;
                 }
             }
+
             topic.state = State::Replaced;
             self.put_topic(topic);
             self.save()?;

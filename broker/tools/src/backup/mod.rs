@@ -151,11 +151,13 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
     if let Some(option) = options.missing_with(action) {
         return Err(BackupError::MissingOption { action, option });
     }
+
     // A command that needs no broker accepts the address that the other commands have.
     let unfit = options.unfit_with(action);
     if let Some(option) = unfit.filter(|name| name != "bootstrap-server") {
         return Err(BackupError::UnfitOption { action, option });
     }
+
     let to = parse_folder("--to", options.to.as_deref())?;
     let from = parse_folder("--from", options.from.as_deref())?;
     let log_dir = parse_folder("--restore-logs", options.restore_logs.as_deref())?;
@@ -164,18 +166,21 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         None => "This run has changed nothing. Run the same command again to start over.",
     };
     progress::start(advice).map_err(BackupError::Signals)?;
+
     if let Some(path) = &options.set_aside {
         if options.execute && (options.new_name.is_none() || options.list) {
             return Err(BackupError::ExecuteWithoutTopic);
         }
         return set_aside::run(Path::new(path), options).await;
     }
+
     if let Some(to) = to {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;
         let mut brokers = connect(options).await?;
         return copy::run(&mut brokers, &to, options).await;
     }
+
     let mut backup = Backup::open_to_read(&from.unwrap_or_default())?;
     if let Some(name) = &options.restore {
         return restore::run(&backup, name, options).await;
@@ -183,6 +188,7 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
     if let Some(log_dir) = log_dir {
         return log_dir::run(&mut backup, &log_dir, options);
     }
+
     if options.verify {
         println!("{}", verify::run(&mut backup)?.join("\n"));
     } else {
@@ -221,6 +227,7 @@ fn describe(topic: &manifest::Topic) -> String {
         0 => String::new(),
         count => format!(", INCOMPLETE in {count} partition(s)"),
     };
+
     format!(
         "{} generation {}: {} partition(s), {} bytes, {} group(s), backed up {}{state}{failed}",
         topic.name,

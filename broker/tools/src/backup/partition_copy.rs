@@ -154,22 +154,27 @@ fn append_batches(
         if header.next_offset() <= position {
             continue;
         }
+
         let later = markers.split_off(&header.next_offset());
         for (offset, marker) in std::mem::replace(&mut markers, later) {
             writer.append_abort(offset, marker)?;
         }
+
         if header.next_offset() <= writer.partition.end_offset {
             continue;
         }
+
         if header.offset >= end {
             // Compaction has removed the rest.
             writer.partition.end_offset = position.max(end);
             break;
         }
+
         let tail = writer.partition.tail;
         if tail.is_some_and(|tail| header.offset < tail.next_offset) {
             return Err(damaged(Damage::Overlap));
         }
+
         writer.append(&batch)?;
         records += i64::from(header.count);
     }

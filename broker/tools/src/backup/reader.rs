@@ -63,14 +63,17 @@ impl<'a> Reader<'a> {
                 None => Ok(None),
             };
         }
+
         let batch = Batch::first(&self.buffer).map_err(|why| damaged(&path(), why))?;
         let batch = batch.ok_or_else(|| damaged(&path(), Damage::CutOff))?;
         batch.check_crc().map_err(|why| damaged(&path(), why))?;
+
         if !self.is_in_sequence(&batch.header) {
             let offset = batch.header.offset;
             let epoch = batch.header.leader_epoch;
             return Err(damaged(&path(), Damage::OutOfSequence { offset, epoch }));
         }
+
         self.found.count(&batch, self.segment);
         progress::advance(batch.bytes.len() as u64);
         Ok(Some(batch))
@@ -84,11 +87,13 @@ impl<'a> Reader<'a> {
         if !(self.found.end_offset..end).contains(&header.offset) {
             return false;
         }
+
         let is_name_right = match previous {
             Some(tail) if tail.segment == self.segment => true,
             _ if header.magic >= 2 => self.segment == header.offset,
             _ => (self.found.end_offset..=header.offset).contains(&self.segment),
         };
+
         // A broker's epochs may fall after a loss of znodes, so they count only where no checksum covers them.
         let previous_epoch = previous.map_or(NO_LEADER_EPOCH, |tail| tail.leader_epoch);
         let is_epoch_right = expected.checksum.is_some()
@@ -123,9 +128,11 @@ impl<'a> Reader<'a> {
                 }
                 return Ok(true);
             }
+
             let Some((base, size)) = self.segments.pop() else {
                 return Ok(false);
             };
+
             self.segment = base;
             let file = File::open(segment_path(self.dir, base))?;
             self.file = Some(BufReader::with_capacity(BUFFER_BYTES, file).take(size));

@@ -62,6 +62,7 @@ pub(super) async fn run(
     if is_internal(name) {
         return Err(BackupError::InternalTopic(name.to_owned()));
     }
+
     // A partition has further replicas while it is reassigned.
     let replicas = topic.partitions.iter().map(|one| one.replicas.len()).min();
     let replicas = i16::try_from(replicas.unwrap_or(1)).unwrap_or(i16::MAX);
@@ -74,6 +75,7 @@ pub(super) async fn run(
         surveys: Vec::new(),
         begun: None,
     };
+
     plan.configs.extend(parse_key_values(&options.config)?);
     let mut brokers = connect(options).await?;
     let mut effective = BTreeMap::new();
@@ -83,6 +85,7 @@ pub(super) async fn run(
     if plan.begun.is_none() {
         plan.validate(&mut brokers, &mut effective).await?;
     }
+
     effective.extend(plan.configs.clone());
     let step = progress::begin("Verifying the backup", Some(topic.bytes()), Unit::Bytes);
     for (index, partition) in topic.partitions.iter().enumerate() {
@@ -90,6 +93,7 @@ pub(super) async fn run(
         let start = partition.first_restored_offset(options.include_deleted);
         plan.surveys.push(Survey::scan(dir, partition, start)?);
     }
+
     drop(step);
     if let Some(begun) = &mut plan.begun {
         let _step = progress::begin("Comparing the restored records", None, Unit::Bytes);
@@ -100,17 +104,21 @@ pub(super) async fn run(
             begun.end_offsets.push(end);
         }
     }
+
     let demands: Vec<_> = plan.surveys.iter().map(|one| one.demands).collect();
     plan.suspended = Suspended::new(&effective, &demands, plan.replication_factor, now_ms());
+
     // The limit deletes nothing from a topic that is only compacted.
     if effective.get("cleanup.policy").is_none_or(|policy| policy.contains("delete")) {
         plan.suspended.warnings.extend(disks::limit_warning(&mut brokers, name).await);
     }
+
     plan.print();
     if !options.execute {
         println!("Nothing was changed. Add --execute to restore.");
         return Ok(0);
     }
+
     let code = plan.execute(&mut brokers).await?;
     // a failure of the groups' offsets, or of a topic's metadata, marks no partition
     let why = match topic.failed_partitions() {
@@ -167,6 +175,7 @@ impl Plan<'_> {
             configs: configs.iter().map(config).collect(),
             ..Default::default()
         };
+
         let result = brokers.create(topic, validate_only).await?;
         match result.error_code {
             ErrorCode::NONE => Ok(result),
@@ -207,6 +216,7 @@ impl Plan<'_> {
         let Some(found) = topics.iter().find(|one| one.name.as_ref() == Some(&self.name)) else {
             return Ok(());
         };
+
         let partitions = found.partitions.len();
         let expected = self.topic.partitions.len();
         if partitions != expected {
@@ -216,6 +226,7 @@ impl Plan<'_> {
                 expected,
             });
         }
+
         let replicas = found.partitions.iter().map(|one| one.replica_nodes.len());
         self.replication_factor = i16::try_from(replicas.min().unwrap_or(1)).unwrap_or(i16::MAX);
         let mut begun = Begun::default();
@@ -227,6 +238,7 @@ impl Plan<'_> {
             }
             effective.insert(config.name.into(), value.into());
         }
+
         self.begun = Some(begun);
         Ok(())
     }
@@ -241,26 +253,32 @@ impl Plan<'_> {
         for (key, value) in &self.configs {
             println!("set {}", escape::line(&format!("{key}={value}")));
         }
+
         for (key, value) in &self.suspended.values {
             println!("set {key}={value} until the records are restored");
         }
+
         for (index, survey) in self.surveys.iter().enumerate() {
             let records = survey.records - self.restored_before(index) as u64;
             println!("produce {records} record(s) to {name}-{index}");
         }
+
         let deleted: u64 = self.surveys.iter().map(|survey| survey.deleted).sum();
         if deleted > 0 {
             println!(
                 "leave out {deleted} record(s) that the brokers had deleted. Add --include-deleted to restore them"
             );
         }
+
         let left_out: u64 = self.surveys.iter().map(|survey| survey.left_out).sum();
         if left_out > 0 {
             println!("leave out {left_out} record(s) of aborted or unfinished transactions");
         }
+
         for group in self.topic.groups.keys() {
             println!("commit the offsets of the group {group:?}, which must have no members");
         }
+
         for warning in &self.suspended.warnings {
             println!("Warning: {}", escape::line(warning));
         }
@@ -277,6 +295,7 @@ impl Plan<'_> {
         );
         progress::set_advice(&advice);
         self.prepare_topic(brokers).await?;
+
         let step = progress::begin("Restoring", Some(self.topic.bytes()), Unit::Bytes);
         let mut translated = Vec::new();
         for index in 0..self.surveys.len() {
@@ -292,6 +311,7 @@ impl Plan<'_> {
                 }
             })?);
         }
+
         drop(step);
         let total: u64 = self.surveys.iter().map(|survey| survey.records).sum();
         println!("Restored {total} record(s) to {name}.");
@@ -330,6 +350,7 @@ impl Plan<'_> {
                 }
             }
         }
+
         let own = keys.into_iter().map(|key| (key, self.configs.get(key).cloned()));
         brokers.alter_configs(&self.name, own.collect()).await
     }
@@ -353,6 +374,7 @@ impl Plan<'_> {
             first_offset: self.restored_before(index),
             next_offset: 0,
         };
+
         let send = async |record: &Record<'_>, compression| {
             while let Some(offset) = committed.first().filter(|at| **at <= record.offset) {
                 translated.insert(*offset, sender.next_offset);
@@ -361,12 +383,14 @@ impl Plan<'_> {
             sender.push(record, compression).await?;
             Ok(ControlFlow::Continue(()))
         };
+
         self.surveys[index].for_each_record(send).await?;
         sender.flush().await?;
         let end = sender.next_offset;
         if sender.brokers.fetch_offset(&sender.partition, LATEST).await? > end {
             return Err(BackupError::OtherWriter);
         }
+
         translated.extend(committed.into_iter().map(|offset| (offset, end)));
         Ok(translated)
     }
@@ -382,6 +406,7 @@ impl Plan<'_> {
             let mut offsets: BTreeMap<_, _> = offsets.iter().filter_map(translate).collect();
             let is_share_group = self.topic.share_groups.contains(group);
             let advice = if is_share_group { SHARE_GROUP_ADVICE } else { GROUP_ADVICE };
+
             let commit = async {
                 if self.begun.is_some() {
                     // The group may have read on since the interrupted restore committed its offsets.
@@ -390,12 +415,14 @@ impl Plan<'_> {
                         *offset = present.get(partition).map_or(*offset, |at| *at.max(offset));
                     }
                 }
+
                 if is_share_group {
                     brokers.set_start_offsets(group, &offsets).await
                 } else {
                     brokers.commit(group, &offsets).await
                 }
             };
+
             let result = commit.await;
             match result {
                 Ok(()) => println!("Committed the offsets of the group {group:?}."),
@@ -436,6 +463,7 @@ impl Sender<'_> {
             self.next_offset += 1;
             return Ok(());
         }
+
         let size = record_bytes(record);
         let is_full = |(builder, codec): &(BatchBuilder, Compression)| {
             *codec != compression || builder.size() + size > self.max_bytes
@@ -443,6 +471,7 @@ impl Sender<'_> {
         if self.batch.as_ref().is_some_and(is_full) {
             self.flush().await?;
         }
+
         let (builder, _) = self.batch.get_or_insert_with(|| {
             let options = BatchOptions {
                 compression,
@@ -453,6 +482,7 @@ impl Sender<'_> {
             };
             (BatchBuilder::new(options), compression)
         });
+
         let headers = record.headers.iter();
         builder.append(record.timestamp, record.key, record.value, headers);
         self.next_offset += 1;

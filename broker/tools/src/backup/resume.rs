@@ -33,6 +33,7 @@ pub(super) async fn count_restored(
     if brokers.fetch_offset(partition, EARLIEST).await? > 0 {
         return Err(differs(Difference::StartDeleted));
     }
+
     // offsets and digests of the fetched records. Compaction may have left gaps.
     let mut fetched = VecDeque::new();
     let mut offset = 0;
@@ -42,6 +43,7 @@ pub(super) async fn count_restored(
         if offset >= end {
             return Ok(ControlFlow::Break(()));
         }
+
         while position <= offset {
             let bytes = brokers.fetch(partition, position, MAX_FETCH_BYTES).await?;
             let bytes = bytes.unwrap_or_default();
@@ -55,22 +57,26 @@ pub(super) async fn count_restored(
                 {
                     return Err(differs(Difference::OtherWriter));
                 }
+
                 for found in records(&batch, start, &mut scratch)? {
                     let found = found?;
                     fetched.push_back((found.offset, digest(&found)));
                 }
                 position = batch.header.next_offset();
             }
+
             if position <= start {
                 return Err(BackupError::NoWholeBatch);
             }
         }
+
         if let Some((_, found)) = fetched.front().copied().filter(|(at, _)| *at == offset) {
             if found != digest(record) {
                 return Err(differs(Difference::Record(offset)));
             }
             fetched.pop_front();
         }
+
         offset += 1;
         Ok(ControlFlow::Continue(()))
     };

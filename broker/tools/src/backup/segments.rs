@@ -50,6 +50,7 @@ pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<
             }
         }
     }
+
     let found: u64 = segments.iter().map(|(_, size)| size).sum();
     if found != partition.bytes {
         return Err(io::Error::other(format!(
@@ -175,6 +176,7 @@ impl<'a> Writer<'a> {
             fs::create_dir_all(dir)?;
             self.unsynced.add(dir.parent().unwrap_or(dir));
         }
+
         // Premise: the bytes that the manifest counts are all there, so the others are those of an interrupted run.
         if let Some((base, size)) = counted_segments(dir, &self.partition)?.last() {
             let path = &segment_path(dir, *base);
@@ -182,6 +184,7 @@ impl<'a> Writer<'a> {
                 OpenOptions::new().write(true).open(path)?.set_len(*size)?;
             }
         }
+
         for base in base_offsets(dir)? {
             if tail.is_none_or(|tail| base > tail.segment) {
                 fs::remove_file(segment_path(dir, base))?;
@@ -219,6 +222,7 @@ impl<'a> Writer<'a> {
                 }
             }
         };
+
         let file = match &mut self.file {
             Some(file) => file,
             empty => {

@@ -43,6 +43,7 @@ pub(super) async fn run(path: &Path, options: &Options) -> Result<i32, BackupErr
         cuts.map_err(error_at(&path))?.iter().for_each(print_cut);
         return Ok(0);
     }
+
     let cut = cut.ok_or_else(|| BackupError::NotACut(path.clone()))?;
     let survey = Survey::scan(cut)?;
     survey.print_remarks();
@@ -116,6 +117,7 @@ impl Survey {
         let mut damaged_bytes = 0;
         let mut aborted = HashSet::new();
         let mut scratch = Vec::new();
+
         // first offset and number of records, by producer
         let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
         for part in [cut.clone()].into_iter().chain(continuations(&cut)) {
@@ -123,6 +125,7 @@ impl Survey {
             if !is_own && open.is_empty() {
                 break;
             }
+
             let mut reader = part.batches();
             while let Some(batch) = reader.next_batch().map_err(error_at(&part.path))? {
                 let header = batch.header;
@@ -145,6 +148,7 @@ impl Survey {
             }
             damaged_bytes += if is_own { reader.skipped_bytes() } else { 0 };
         }
+
         Ok(Self {
             cut,
             aborted,
@@ -181,12 +185,15 @@ impl Survey {
                 aborting.remove(&header.producer_id);
                 continue;
             }
+
             if self.aborted.contains(&header.offset) {
                 aborting.insert(header.producer_id);
             }
+
             if header.is_transactional() && aborting.contains(&header.producer_id) {
                 continue;
             }
+
             for record in records(&batch, first_offset(&self.cut, header.magic), &mut scratch)? {
                 visit(&record?).await?;
             }
@@ -210,6 +217,7 @@ async fn print_values(survey: &Survey) -> Result<(), BackupError> {
         let written = out.write_all(record.value.unwrap_or_default());
         written.and_then(|()| out.write_all(b"\n")).map_err(BackupError::Output)
     };
+
     survey.for_each_record(print).await?;
     out.flush().map_err(BackupError::Output)?;
     if inexact > 0 {
@@ -251,6 +259,7 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
         let option = "bootstrap-server".to_owned();
         return Err(BackupError::MissingOption { action: "as", option });
     }
+
     let folder = partition_dir(&survey.cut).and_then(|dir| dir.file_name()?.to_str());
     let origin = folder.and_then(set_aside::partition_of).unwrap_or(TopicPartition::new("", 0));
     let mut brokers = connect(options).await?;
@@ -267,21 +276,25 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
     let existing = partitions_of(topic).map(<[_]>::len);
     let name = Str::from(topic);
     let index = origin.partition % existing.unwrap_or(new.0) as i32;
+
     if existing.is_none() {
         println!(
             "create {name} with {} partition(s) and {} replica(s), without retention",
             new.0, new.1
         );
     }
+
     println!("produce {} record(s) to {name}-{index}", survey.records);
     if !options.execute {
         println!("Nothing was changed. Add --execute to copy the records.");
         return Ok(());
     }
+
     let advice = format!(
         "{name} may have a part of the records. The same command adds all of them again, and leaves the cut as it is."
     );
     progress::set_advice(&advice);
+
     let producer = brokers.producer_id().await?;
     let mut max_bytes = MAX_BATCH_BYTES;
     if existing.is_none() {
@@ -293,6 +306,7 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
             configs.filter(|one| matches!(&*one.name, "max.message.bytes" | "segment.bytes"));
         max_bytes = limits.filter_map(|one| one.value?.parse().ok()).fold(max_bytes, usize::min);
     }
+
     let partition = (name.clone(), index);
     let mut sender = Sender { brokers, partition, producer, max_bytes, batch: None, count: 0 };
     let pushed =
@@ -302,6 +316,7 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
         failed => failed,
     };
     sent.map_err(|error| BackupError::Interrupted { error: Box::new(error), advice })?;
+
     let path = survey.cut.path.display().to_string();
     println!(
         "Copied {} record(s) to {name}-{index}. When you no longer need the cut, remove it: rm -r {}",
@@ -328,6 +343,7 @@ impl Sender {
         if self.batch.as_ref().is_some_and(|batch| batch.size() + size > self.max_bytes) {
             self.flush().await?;
         }
+
         let batch = self.batch.get_or_insert_with(|| {
             BatchBuilder::new(BatchOptions {
                 producer_id: self.producer.0,

@@ -39,11 +39,13 @@ fn split(list: &str) -> Vec<String> {
             }
             _ => {}
         }
+
         is_escaped = sign == '\\' && !is_escaped;
         if let Some(part) = parts.last_mut() {
             part.push(sign);
         }
     }
+
     let unwrap = |part: String| {
         let bare = part.trim_start_matches('^').trim_end_matches('$');
         match bare.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {

@@ -41,6 +41,7 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         if !is_chosen(&backup.manifest.topics[at]) {
             continue;
         }
+
         for index in 0..backup.manifest.topics[at].partitions.len() {
             match scan_partition(backup, (at, index), &mut findings) {
                 Ok(found) => {
@@ -52,10 +53,12 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
             }
         }
     }
+
     let (path, text) = backup.log_starts_file();
     if backup.manifest.has_checksums() && !has_content(&path, text.as_bytes()) {
         findings.wrong_files.push(path);
     }
+
     // An interrupted run has changed these files on purpose.
     if backup.manifest.is_running {
         findings.wrong_files.clear();
@@ -81,6 +84,7 @@ fn scan_partition(
         findings.wrong_files.push(path.clone());
         is_untidy = true;
     }
+
     if is_untidy {
         findings.untidy.push((at, index));
     }
@@ -99,20 +103,24 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
             count: findings.wrong_files.len(),
         });
     }
+
     if let Some(reason) = manifest.incomplete_reason() {
         return Err(BackupError::Incomplete { dir: backup.dir().to_owned(), reason });
     }
+
     let mut lines = Vec::new();
     if manifest.is_running || !findings.untidy.is_empty() {
         lines.push(
             "A later run was interrupted. A restore leaves out what it has not finished.".into(),
         );
     }
+
     if !manifest.has_checksums() {
         lines.push(
             "An earlier version wrote this backup, so only its batches have checksums. The next run adds the others.".into(),
         );
     }
+
     let bytes: u64 = manifest.topics.iter().map(Topic::bytes).sum();
     let topics = manifest.topics.len();
     lines.push(format!("Verified {bytes} bytes of {topics} topic(s): {dir} is complete."));

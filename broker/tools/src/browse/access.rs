@@ -74,6 +74,7 @@ pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
     let Some(resources) = fetch_acls(cluster, &mut page).await else {
         return page;
     };
+
     let mut all: Vec<_> =
         resources.iter().flat_map(|on| on.acls.iter().map(move |acl| (on, acl))).collect();
     all.sort_by_key(|&(on, acl)| {
@@ -86,6 +87,7 @@ pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
             &acl.host,
         )
     });
+
     let row = |at: usize| {
         let (on, acl) = all[at];
         vec![
@@ -102,6 +104,7 @@ pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
             Cell::text(&acl.host),
         ]
     };
+
     let columns = &["User", "Permission", "Operation", "Resource", "Name", "Pattern", "Host"];
     page.add(Table::new(query, ("acls", "ACLs"), columns, all.len(), &row));
     if all.is_empty() {
@@ -123,9 +126,11 @@ pub(super) async fn users_page(query: &Query, cluster: &mut Cluster) -> Page {
         });
         users.entry(format!("User:{}", one.user)).or_default().0.extend(mechanisms);
     }
+
     for acl in acls.iter().flatten().flat_map(|resource| &resource.acls) {
         users.entry(acl.principal.to_string()).or_default().1 += 1;
     }
+
     let users = Vec::from_iter(users);
     let row = |at: usize| {
         let (name, (mechanisms, count)) = &users[at];
@@ -135,6 +140,7 @@ pub(super) async fn users_page(query: &Query, cluster: &mut Cluster) -> Page {
             acls.as_ref().map_or(Cell::Unknown, |_| Cell::count(*count)),
         ]
     };
+
     page.add(Table::new(
         query,
         ("users", "Users"),
@@ -142,6 +148,7 @@ pub(super) async fn users_page(query: &Query, cluster: &mut Cluster) -> Page {
         users.len(),
         &row,
     ));
+
     let note = "Brokers list only the users that have a password for SCRAM or an ACL. The page of clients shows all \
         users of the last day.";
     page.notes.push(note.to_owned());

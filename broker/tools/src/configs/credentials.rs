@@ -22,6 +22,7 @@ impl NewCredential {
         let Some(mechanism) = Mechanism::by_name(key) else {
             return Ok(None);
         };
+
         let refused = |why: String| End::Refused(why);
         let given = value.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
         let (iterations, rest) = match given {
@@ -33,9 +34,11 @@ impl NewCredential {
                 "Invalid credential property {key}: write {key}=[iterations=8192,password=PASSWORD]"
             )));
         };
+
         if password.is_empty() {
             return Err(refused("Password must not be empty".to_owned()));
         }
+
         // Java takes all that follows as the password, and clients may log in with it
         if password.contains(",iterations=") {
             eprintln!(
@@ -43,18 +46,21 @@ impl NewCredential {
                  iterations, write {key}=[iterations=8192,password=PASSWORD]"
             );
         }
+
         let iterations = match iterations {
             None | Some("-1") => DEFAULT_ITERATIONS,
             Some(text) => text.parse().map_err(|_| {
                 refused(format!("Invalid credential property {key}: iterations is not a number"))
             })?,
         };
+
         let min = Mechanism::MIN_ITERATIONS;
         if iterations < min {
             return Err(refused(format!(
                 "Iterations {iterations} is less than the minimum {min} required for {key}"
             )));
         }
+
         let max = Mechanism::MAX_ITERATIONS;
         if iterations > max {
             return Err(refused(format!(

@@ -49,6 +49,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         Ok(entities) => entities,
         Err(why) => return on_standard_error(&why),
     };
+
     let changes = match parse_changes(&options) {
         Ok(changes) => changes,
         Err(failure) => return on_standard_error(&failure.0),
@@ -83,6 +84,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         let tls_file = options.zk_tls_config_file.as_deref();
         return zookeeper::execute((hosts, tls_file), options.alter, entities, changes).await;
     }
+
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
@@ -105,11 +107,13 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
             return Err(End::Refused("client-metrics are there in KRaft mode only".into()));
         }
     };
+
     if options.alter {
         alter(&mut cluster, resource, &entities.names[0], changes).await?;
         print_completed(entities);
         return Ok(());
     }
+
     let names = match entities.names.first() {
         Some(name) => vec![name.clone()],
         None => list_entities(&mut cluster, kind).await?,
@@ -146,10 +150,12 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
         names.sort();
         return Ok(names);
     }
+
     if kind == Kind::Group {
         let groups = list_all_groups(cluster, &[], &[]).await?.into_iter();
         return Ok(groups.map(|group| group.group_id.to_string()).collect());
     }
+
     let ids = cluster.brokers().iter().map(|broker| broker.node_id.to_string());
     Ok(ids.chain([String::new()]).collect())
 }
@@ -219,10 +225,12 @@ async fn alter(
         }
         _ => ("config", deleted.iter().map(String::as_str).collect()),
     };
+
     let unknown: Vec<&str> = concerned.into_iter().filter(is_unknown).collect();
     if !unknown.is_empty() {
         return Err(End::Refused(format!("Invalid {what}(s): {}", unknown.join(","))));
     }
+
     let added = added.into_iter().map(|(key, value)| (key, Some(value)));
     let deleted = deleted.into_iter().map(|key| (key, None));
     for note in alter_config(cluster, resource, name, added.chain(deleted)).await? {
@@ -239,9 +247,11 @@ fn parse_changes(options: &Options) -> Result<Changes, Failure> {
         let pairs = read.iter().map(|p| (p.key.clone(), p.value.clone()));
         changes.added.extend(pairs);
     }
+
     if let Some(text) = &options.add_config {
         changes.added.extend(parse_pairs(text)?);
     }
+
     let deleted = options.delete_config.iter().flat_map(|keys| split_list(keys));
     changes.deleted = deleted.map(str::to_owned).collect();
     Ok(changes)
@@ -258,18 +268,21 @@ fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, Failure> {
         }
         c == ',' && depth <= 0
     });
+
     let pair = |item: &str| {
         let (key, value) = item.split_once('=')?;
         let is_plain = value.contains('[') || !value.contains('=');
         let value = value.replace(['[', ']'], "").trim().to_owned();
         is_plain.then(|| (key.trim().to_owned(), value))
     };
+
     let mut pairs: Vec<(String, String)> = Vec::new();
     for item in items.map(trim).filter(|item| !item.is_empty()) {
         if let Some(pair) = pair(item) {
             pairs.push(pair);
             continue;
         }
+
         let advice = match pairs.last() {
             Some((key, _)) if is_secret(key) => {
                 format!(" A value with commas or equals signs needs brackets: {key}=[...]")

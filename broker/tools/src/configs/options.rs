@@ -111,12 +111,14 @@ impl Options {
             (Kind::Ip, &self.ip),
             (Kind::ClientMetrics, &self.client_metrics),
         ];
+
         let defaults = [
             (Kind::Client, self.client_defaults),
             (Kind::User, self.user_defaults),
             (Kind::Broker, self.broker_defaults),
             (Kind::Ip, self.ip_defaults),
         ];
+
         let names = names.into_iter().filter_map(|(kind, name)| Some((kind, name.clone()?)));
         let defaults = defaults.into_iter().filter(|(_, is_given)| *is_given);
         names.chain(defaults.map(|(kind, _)| (kind, String::new()))).collect()
@@ -130,6 +132,7 @@ impl Options {
                 "--entity-{type,name,default} should not be used in conjunction with specific entity flags".into(),
             );
         }
+
         let mut entities = Entities { kinds: Vec::new(), names: self.entity_name.clone() };
         for text in &self.entity_type {
             let known = KINDS.iter().find(|(name, _)| name == text);
@@ -143,6 +146,7 @@ impl Options {
             })?;
             entities.kinds.push(*kind);
         }
+
         for (kind, name) in named {
             entities.kinds.push(kind);
             entities.names.push(name);
@@ -159,6 +163,7 @@ impl Options {
         if let Some(unfit) = self.unfit_with(action) {
             return Err(format!("Option \"[{action}]\" can't be used with option \"[{unfit}]\""));
         }
+
         let entities = self.entities()?;
         let Entities { kinds, names } = &entities;
         match kinds[..] {
@@ -173,6 +178,7 @@ impl Options {
                 );
             }
         }
+
         let servers = [&self.bootstrap_server, &self.bootstrap_controller, &self.zookeeper];
         match servers.iter().filter(|server| server.is_some()).count() {
             0 => {
@@ -189,9 +195,11 @@ impl Options {
                 );
             }
         }
+
         if self.all && self.zookeeper.is_some() {
             return Err("--bootstrap-server must be specified for --all".into());
         }
+
         let kind = entities.kind();
         if matches!(kind, Kind::Broker | Kind::BrokerLogger) {
             let is_no_id = |name: &&String| !name.is_empty() && name.parse::<i32>().is_err();
@@ -201,6 +209,7 @@ impl Options {
                 ));
             }
         }
+
         let has_name = names.iter().any(|name| !name.is_empty());
         if !self.alter {
             return match kind {
@@ -210,6 +219,7 @@ impl Options {
                 _ => Ok(entities),
             };
         }
+
         let has_defaults =
             !matches!(kind, Kind::Topic | Kind::Group | Kind::BrokerLogger | Kind::ClientMetrics);
         if has_defaults && names.is_empty() {
@@ -218,12 +228,14 @@ impl Options {
                     .into(),
             );
         }
+
         if !has_defaults && !has_name {
             return Err(format!("an entity name must be specified with --alter of {kind}"));
         }
         if kinds.len() != names.len() {
             return Err("An entity name must be specified for every entity type".into());
         }
+
         match (&self.add_config, &self.add_config_file) {
             (Some(_), Some(_)) => {
                 Err("Only one of --add-config or --add-config-file must be specified".into())

@@ -53,6 +53,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
             ..ComponentData::default()
         }
     });
+
     let request = DescribeClientQuotasRequest {
         components: components.collect(),
         strict: true,
@@ -104,12 +105,14 @@ async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<()
         let why = response.error_message.as_ref();
         return Err(Failure::from_code(response.error_code, why));
     }
+
     for result in response.results {
         let user = &result.user;
         // scripts search the output for "SCRAM" to learn whether a user has a password
         if result.error_code == ErrorCode::RESOURCE_NOT_FOUND {
             continue;
         }
+
         if result.error_code.is_some() {
             let why = errors::message(result.error_code, result.error_message.as_ref());
             println!(
@@ -117,6 +120,7 @@ async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<()
             );
             continue;
         }
+
         let infos = result.credential_infos.iter().map(|info| {
             let name = Mechanism::by_code(info.mechanism).map_or("UNKNOWN", Mechanism::name);
             format!("{name}=iterations={}", info.iterations)
@@ -144,6 +148,7 @@ pub(super) async fn alter(
         }
         return alter_credentials(cluster, entities, &added, &deleted).await;
     }
+
     let known = find(cluster, entities).await?;
     let known = known.first().map_or(&[][..], |entry| &entry.values);
     let unknown = deleted.iter().filter(|key| known.iter().all(|value| *value.key != ***key));
@@ -151,6 +156,7 @@ pub(super) async fn alter(
     if !unknown.is_empty() {
         return Err(End::Refused(format!("Invalid config(s): {}", unknown.join(","))));
     }
+
     let mut ops = Vec::new();
     for (key, text) in &added {
         let value = text.parse().map_err(|_| {
@@ -161,11 +167,13 @@ pub(super) async fn alter(
         })?;
         ops.push(OpData { key: key.as_str().into(), value, ..OpData::default() });
     }
+
     ops.extend(deleted.iter().map(|key| OpData {
         key: key.as_str().into(),
         remove: true,
         ..OpData::default()
     }));
+
     let entity = entities.kinds.iter().zip(&entities.names).map(|(kind, name)| RequestEntityData {
         entity_type: entity_type(*kind).into(),
         entity_name: (!name.is_empty()).then(|| Str::from(name.as_str())),
@@ -179,6 +187,7 @@ pub(super) async fn alter(
         }],
         ..AlterClientQuotasRequest::default()
     };
+
     let response = cluster.connect_any().await?.call(&request).await?;
     let mut failed = response.entries.iter();
     match failed.find(|entry| entry.error_code.is_some()) {
@@ -203,11 +212,13 @@ async fn alter_credentials(
             ));
         }
     };
+
     let mut request = AlterUserScramCredentialsRequest::default();
     for (key, value) in added {
         let Some(new) = NewCredential::read(key, value)? else {
             continue;
         };
+
         let salt = new_salt()?;
         request.upsertions.push(ScramCredentialUpsertion {
             name: user.clone(),
@@ -218,6 +229,7 @@ async fn alter_credentials(
             ..ScramCredentialUpsertion::default()
         });
     }
+
     let deletions = deleted.iter().filter_map(|key| Mechanism::by_name(key));
     let deletions = deletions.map(|mechanism| ScramCredentialDeletion {
         name: user.clone(),
@@ -225,6 +237,7 @@ async fn alter_credentials(
         ..ScramCredentialDeletion::default()
     });
     request.deletions = deletions.collect();
+
     let response = cluster.connect_controller().await?.call(&request).await?;
     let mut failed = response.results.iter();
     match failed.find(|result| result.error_code.is_some()) {

@@ -31,6 +31,7 @@ pub(super) async fn describe_or_alter(
             Some(name) => Names::One(text::encode(name)),
         })
     };
+
     let paths = match (names(Kind::User), names(Kind::Client)) {
         (Some(users), Some(clients)) => {
             quotas::list_user_client_paths(client, &users, &clients).await
@@ -41,6 +42,7 @@ pub(super) async fn describe_or_alter(
             quotas::list_entity_paths(client, &kind.to_string(), &names).await
         }
     };
+
     let mut paths = paths.map_err(|e| to_failure(ZkError::from(e)))?;
     paths.sort();
     for path in paths {
@@ -54,12 +56,14 @@ pub(super) async fn describe_or_alter(
             }
             continue;
         }
+
         let before = configs.clone();
         check_deleted(&configs, changes)?;
         let mut added = changes.added.clone();
         if entities.kinds == [Kind::User] && !path.ends_with(DEFAULT_ENTITY) {
             configs.extend(take_credentials(&mut added)?);
         }
+
         check_added(entities.kind(), &added)?;
         configs.extend(added);
         configs.retain(|key, _| !changes.deleted.contains(key));
@@ -111,6 +115,7 @@ fn check_added(kind: Kind, added: &BTreeMap<String, String>) -> Result<(), End> 
                 "requirement failed: Unknown Dynamic Configuration: Set({key})."
             )));
         }
+
         let (is_valid, what) = match key.as_str() {
             "request_percentage" | "controller_mutation_rate" => {
                 (value.parse::<f64>().is_ok(), "DOUBLE")
@@ -118,6 +123,7 @@ fn check_added(kind: Kind, added: &BTreeMap<String, String>) -> Result<(), End> 
             CONNECTION_RATE => (value.parse::<u32>().is_ok(), "INT"),
             _ => (value.parse::<i64>().is_ok(), "LONG"),
         };
+
         if !is_valid {
             return Err(End::Refused(format!(
                 "Invalid value {value} for configuration {key}: Not a number of type {what}"

@@ -30,10 +30,12 @@ pub(super) async fn execute(
             "ZooKeeper knows nothing of {kind}: they need --bootstrap-server"
         )));
     }
+
     if kind == Kind::Group {
         let why = "groups need --bootstrap-server: a broker checks their values against its bounds";
         return Err(End::Refused(why.into()));
     }
+
     let refusal = "Timed out waiting for connection while in state: CONNECTING";
     let timeout = znodes::CONNECT_TIMEOUT;
     let (client, _events) = znodes::connect_with(tls_file, hosts, timeout, refusal).await?;
@@ -55,6 +57,7 @@ async fn describe_or_alter(
         return super::zk_quotas::describe_or_alter(client, &access, is_alter, entities, &changes)
             .await;
     }
+
     let names = match entities.names.first().map(String::as_str) {
         Some("") => vec![paths::DEFAULT_ENTITY.to_owned()],
         Some(name) => vec![name.to_owned()],
@@ -64,6 +67,7 @@ async fn describe_or_alter(
             all
         }
     };
+
     for name in names {
         let path = format!("{kind}/{name}");
         // as Java calls it
@@ -72,6 +76,7 @@ async fn describe_or_alter(
             (Kind::Topic, name) => format!("topic '{name}'"),
             (_, name) => format!("{kind} '{name}'"),
         };
+
         let mut configs = access.read_config(&path).await.map_err(to_failure)?;
         if !is_alter {
             // Released tools have stored passwords in clear.
@@ -89,19 +94,23 @@ async fn describe_or_alter(
             println!("Configs for {whose} are {}", pairs.join(","));
             continue;
         }
+
         let Changes { added, deleted } = &changes;
         let before = configs.clone();
         check_deleted(&configs, &changes)?;
+
         if kind == Kind::Broker {
             check_broker(client, &name, &changes).await?;
             configs.extend(to_stored(&name, added.clone()).map_err(End::Refused)?);
         } else {
             configs.extend(added.clone());
         }
+
         configs.retain(|key, _| !deleted.contains(key));
         if kind == Kind::Topic {
             TopicConfig::validate(&configs).map_err(|why| End::Refused(why.to_string()))?;
         }
+
         access.set_config(&path, Some(&before), &configs).await.map_err(to_failure)?;
         println!("Completed updating config for entity: {whose}.");
     }
@@ -121,14 +130,17 @@ fn to_stored(
                 "These security configs can be dynamically updated only per-listener using the listener prefix: {key}"
             ));
         }
+
         if stored::is_ignored(key) {
             return Err(format!("Cannot update these configs dynamically: {key}"));
         }
+
         if broker == paths::DEFAULT_ENTITY && stored::is_protection(key) {
             return Err(format!(
                 "Cannot update these configs at default cluster level, broker id must be specified: {key}"
             ));
         }
+
         if stored::is_password(key) {
             *value = stored::encrypt(key, value, |name| encoder.get(name).map(String::as_str))
                 .map_err(|error| error.to_string())?;
@@ -160,14 +172,17 @@ async fn check_broker(client: &ZkClient, name: &str, changes: &Changes) -> Resul
             return Err(End::Refused(why));
         }
     }
+
     if keys.iter().all(|key| REPLICATION_RATES.contains(key)) {
         return Ok(());
     }
+
     let live = znodes::children(client, paths::BROKER_IDS, false).await?;
     let is_concerned = |id: &String| name == paths::DEFAULT_ENTITY || id == name;
     if !live.iter().any(is_concerned) {
         return Ok(());
     }
+
     Err(End::Refused(format!(
         "--bootstrap-server option must be specified to update broker configs {}: brokers {} run",
         keys.join(", "),

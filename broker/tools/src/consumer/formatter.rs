@@ -73,11 +73,13 @@ impl Deserializer {
             Self::Long => ("Long", 8),
             Self::Boolean => ("Boolean", 1),
         };
+
         if bytes.len() != size {
             return Err(Failure::new(format!(
                 "Size of data received by {name}Deserializer is not {size}"
             )));
         }
+
         let sign = if bytes[0] & 0x80 == 0 { 0 } else { -1_i64 };
         let value = bytes.iter().fold(sign, |value, byte| value << 8 | i64::from(*byte));
         match (self, value) {
@@ -184,6 +186,7 @@ impl Formatter {
                 ))
             })?),
         };
+
         let moved = !matches!(shape, Shape::Checksum { .. });
         if !old && moved && class.starts_with("kafka.") {
             eprintln!(
@@ -191,6 +194,7 @@ impl Formatter {
                  Please use org.apache.kafka.tools.consumer.{short} instead"
             );
         }
+
         let flag = |key: &str, default: bool| {
             properties.get(key).map_or(default, |v| is_word(trim(v), "true"))
         };
@@ -198,6 +202,7 @@ impl Formatter {
             let value = properties.get(key).map_or(default, String::as_str);
             value.as_bytes().to_vec()
         };
+
         let deserializer = |key: &str| {
             let class = properties.get(key)?;
             let known = Deserializer::from_class_name(class);
@@ -206,6 +211,7 @@ impl Formatter {
             }
             known
         };
+
         Ok(Self {
             shape,
             timestamp: flag("print.timestamp", false),
@@ -238,6 +244,7 @@ impl Formatter {
                 return Ok(());
             }
         }
+
         let columns = [
             self.timestamp,
             self.partition,
@@ -247,10 +254,12 @@ impl Formatter {
             self.key,
             self.value,
         ];
+
         for (at, shown) in columns.into_iter().enumerate() {
             if !shown {
                 continue;
             }
+
             match at {
                 0 => match message.timestamp_type {
                     Some(kind) => {
@@ -269,6 +278,7 @@ impl Formatter {
                 5 => self.write_field(self.key_deserializer, record.key, out)?,
                 _ => self.write_field(self.value_deserializer, record.value, out)?,
             }
+
             let more = columns[at + 1..].contains(&true);
             out.extend_from_slice(if more { &self.key_separator } else { &self.line_separator });
         }
@@ -280,6 +290,7 @@ impl Formatter {
         if headers.is_empty() {
             out.extend_from_slice(b"NO_HEADERS");
         }
+
         for (at, header) in headers.iter().enumerate() {
             if at > 0 {
                 out.extend_from_slice(&self.headers_separator);

@@ -50,12 +50,14 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     if let Some(connect) = &options.zookeeper {
         return zookeeper::consume(options, connect).await;
     }
+
     let mut shown = Shown::new(build_formatter(options)?, options);
     let mut consumer = build_consumer(options).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut code = 0;
     let work = print_messages(&mut consumer, &mut shown, options.timeout_ms);
     let ended = interrupt.run_until_signal(work).await;
+
     // As in Java only what can't be shown is a failure of the program.
     match &ended {
         Ok(Ok(None)) => {}
@@ -68,6 +70,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         }
         Err(signal) => code = *signal,
     }
+
     Interrupt::close(ended.err(), consumer.close()).await;
     eprintln!("Processed a total of {} messages", shown.count);
     if code != 0 && options.enable_systest_events {
@@ -114,6 +117,7 @@ impl Shown {
             }
             tracing::error!("Error processing message, skipping this message: {failure}");
         }
+
         if self.out.len() > 1 << 16 && !write_stdout(&mut self.out) || !self.wants_more() {
             return ControlFlow::Break(());
         }
@@ -136,6 +140,7 @@ async fn print_messages(
                 .await
                 .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
                 .map_err(failed)?,
+
         };
         let drained = consumer.drain_records(|message| shown.print_message(&message));
         let written = write_stdout(&mut shown.out);
@@ -181,15 +186,18 @@ fn formatter_properties(
             properties.insert(key.to_owned(), class.clone());
         }
     }
+
     for key in formatter::KEYS {
         if let Some(value) = set.get(key) {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
+
     let sums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
     if let Some(topic) = set.get("topic").filter(|_| sums) {
         properties.insert("topic".to_owned(), topic.to_owned());
     }
+
     set.finish()?;
     Ok(properties)
 }
@@ -223,6 +231,7 @@ fn subscription(options: &Options) -> Result<Subscription, Failure> {
         let filter = TopicFilter::new(pattern.map_or("", String::as_str))?;
         return Ok(Subscription::Pattern(Box::new(move |t| filter.allows(t))));
     };
+
     match options.partition {
         Some(partition) => {
             let start = options.start()?;

@@ -68,6 +68,7 @@ fn consumer_threads(
                 ("black_list", Some(filter)) => !filter.allows(topic),
                 _ => false,
             };
+
             // A count from the wire: more threads than partitions get nothing anyway.
             let count = count.as_u64()?.min(10_000);
             for topic in topics.iter().filter(wants) {
@@ -170,6 +171,7 @@ impl OldGroup {
                 by_topic.entry(topic).or_default().insert(thread);
             }
         }
+
         let me = format!("{}-0", self.consumer);
         let mut mine = Vec::new();
         for (topic, threads) in by_topic {
@@ -194,6 +196,7 @@ impl OldGroup {
             if self.owned.contains(partition) {
                 continue;
             }
+
             let path = self.owner_path(partition);
             match create_with_parents(&self.zookeeper, &path, me.as_bytes(), CreateMode::Ephemeral)
                 .await

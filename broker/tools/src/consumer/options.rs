@@ -70,6 +70,7 @@ impl Options {
                 "--csv-reporter-enabled and --metrics-dir are ignored: this tool writes no files of metrics"
             );
         }
+
         let old = self.blacklist.is_some() || self.delete_consumer_offsets;
         match (&self.zookeeper, &self.bootstrap_server) {
             (Some(_), Some(_)) => {
@@ -84,6 +85,7 @@ impl Options {
             }
             (None, _) => {}
         }
+
         let pattern = self.include.as_ref().or(self.whitelist.as_ref());
         if self.topic.is_some() == pattern.is_some() {
             let old = if self.whitelist.is_some() {
@@ -93,6 +95,7 @@ impl Options {
             };
             return err(format!("Exactly one of --include/--topic is required. {old}"));
         }
+
         match self.partition {
             Some(_) if self.topic.is_none() => {
                 return err("The topic is required when partition is specified.");
@@ -105,6 +108,7 @@ impl Options {
             }
             _ => {}
         }
+
         if self.bootstrap_server.is_none() {
             return err("Missing required argument \"[bootstrap-server]\"");
         }
@@ -114,9 +118,11 @@ impl Options {
     /// The offset to begin at: at least 0, or a time as `ListOffsets` takes it.
     pub(super) fn start(&self) -> Result<i64, Failure> {
         use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
+
         let Some(offset) = &self.offset else {
             return Ok(if self.from_beginning { EARLIEST } else { LATEST });
         };
+
         match offset.to_lowercase().as_str() {
             "earliest" => Ok(EARLIEST),
             "latest" => Ok(LATEST),
@@ -141,6 +147,7 @@ impl Options {
                 named.push(group);
             }
         }
+
         if named.len() > 1 {
             let quoted: Vec<String> = named.iter().map(|g| format!("'{g}'")).collect();
             return err(format!(
@@ -150,6 +157,7 @@ impl Options {
                 quoted.join(", ")
             ));
         }
+
         if !named.is_empty() && self.partition.is_some() {
             return err("Options group and partition cannot be specified together.");
         }

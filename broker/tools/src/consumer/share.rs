@@ -58,6 +58,7 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     let Some(topic) = &options.topic else {
         return Err(Failure::new("--topic is a required argument"));
     };
+
     let outcome = match (options.reject, options.release) {
         (true, true) => {
             return Err(Failure::new("At most one of --reject and --release may be specified."));
@@ -66,12 +67,14 @@ async fn consume(options: Options) -> Result<i32, Failure> {
         (false, true) => Acknowledgement::Release,
         (false, false) => Acknowledgement::Accept,
     };
+
     let pairs = [&options.property[..], &options.formatter_property].concat();
     let set = Settings::load_as_written(
         options.formatter_config.as_deref(),
         "formatter-property",
         &pairs,
     )?;
+
     let class = options.formatter.as_deref();
     let properties =
         formatter_properties(set, class, [&options.key_deserializer, &options.value_deserializer])?;
@@ -81,6 +84,7 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     let mut count = 0;
     let work = print_messages(&mut consumer, &options, (&formatter, outcome), &mut count);
     let ended = interrupt.run_until_signal(work).await;
+
     let code = match &ended {
         Ok(Ok(())) => 0,
         Ok(Err(failure)) => {
@@ -89,6 +93,7 @@ async fn consume(options: Options) -> Result<i32, Failure> {
         }
         Err(signal) => *signal,
     };
+
     Interrupt::close(ended.err(), consumer.close()).await;
     eprintln!("Processed a total of {count} messages");
     if options.enable_systest_events {
@@ -103,6 +108,7 @@ async fn build_consumer(options: &Options, topic: &str) -> Result<ShareConsumer,
             "Options --consumer-config and --command-config cannot be specified together.",
         ));
     }
+
     let file = options.command_config.as_deref().or(options.consumer_config.as_deref());
     let pairs = [&options.consumer_property[..], &options.command_property].concat();
     let mut set = Settings::load(file, "command-property", &pairs)?;
@@ -117,6 +123,7 @@ async fn build_consumer(options: &Options, topic: &str) -> Result<ShareConsumer,
             quoted.join(", ")
         )));
     }
+
     let group = groups.first().map_or(NAME, String::as_str);
     let servers = options.bootstrap_server.as_deref().unwrap_or_default();
     connect_to_share_group(set, (servers, NAME), group, topic).await
@@ -142,6 +149,7 @@ async fn print_messages(
             );
             break;
         };
+
         polled.map_err(failed)?;
         let mut unprintable = None;
         let drained = consumer.drain_records(|message| {
@@ -153,18 +161,22 @@ async fn print_messages(
             let Err(failure) = formatter.write(&message, &mut out) else {
                 return (Some(outcome), flow);
             };
+
             out.truncate(begin);
             if options.reject_message_on_error {
                 tracing::error!("Error processing message, rejecting this message: {failure}");
                 return (Some(Acknowledgement::Reject), flow);
             }
+
             unprintable = Some(failure);
             (None, ControlFlow::Break(()))
         });
+
         if !write_stdout(&mut out) {
             consumer.discard_acknowledgements();
             return Err(Failure::new("the last records were not printed, and return to the group"));
         }
+
         unprintable.map_or(Ok(()), Err)?;
         if drained.map_err(failed)?.is_break() {
             break;

@@ -58,15 +58,18 @@ fn build_plan(options: &Options) -> Result<Plan, Failure> {
     let base = FetchOptions::default();
     let interval = set.flag_or_key_duration("auto.commit.interval.ms", None)?;
     let commits = set.parse_value("auto.commit.enable")?.unwrap_or(true);
+
     if set.get("offsets.storage").is_some_and(|s| s != "zookeeper") {
         return Err(Failure::new(
             "offsets.storage: only zookeeper with --zookeeper; for offsets in Kafka use \
              --bootstrap-server",
         ));
     }
+
     for set_by_flags in ["zookeeper.connect", "auto.offset.reset", "group.id"] {
         set.get(set_by_flags);
     }
+
     let mut plan = Plan {
         security: Security::default(),
         own_group: named.is_none(),
@@ -114,6 +117,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
             plan.group
         )));
     }
+
     let client = ClientOptions {
         client_id: Str::from(&plan.client_id),
         connect_timeout: REPORT_AFTER,
@@ -121,6 +125,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         ..ClientOptions::default()
     };
     let cluster = Cluster::new(group.brokers().await?, client);
+
     let mut consumer = OldConsumer {
         group,
         events,
@@ -130,6 +135,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         committed: BTreeMap::new(),
         reported: Reported::default(),
     };
+
     let mut interrupt = Interrupt::listen()?;
     let ended = interrupt.run_until_signal(consumer.run(&mut shown, options.timeout_ms));
     let ended = match ended.await {
@@ -140,6 +146,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         }
         Err(signal) => Some(signal),
     };
+
     eprintln!("Consumed {} messages", shown.count);
     Interrupt::close(ended, consumer.close(plan.own_group)).await;
     Ok(ended.unwrap_or(0))
@@ -170,6 +177,7 @@ impl OldConsumer {
                 .fetcher
                 .drain_records(&mut |message| shown.print_message(&message))
                 .map_err(|e| Failure::new(e.to_string()))?;
+
             let written = write_stdout(&mut shown.out);
             if let Some(failure) = shown.failure.take() {
                 return Err(failure);
@@ -177,11 +185,13 @@ impl OldConsumer {
             if flow.is_break() || !written {
                 return Ok(());
             }
+
             if shown.count > before {
                 last_message = Instant::now();
             } else if message_timeout.is_some_and(|p| last_message.elapsed() >= p) {
                 return Err(Failure::new("kafka.consumer.ConsumerTimeoutException"));
             }
+
             if self.commit_interval.is_some_and(|i| last_commit.elapsed() >= i) {
                 self.commit().await?;
                 last_commit = Instant::now();
@@ -213,6 +223,7 @@ impl OldConsumer {
                 tracing::warn!("{line}");
             }
         }
+
         tokio::select! {
             event = self.events.recv() => self.on_event(event).await,
             answer = timeout(RETRY_BACKOFF, self.fetcher.receive()) => {
@@ -229,6 +240,7 @@ impl OldConsumer {
         event: Option<proto_client::zk_client::ZkEvent>,
     ) -> Result<(), Failure> {
         use proto_client::zk_client::ZkEvent;
+
         match event {
             Some(ZkEvent::Watch(_)) => {
                 // Those that came with it are answered by the same work.
@@ -258,6 +270,7 @@ impl OldConsumer {
                 None => fresh.insert(partition, self.reset),
             };
         }
+
         self.committed.clone_from(&positions);
         positions.extend(self.offsets_at(fresh).await?);
         self.fetcher.assign(positions);
@@ -282,6 +295,7 @@ impl OldConsumer {
                     }
                 }
             }
+
             if !times.is_empty() {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }

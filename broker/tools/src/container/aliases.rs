@@ -22,6 +22,7 @@ impl Family {
         let id = variables.first_of(&["NODE_ID", "BROKER_ID"]);
         let has_data_of_debezium =
             id.is_some_and(|id| has_data(host, &format!("/kafka/data/{id}")));
+
         if variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"))
             || has_one("ALLOW_PLAINTEXT_LISTENER KAFKA_ENABLE_KRAFT BITNAMI_DEBUG")
             || host.is_on_volume("/bitnami/kafka/data")
@@ -83,6 +84,7 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
         Family::Debezium => resolve_debezium(variables, host),
         Family::Wurstmeister | Family::Unknown => {}
     }
+
     for (name, target) in COMMANDS {
         if variables.has(name) && !variables.has(target) {
             let output = run(variables, name, host)?;
@@ -90,6 +92,7 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
         }
         variables.remove(name);
     }
+
     for name in ["HOSTNAME_COMMAND", "PORT_COMMAND"] {
         let mark = format!("_{{{name}}}");
         let is_default_name = name == "HOSTNAME_COMMAND"
@@ -102,14 +105,17 @@ pub(super) fn resolve(variables: &mut Variables, family: Family, host: &dyn Host
         if !variables.has(name) || users.is_empty() && !is_default_name {
             continue;
         }
+
         let output = run(variables, name, host)?;
         for (user, value) in users {
             variables.set(&user, value.replace(&mark, &output));
         }
+
         if is_default_name {
             variables.set("KAFKA_ADVERTISED_HOST_NAME", output);
         }
     }
+
     resolve_protocol_names(variables);
     Ok(())
 }
@@ -123,6 +129,7 @@ fn resolve_protocol_names(variables: &mut Variables) {
     let Some(inner) = inner.filter(|_| has_names) else {
         return;
     };
+
     let mut take = |name: &str| variables.remove(name).filter(|value| !value.is_empty());
     let host = take("KAFKA_HOST_NAME");
     let port = take("KAFKA_PORT");
@@ -134,6 +141,7 @@ fn resolve_protocol_names(variables: &mut Variables) {
         bound = format!("{outer}://:{port},{bound}");
         advertised = format!("{outer}://{host}:{port},{advertised}");
     }
+
     variables.set("KAFKA_LISTENERS", bound);
     variables.set("KAFKA_ADVERTISED_LISTENERS", advertised);
     if !variables.has("KAFKA_SECURITY_INTER_BROKER_PROTOCOL") {
@@ -167,12 +175,14 @@ fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
     variables.remove("KAFKA_BROKER_ID");
     variables.remove("KAFKA_LOG_DIRS");
     rename(variables, &OF_DEBEZIUM);
+
     let linked = variables.linked_address("ZOOKEEPER", 2181).map(str::to_owned);
     set_default(variables, "KAFKA_ZOOKEEPER_CONNECT", linked);
     set_default(variables, "KAFKA_BROKER_ID", Some("1".to_owned()));
     let id = variables.get("KAFKA_BROKER_ID").unwrap_or_default();
     let folder = variables.get("KAFKA_DATA").map(|data| format!("{data}/{id}"));
     set_default(variables, "KAFKA_LOG_DIRS", folder);
+
     // That image advertises the container's address, which clients on the host reach without a name.
     let own = variables.get("KAFKA_HOST_NAME").filter(|name| *name != "0.0.0.0");
     let own = own.map(str::to_owned).or_else(|| host.address());

@@ -21,6 +21,7 @@ pub(super) fn choose(arguments: &[String], variables: &Variables) -> Result<Acti
     let Some((first, rest)) = arguments.split_first() else {
         return Ok(Action::Serve(Vec::new()));
     };
+
     let linked = variables.linked_address("KAFKA", 9092);
     let server = variables.get("KAFKA_BROKER").or(linked);
     let tool = |script: &str, words: &[&str]| {
@@ -87,6 +88,7 @@ impl<'a> Line<'a> {
                 options.push((letter, ""));
             }
         }
+
         let rest: Vec<&str> = words.collect();
         if rest.is_empty() { refuse(format!("Usage: {usage}")) } else { Ok(Self { options, rest }) }
     }

@@ -38,6 +38,7 @@ impl Mounted {
         for entry in self.keys.iter() {
             kept.set(&entry.key, &entry.value);
         }
+
         let mut folders = kept.get("log.dirs").unwrap_or_default().split(',');
         let has_data = folders.any(|folder| super::folders::has_data(host, folder.trim()));
         kept.retain(|key| match key {
@@ -80,6 +81,7 @@ impl Config {
         let file = |folder: &str| format!("{folder}/server.properties");
         let mut own = ["/mnt/shared/config"].into_iter().chain(bitnami_dirs(variables));
         let own = own.find(|folder| host.exists(&file(folder)));
+
         // The image has a sample in the first one, and a new named volume gets a copy of it.
         let mut edited = ["/opt/kafka/config", "/kafka/config"].into_iter();
         let edited = edited.find(|folder| is_edited(host, &file(folder)));

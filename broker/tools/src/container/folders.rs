@@ -30,6 +30,7 @@ pub(super) fn choose(
             config.settings.set("log.dirs", folder);
         }
     }
+
     let list = config.get("log.dirs").or(config.get("log.dir"));
     let folders = list.unwrap_or_default().split(',').map(str::trim);
     // The broker fills in the variables of its providers.
@@ -68,6 +69,7 @@ fn choose_default(
     if let Some(used) = [CONFLUENT, BITNAMI].into_iter().find(|it| has_data(host, it)) {
         return Ok(Some(used.to_owned()));
     }
+
     let id = config.get("broker.id").filter(|id| *id != "-1");
     let debezium = format!("/kafka/data/{}", id.unwrap_or("1"));
     let wurstmeister = former::choose_folder(id, cluster, host)?;
@@ -77,6 +79,7 @@ fn choose_default(
     };
     let known = [&first, &second, "/tmp/kafka-logs"];
     let used = known.into_iter().find(|folder| has_data(host, folder));
+
     // No image keeps new data in /tmp/kafka-logs.
     let mut mounted = [BITNAMI, CONFLUENT, &first, &second].into_iter();
     let mounted = mounted.find(|folder| host.is_on_volume(folder));

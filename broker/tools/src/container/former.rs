@@ -29,6 +29,7 @@ impl Cluster {
         else {
             return Self::Unknown;
         };
+
         let node = znodes::read(&client, paths::CLUSTER_ID, false).await;
         client.close().await;
         match node {
@@ -77,9 +78,11 @@ pub(super) fn choose_folder(
                 None => !is_in_use(host, folder),
             }
     };
+
     let own = own_folder(host);
     let mut found = all_folders(host);
     found.retain(is_of_this_broker);
+
     // A folder that names this cluster is more recent than those that name none.
     let is_proven = |folder: &String| {
         stored(host, folder, "cluster.id").map(Cluster::Id).as_ref() == Some(cluster)
@@ -87,6 +90,7 @@ pub(super) fn choose_folder(
     if found.iter().any(is_proven) {
         found.retain(is_proven);
     }
+
     match &found[..] {
         _ if has_data(host, &own) => Ok(own),
         [former] => Ok(former.clone()),

@@ -32,6 +32,7 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Settings {
             settings.set(key, value);
         }
     };
+
     for (name, value) in variables.iter() {
         match name.strip_prefix("KAFKA_") {
             Some(rest) if matches_one(NOT_KEYS, rest) => {}
@@ -42,6 +43,7 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Settings {
             None => {}
         }
     }
+
     for (name, value) in variables.iter() {
         if let Some(rest) = name.strip_prefix("KAFKA_CFG_") {
             set(key_of(rest), value);
@@ -57,6 +59,7 @@ fn key_of(name: &str) -> String {
     if key.replace('.', "") == "zookeeperclientcnxnsocket" {
         return "zookeeper.clientCnxnSocket".to_owned();
     }
+
     // Bitnami's names have one underscore in the names of the listeners SASL_SSL and SASL_PLAINTEXT.
     match key.strip_prefix("listener.name.sasl.") {
         Some(rest) if rest.starts_with("plaintext.") || is_key_of_sasl_ssl(rest) => {
@@ -77,6 +80,7 @@ fn read_value(key: &str, value: &str) -> String {
     if key.ends_with("password") || key.ends_with("secret") || !value.contains('\\') {
         return value.to_owned();
     }
+
     let joined = join_continued_lines(value);
     let is_entry = |text: &String| parse_value(key, text).is_ok();
     let unescaped = if key.ends_with("sasl.jaas.config") && !is_entry(&joined) {

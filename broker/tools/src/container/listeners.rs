@@ -55,6 +55,7 @@ pub(super) fn health_address(in_effect: &Report) -> String {
     let Some(chosen) = all.iter().find(|one| !one.has_tls()).or(all.last()) else {
         return String::new();
     };
+
     let host = match chosen.host.as_str() {
         "" | "0.0.0.0" | "::" => "localhost",
         host => host,

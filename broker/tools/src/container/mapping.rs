@@ -34,22 +34,27 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
              ZooKeeper in KAFKA_ZOOKEEPER_CONNECT.",
         );
     }
+
     if config.get("zookeeper.connect").is_none() {
         return refuse(
             "Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.",
         );
     }
+
     for folder in folders::choose(&mut config, (family, cluster), host, &mut plan.notes)? {
         plan.add_data_folder(host, &folder);
     }
+
     let has_default_port =
         family == Family::Debezium || variables.has("KAFKA_CFG_ADVERTISED_LISTENERS");
     set_listeners(&mut config, has_default_port);
+
     if config.mounted.is_none() {
         // Bitnami's other variables also stand in files for Confluent's image.
         let is_bitnami = variables.iter().any(|(name, _)| name.starts_with("KAFKA_CFG_"));
         set_internal_topics(&mut config, is_bitnami);
     }
+
     let security = Security { variables: &variables, host, config: &mut config, plan: &mut plan };
     let (scram, java_options) = security.configure()?;
     plan.add_file("server.properties", config.to_bytes());
@@ -59,6 +64,7 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
     {
         plan.add_file("logging.yaml", levels);
     }
+
     plan.set_log_level(variables.get("KAFKA_LOG4J_ROOT_LOGLEVEL"))?;
     let topics = topics::read(&variables, &mut plan.notes);
     add_notes(&config, family, host, &mut plan.notes);
@@ -77,6 +83,7 @@ fn set_listeners(config: &mut Config, has_default_port: bool) {
     let Some(advertised) = config.settings.get("advertised.listeners") else {
         return;
     };
+
     let has_default =
         has_default_port && advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
     let list = if has_default {
@@ -100,6 +107,7 @@ fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
     ];
     let is_above_1 = |key| config.get(key).is_some_and(|value| value.trim() != "1");
     let is_cluster = is_above_1("default.replication.factor") || is_above_1("min.insync.replicas");
+
     // Each write to a topic with one replica would fail.
     let needs_replicas = is_above_1("min.insync.replicas");
     if is_bitnami && !needs_replicas {
@@ -117,6 +125,7 @@ fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<S
             .iter()
             .map(|file| format!("{}/server.properties is in effect.", file.folder)),
     );
+
     let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
     if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {
         let note = "Docker's socket is not used: if the published port is not 9092, set KAFKA_ADVERTISED_PORT.";

@@ -43,6 +43,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> i32 {
         driver::print_note("The entry point cannot handle signals.");
         return 1;
     };
+
     let result = tokio::select! {
         biased;
         _ = terminate.recv() => return 143,
@@ -138,12 +139,14 @@ async fn store_scram_users(start: &Start, connect: &str, has_tls: bool) -> Resul
         for mechanism in &start.scram.mechanisms {
             credentials.set(mechanism, format!("password={}", login.password));
         }
+
         driver::write_file(&file, credentials.to_text().as_bytes())?;
         let mut tool = tokio::process::Command::from(command(start, TOOLS));
         tool.args(["kafka-configs", "--zookeeper", connect]);
         if has_tls {
             tool.args(["--zk-tls-config-file", CONFIG_FILE]);
         }
+
         tool.args(["--alter", "--entity-type", "users", "--entity-name", &login.user]);
         let status = tool.args(["--add-config-file", &file]).status().await;
         let _ = std::fs::remove_file(&file);

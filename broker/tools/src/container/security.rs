@@ -36,6 +36,7 @@ impl Security<'_> {
         let all = listeners::parse(self.config.get("listeners"), map);
         let has_login = all.iter().any(Listener::has_login);
         let mut stores_users = self.variables.is_on("KAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS")?;
+
         // The user's own file describes its listeners completely.
         if self.config.settings.get("listeners").is_some() {
             stores_users |= has_login;
@@ -48,17 +49,20 @@ impl Security<'_> {
                 }
             }
         }
+
         let mut scram = Scram::default();
         let mechanisms = self.mechanisms().into_iter();
         scram.mechanisms.extend(mechanisms.filter(|name| name.starts_with("SCRAM-")));
         if stores_users && !scram.mechanisms.is_empty() {
             scram.logins = self.read_logins()?.0;
         }
+
         let protocol = self.variables.get("KAFKA_ZOOKEEPER_PROTOCOL");
         let protocol = protocol.unwrap_or("PLAINTEXT");
         if !["PLAINTEXT", "SASL", "SSL", "SASL_SSL"].contains(&protocol) {
             return refuse("KAFKA_ZOOKEEPER_PROTOCOL takes PLAINTEXT, SASL, SSL or SASL_SSL.");
         }
+
         if protocol.ends_with("SSL") {
             self.add_zookeeper_tls()?;
         }
@@ -112,6 +116,7 @@ impl Security<'_> {
         let found = || self.find_file(&format!("certs/{service}.truststore.{extension}"));
         let trust_store = named.map(str::to_owned).or_else(found);
         let has_key_store = key_store.is_some();
+
         let key_store = match key_store {
             Some(chain) if kind == "PEM" => {
                 let key = format!("{}key", chain.trim_end_matches("pem"));
@@ -121,6 +126,7 @@ impl Security<'_> {
             }
             other => other,
         };
+
         for (store, path) in [("keystore", key_store), ("truststore", trust_store)] {
             if let Some(path) = path {
                 self.config.set_default(&format!("{keys}.{store}.location"), &path);
@@ -138,6 +144,7 @@ impl Security<'_> {
         if !self.add_stores("kafka", "KAFKA_TLS", "ssl", "keystore.pem")? {
             return Ok(());
         }
+
         self.config.set_default("ssl.client.auth", "required");
         // Without a trust store, a certificate of any public authority would identify a client.
         let trust = ["ssl.truststore.location", "ssl.truststore.certificates"];
@@ -146,6 +153,7 @@ impl Security<'_> {
                 "The key store needs a trust store: mount kafka.truststore.jks or .pem next to it, or set KAFKA_TLS_TRUSTSTORE_FILE.",
             );
         }
+
         for store in ["key", "keystore", "truststore"] {
             if self.config.get(&format!("ssl.{store}.type")) != Some("PEM") {
                 self.copy_variable("KAFKA_CERTIFICATE_PASSWORD", &format!("ssl.{store}.password"));
@@ -165,6 +173,7 @@ impl Security<'_> {
             let name = format!("{names}_{}_PASSWORD", store.to_ascii_uppercase());
             self.copy_variable(&name, &format!("{keys}.{store}.password"));
         }
+
         let verify = "KAFKA_ZOOKEEPER_TLS_VERIFY_HOSTNAME";
         if self.variables.has(verify) && !self.variables.is_on(verify)? {
             self.config.set_default("zookeeper.ssl.endpoint.identification.algorithm", "");
@@ -188,11 +197,13 @@ impl Security<'_> {
                 variables.set(user, "user");
             }
         }
+
         let mut all = Login::read_list(&variables, "KAFKA_CLIENT")?;
         if !variables.has("KAFKA_INTER_BROKER_USER") {
             let first = all.first().cloned();
             return Ok((all, first));
         }
+
         let own = Login::read(&variables, "KAFKA_INTER_BROKER")?;
         all.push(own.clone());
         Ok((all, Some(own)))
@@ -203,9 +214,11 @@ impl Security<'_> {
         if own.is_some() || self.find_file("kafka_jaas.conf").is_some() {
             self.config.set_default(MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
         }
+
         let Some(own) = own.as_ref().map(Login::client_options) else {
             return Ok(());
         };
+
         for mechanism in self.mechanisms() {
             let entry = match mechanism.as_str() {
                 "PLAIN" => format!("plain.PlainLoginModule required{own}{};", server_options(&all)),
@@ -233,6 +246,7 @@ impl Security<'_> {
                     && !self.host.exists(path)
             })
         };
+
         let words: Vec<&str> = given.split(' ').filter(|word| !is_not_written(word)).collect();
         let given = words.join(" ");
         let mut file = self.find_file("kafka_jaas.conf");
@@ -248,6 +262,7 @@ impl Security<'_> {
                 file = Some(format!("{CONFIG_DIR}/jaas.conf"));
             }
         }
+
         Ok(match file.filter(|_| has_login || logs_in_to_zookeeper) {
             Some(file) => format!("{JAAS_OPTION}{file} {given}"),
             None => given,

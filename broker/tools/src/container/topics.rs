@@ -73,6 +73,7 @@ pub(super) async fn create(connect: &str, entries: &[String]) -> Result<()> {
             failed.push(topic.name);
         }
     }
+
     if failed.is_empty() {
         Ok(())
     } else {

@@ -21,6 +21,7 @@ pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
     let Some(connect) = file.value("zookeeper.connect") else {
         return Vec::new();
     };
+
     let has_tls = file.has_value("zookeeper.ssl.client.enable", "true");
     let mut config = ClientConfig::new(connect, SESSION_TIMEOUT);
     if apply_login_and_tls(&mut config, has_tls.then_some(file.path.as_str())).is_err() {
@@ -29,6 +30,7 @@ pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
     let Ok(Some(client)) = open_session(config).await else {
         return Vec::new();
     };
+
     let read = timeout(READ_TIMEOUT, read_deletions(&client)).await;
     let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
     read.ok().flatten().unwrap_or_default()
@@ -43,6 +45,7 @@ async fn read_deletions(client: &ZkClient) -> Option<Vec<Deletion>> {
         let Ok(Some(mark)) = client.exists(&paths::delete_topic(&topic), false).await else {
             continue;
         };
+
         let assignment = znodes::read(client, &paths::topic(&topic), false).await;
         let assignment = assignment.ok().flatten().unwrap_or_default();
         let assignment: Value = serde_json::from_slice(&assignment).unwrap_or_default();

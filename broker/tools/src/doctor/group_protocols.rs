@@ -15,9 +15,11 @@ pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka
             Err(_) => {}
         }
     }
+
     if kafka.classic_brokers.is_empty() {
         return;
     }
+
     for broker in serving {
         // A broker that still loads groups lists the others.
         let listed = broker.list_groups(&[], &[]).await;

@@ -95,15 +95,18 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
             Some(Err(Unanswered::Silent(_) | Unanswered::Open(_))) => true,
             _ => false,
         };
+
         let mut findings = doctor::checks::run(facts, Some(&Brokers)).into_iter();
         let error = findings.find(|finding| may_change && finding.level == Level::Error);
         let Some(error) = error else {
             return;
         };
+
         if error.sentence != printed {
             eprintln!("Waiting: {}", escape::line(&error.sentence));
             printed = error.sentence;
         }
+
         tokio::time::sleep(WAIT_INTERVAL).await;
         ask_brokers(facts, options).await;
     }
@@ -129,11 +132,13 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let Some(address) = options.bootstrap_server.clone().or(own) else {
         return;
     };
+
     let is_own = options.bootstrap_server.is_none() && options.ssh.is_none();
     let installed = || {
         facts.files(Kind::Broker).filter(|_| is_own).find_map(|(_, file)| client_file_next_to(file))
     };
     facts.command_config = options.command_config.clone().or_else(installed);
+
     let config = facts.command_config.as_deref();
     let is_protected = |(_, file): (_, &ConfigFile)| servers::is_protected(file);
     let needs_keys = config.is_none() && facts.files(Kind::Broker).any(is_protected);

@@ -80,12 +80,14 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
     let mut cluster =
         Cluster::new(client.addresses, client.options).with_retry_timeout(BROKER_TIMEOUT);
     cluster.connect_any_within(client.api_timeout).await?;
+
     let metadata = cluster.fetch_metadata(None).await?;
     let mut kafka = Kafka {
         brokers: metadata.brokers.iter().map(|one| (one.node_id, address(one))).collect(),
         topics: metadata.topics.iter().map(to_topic).collect(),
         ..Kafka::default()
     };
+
     // Metadata has no fixed order.
     kafka.topics.sort_by(|a, b| a.name.cmp(&b.name));
     let probes = kafka.brokers.values().map(|address| is_open(address));
@@ -113,6 +115,7 @@ fn to_topic(topic: &MetadataResponseTopic) -> Topic {
         in_sync: one.isr_nodes.clone(),
         ..Partition::default()
     });
+
     Topic {
         name: topic.name.as_deref().unwrap_or_default().to_owned(),
         partitions: partitions.collect(),
@@ -144,6 +147,7 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
         let config = found.configs.iter().find(|config| *config.name == *key)?;
         config.value.as_deref()
     };
+
     // -1 is no limit
     let limit = |key: &str| value(key)?.parse::<u64>().ok();
     let min_in_sync = value(MIN_IN_SYNC).and_then(|value| value.parse().ok());
@@ -168,6 +172,7 @@ async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
         let Some(result) = results.first().filter(|one| one.error_code == ErrorCode::NONE) else {
             continue;
         };
+
         let set = result.configs.iter().filter(|one| {
             // As in Apache's broker, `log.retention.hours` has the source "default" also if the file sets it.
             differences::broker_keys().any(|key| *one.name == *key)
@@ -209,6 +214,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
             (name, bytes(one.partition_size))
         })
     });
+
     let space = (bytes(dir.total_bytes), bytes(dir.usable_bytes));
     LogDir {
         broker,
@@ -254,10 +260,12 @@ async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<()
         let asked = topic.partitions.iter().filter(|one| !kafka.has_failed_probe(one.leader));
         led.extend(asked.map(|one| (Str::from(topic.name.as_str()), one.index)));
     }
+
     // version 0 answers by the times of files
     if led.is_empty() || cluster.connect_any().await?.version_of::<ListOffsetsRequest>()? == 0 {
         return Ok(());
     }
+
     let now = now_ms();
     let future = offsets_at(cluster, &led, now + HOUR_MS).await?;
     let recent = offsets_at(cluster, &led, now - DAY_MS).await?;

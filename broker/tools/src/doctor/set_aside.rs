@@ -69,6 +69,7 @@ fn committed_finding(facts: &Facts, cut: &SetAside) -> Finding {
         format_time(cut.time_ms),
         cut.path
     );
+
     let path = shell_word(&cut.path);
     let command = if is_internal(topic) {
         format!(
@@ -102,6 +103,7 @@ pub(super) fn check_set_aside(facts: &Facts) -> Vec<Finding> {
                 *bytes = bytes.saturating_add(cut.bytes);
             }
         }
+
         for ((dir, is_committed), (count, bytes)) in others {
             let (level, noun, remark) = if is_committed {
                 (Level::Warning, "further cut", "that may have been acknowledged")
@@ -112,6 +114,7 @@ pub(super) fn check_set_aside(facts: &Facts) -> Vec<Finding> {
                     "that a repair has replaced, or that a failover has left uncommitted",
                 )
             };
+
             let count = format_count(count, noun);
             let size = format_size(bytes);
             let sentence = format!("{dir} keeps {count} ({size}) of records {remark}");

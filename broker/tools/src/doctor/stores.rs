@@ -18,6 +18,7 @@ pub(super) fn broker_stores(file: &Properties) -> Vec<Stores> {
         let expanded = providers.expand(value).ok().flatten();
         Some(expanded.unwrap_or_else(|| value.to_owned()))
     };
+
     let keys = file.iter().map(|property| property.key.as_str());
     let prefixes: BTreeSet<&str> =
         keys.filter_map(|key| Some(&key[..key.rfind("ssl.")?])).collect();

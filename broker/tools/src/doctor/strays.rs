@@ -55,6 +55,7 @@ pub(super) fn check_strays(facts: &Facts) -> Vec<Finding> {
                     stray.path
                 ),
             };
+
             let (level, advice) = match stray.bytes {
                 Some(0) => (Level::Note, "it has no records. This shows how to remove it"),
                 _ => (Level::Warning, "this shows its records, and how to restore or remove them"),

@@ -71,6 +71,7 @@ impl Indexes {
                 bytes.len()
             ))));
         }
+
         match last.filter(|last| *last < base) {
             None => Ok(()),
             Some(last) => Err(Stop::File(Failure(format!(
@@ -92,12 +93,14 @@ impl Indexes {
             writeln!(out, "{} is empty.", path.display())?;
             return Ok(());
         }
+
         if self.check_sanity {
             let last = entries.last().map(|(offset, _)| *offset);
             self.check(path, &bytes, 8, last)?;
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
+
         let data = Batches::open(&sibling_path(path, "log"))?;
         for (offset, position) in entries {
             let found = data.batch_at(position).map_or(-1, |batch| batch.last_offset);
@@ -132,6 +135,7 @@ impl Indexes {
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
+
         let positions = offset_entries(base, &read(&sibling_path(path, "index"))?);
         let data = Batches::open(&sibling_path(path, "log"))?;
         let name = absolute(path);
@@ -156,6 +160,7 @@ impl Indexes {
                     all.push((offset, found));
                 }
             }
+
             if !self.only_verify {
                 writeln!(out, "timestamp: {time} offset: {offset}")?;
             }
@@ -171,18 +176,21 @@ impl Indexes {
                 eprintln!("  Index offset: {index}, log offset: {log}");
             }
         }
+
         for (name, pairs) in &self.times {
             eprintln!("Found timestamp mismatch in :{name}");
             for (index, log) in pairs {
                 eprintln!("  Index timestamp: {index}, log timestamp: {log}");
             }
         }
+
         for (name, pairs) in &self.disordered {
             eprintln!("Found out of order timestamp in :{name}");
             for (index, before) in pairs {
                 eprintln!("  Index timestamp: {index}, Previously indexed timestamp: {before}");
             }
         }
+
         for pairs in self.missing.values() {
             eprintln!("The following indexed offsets are not found in the log.");
             for (index, log) in pairs {
@@ -253,6 +261,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
             return Ok(());
         }
     };
+
     for producer in producers {
         let begun = match producer.txn_first_offset {
             Some(offset) => format!("OptionalLong[{offset}]"),
@@ -263,6 +272,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
             "producerId: {} producerEpoch: {} coordinatorEpoch: {} currentTxnFirstOffset: {begun} lastTimestamp: {} ",
             producer.id, producer.epoch, producer.coordinator_epoch, producer.last_timestamp
         )?;
+
         if let Some(batch) = producer.last_batch {
             write!(
                 out,

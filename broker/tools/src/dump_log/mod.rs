@@ -114,6 +114,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
         metadata: !options.skip_record_metadata,
         max_bytes: options.max_bytes.unwrap_or(u64::MAX),
     };
+
     let mut out = BufWriter::new(io::stdout().lock());
     let mut indexes = Indexes::new(options);
     let mut gaps = Vec::new();
@@ -136,6 +137,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
             }
         }
     }
+
     out.flush()?;
     indexes.print_mismatches();
     for (path, gaps) in gaps.iter().filter(|(_, gaps)| !gaps.is_empty()) {

@@ -65,11 +65,13 @@ impl Decoder {
         if options.transaction_log_decoder {
             return Ok(Self::Transactions);
         }
+
         if options.cluster_metadata_decoder || options.remote_log_metadata_decoder {
             return Err(Failure::new(
                 "there is no decoder for metadata of KRaft or of tiered storage: this broker has neither",
             ));
         }
+
         Ok(Self::Classes {
             key: Class::from_class_name(options.key_decoder_class.as_deref())?,
             value: Class::from_class_name(options.value_decoder_class.as_deref())?,
@@ -81,12 +83,14 @@ impl Decoder {
             let decode = |class: Class| move |bytes| class.decode(bytes);
             return Ok((record.key.map(decode(key)), record.value.map(decode(value))));
         }
+
         let Some(key) = record.key.map(Bytes::copy_from_slice) else {
             return Err(Failure(format!(
                 "Failed to decode message at offset {} using offset topic decoder (message had a missing key)",
                 record.offset
             )));
         };
+
         let value = record.value.map(Bytes::copy_from_slice);
         let (key, value) = match self {
             Self::Transactions => dumped::format_txn_record(&key, value.as_ref())
@@ -142,6 +146,7 @@ impl LogFile {
         if header.size as u64 > self.left {
             return Ok(None);
         }
+
         // a message of v0 may be shorter than the head
         let read = self.batch.len();
         if read > header.size {
@@ -151,6 +156,7 @@ impl LogFile {
         } else {
             self.read_more((header.size - read) as u64)?;
         }
+
         self.left -= header.size as u64;
         let bytes = &self.batch;
         Ok((bytes.len() == header.size).then_some(Batch { header, bytes }))
@@ -176,12 +182,14 @@ pub(super) fn dump(
     let mut last = None;
     let mut gaps = Vec::new();
     let mut scratch = Vec::new();
+
     while let Some(batch) = file.next_batch().map_err(|e| of_file(&e))? {
         print_batch(&batch, position, out)?;
         position += batch.bytes.len();
         if !shown.records {
             continue;
         }
+
         for record in batch.records(&mut scratch, MAX_BATCH).map_err(corrupt)? {
             let record = record.map_err(corrupt)?;
             if let Some(last) = last.filter(|last| record.offset != last + 1) {
@@ -191,6 +199,7 @@ pub(super) fn dump(
             print_record(&batch, &record, shown, out)?;
         }
     }
+
     if file.left() > 0 && shown.max_bytes == u64::MAX {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         writeln!(out, "Found {} invalid bytes at the end of {name}", file.left())?;
@@ -232,6 +241,7 @@ fn print_batch(batch: &Batch<'_>, position: usize, out: &mut impl Write) -> Resu
             header.is_control(),
         )?;
     }
+
     let codec = header.compression().map_or("unknown", |codec| codec.name());
     writeln!(
         out,
@@ -266,6 +276,7 @@ fn print_record(
             size(record.key),
             size(record.value)
         )?;
+
         match record.message_crc {
             // the brace is Java's
             Some(crc) => write!(out, " isValid: true crc: {crc}}}")?,
@@ -279,11 +290,13 @@ fn print_record(
                 write!(out, " sequence: {sequence} headerKeys: [{}]", keys.join(","))?;
             }
         }
+
         if is_control {
             print_control(record, out)?;
         }
         line_begin = "";
     }
+
     if let Some(decoder) = shown.contents.filter(|_| !is_control) {
         let (key, value) = decoder.decode(record).map_err(Stop::File)?;
         if let Some(key) = key {
@@ -293,6 +306,7 @@ fn print_record(
             write!(out, " payload: {value}")?;
         }
     }
+
     writeln!(out)?;
     Ok(())
 }

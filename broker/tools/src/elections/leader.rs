@@ -71,6 +71,7 @@ impl Options {
             let missing = missing.join(", ");
             return Err(format!("Missing required option(s): {missing}"));
         };
+
         let ways = ["topic", "all-topic-partitions", "path-to-json-file"].into_iter();
         if ways.filter(|name| self.is_given(name)).count() != 1 {
             return Err(
@@ -79,6 +80,7 @@ impl Options {
                     .to_owned(),
             );
         }
+
         match (&self.topic, self.partition) {
             (Some(_), None) => Err("Missing required option(s): partition".to_owned()),
             (None, Some(_)) => Err("Option partition is only allowed if topic is used".to_owned()),
@@ -123,13 +125,16 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         let elected = join_partitions(&results.elected);
         println!("Successfully completed leader election ({name}) for partitions {elected}");
     }
+
     if !results.unneeded.is_empty() {
         let unneeded = join_partitions(&results.unneeded);
         println!("Valid replica already elected for partitions {unneeded}");
     }
+
     for (tp, why) in &results.failed {
         println!("Error completing leader election ({name}) for partition: {tp}: {why}");
     }
+
     match results.failed.len() {
         0 => Ok(()),
         count => Err(Failure(format!("{count} replica(s) could not be elected"))),

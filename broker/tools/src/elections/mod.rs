@@ -27,10 +27,12 @@ fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, 
     if trim(&text).is_empty() {
         return Err(Failure::new("Replica election data is empty"));
     }
+
     let json = json_file::parse(&text)?;
     if json.get("partitions").is_none() {
         return Err(Failure::new(empty));
     }
+
     let mut partitions = BTreeSet::new();
     for one in json_file::list(&json, "partitions")? {
         let topic = one.get("topic").and_then(Value::as_str);
@@ -40,6 +42,7 @@ fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, 
             let text = format!("{path}: a partition needs \"topic\" and \"partition\": {one}");
             return Err(Failure::new(text));
         };
+
         let tp = TopicPartition::new(topic, index);
         let text = format!("Replica election data contains duplicate partitions: {tp}");
         if !partitions.insert(tp) {

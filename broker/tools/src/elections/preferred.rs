@@ -56,6 +56,7 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
         let text = "Exactly one of '[bootstrap-server]' or '[zookeeper]' must be provided";
         return on_standard_error(text);
     }
+
     match execute(&options).await {
         Ok(()) => 0,
         Err(failure) => on_standard_error(&failure.0),
@@ -77,6 +78,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         client.close().await;
         return done;
     }
+
     let servers = &options.bootstrap_server;
     let config = &options.admin_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
@@ -85,14 +87,17 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         let elected = join_partitions(&results.elected);
         println!("Successfully completed preferred leader election for partitions {elected}");
     }
+
     if !results.unneeded.is_empty() {
         // (2.7 names those that were elected here)
         let unneeded = join_partitions(&results.unneeded);
         println!("Preferred replica already elected for partitions {unneeded}");
     }
+
     for (tp, why) in &results.failed {
         println!("Error completing preferred leader election for partition: {tp}: {why}");
     }
+
     match results.failed.len() {
         0 => Ok(()),
         count => Err(Failure(format!("{count} preferred replica(s) could not be elected"))),
@@ -111,6 +116,7 @@ async fn elect_via_zookeeper(
         let partitions = assignment.into_iter().flat_map(|topic| topic.partitions);
         known.extend(partitions.map(|(index, _)| TopicPartition::new(&topic, index)));
     }
+
     let wanted = wanted.unwrap_or_else(|| known.clone());
     let valid: Vec<TopicPartition> = wanted.intersection(&known).cloned().collect();
     let named = valid.iter().map(|tp| (&*tp.topic, tp.partition));
@@ -118,6 +124,7 @@ async fn elect_via_zookeeper(
     let data = encode_partitions(named);
     let acl = [OwnedAcl::OPEN];
     let mode = CreateMode::Persistent;
+
     match client.create(path, Some(&data), &acl, mode).await {
         Err(error) if znodes::has_code(&error, ErrorCode::NodeExists) => {
             let text =
@@ -126,12 +133,14 @@ async fn elect_via_zookeeper(
         }
         done => drop(done?),
     }
+
     let names: Vec<String> = valid.iter().map(ToString::to_string).collect();
     println!("Created preferred replica election path with {}", names.join(","));
     println!(
         "Successfully started preferred replica election for partitions Set({})",
         join_partitions(&valid)
     );
+
     for tp in wanted.difference(&known) {
         println!(
             "Skipping preferred replica leader election for partition {tp} since it doesn't exist."

@@ -56,6 +56,7 @@ async fn format_offsets(
     if rows.is_empty() {
         return Ok(String::new());
     }
+
     let epochs =
         if verbose { cluster.committed_leader_epochs(id).await? } else { Default::default() };
     let rows = rows.into_iter().map(|row| {
@@ -73,6 +74,7 @@ async fn format_offsets(
             row.client_id,
         ]
     });
+
     let columns = [
         ("GROUP", 15, true),
         ("TOPIC", 15, true),
@@ -105,6 +107,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
         ("TARGET-ASSIGNMENT", 20, verbose),
         ("UPGRADED", 0, verbose && has_type(CLASSIC) && has_type(UPGRADED)),
     ];
+
     let rows = members.iter().map(|member| {
         let assigned = partitions_of(&member.assignment);
         [
@@ -134,6 +137,7 @@ fn format_state(group: &DescribedGroup, coordinator: &str, verbose: bool) -> Str
         ("TARGET-ASSIGNMENT-EPOCH", 25, verbose),
         ("#MEMBERS", 0, true),
     ];
+
     let assignor = Some(group.assignor_name.as_str()).filter(|name| !name.is_empty());
     let row = [
         group.group_id.to_string(),

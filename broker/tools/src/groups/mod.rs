@@ -54,6 +54,7 @@ pub async fn run(args: Vec<String>) -> i32 {
     if let Some(hosts) = &options.zookeeper {
         return run_old(&options, hosts).await;
     }
+
     let checked = options.check().and_then(|action| {
         let filters = Filters::from_options(&options)?;
         Ok((action, filters))
@@ -65,6 +66,7 @@ pub async fn run(args: Vec<String>) -> i32 {
             return 1;
         }
     };
+
     if let Err(failure) = execute(&options, action, &filters).await {
         // Java's tool ends with 0 here, and scripts may have come to rely on it.
         print_failure(&failure.0);
@@ -95,6 +97,7 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
             return 1;
         }
     };
+
     if let Err(failure) = old::run(hosts, action).await {
         // Java's tool ends with 0 here too.
         println!("Error: Executing consumer group command failed due to {}", failure.0);
@@ -160,6 +163,7 @@ impl Filters {
             }
             Ok(names)
         };
+
         let states = if options.describe {
             Vec::new()
         } else {
@@ -232,6 +236,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
             incremental::describe(cluster, options, &found, &coordinator).await?;
             continue;
         }
+
         let description = describe_classic(cluster, &group).await?;
         let found = &description.group;
         let members = &found.members;
@@ -297,11 +302,13 @@ async fn offset_rows(
         host: host.to_owned(),
         client_id: client_id.to_owned(),
     };
+
     let mut rows = Vec::new();
     for (mut partitions, who) in shares {
         partitions.sort();
         rows.extend(partitions.iter().map(|p| row(p, who)));
     }
+
     let unread = committed.keys().filter(|p| !assigned.contains(p));
     rows.extend(unread.map(|p| row(p, ["-", "-", "-"])));
     Ok(rows)
@@ -316,6 +323,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
             error => failed.push((group, error)),
         }
     }
+
     if failed.is_empty() {
         println!(
             "Deletion of requested consumer groups ('{}') was successful.",
@@ -323,6 +331,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
         );
         return Ok(());
     }
+
     print_error("Deletion of some consumer groups failed:");
     for (group, error) in failed {
         println!(
@@ -331,6 +340,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
             format_exception(error)
         );
     }
+
     if !deleted.is_empty() {
         println!("\nThese consumer groups were deleted successfully: '{}', '", deleted.join("'"));
     }
@@ -355,6 +365,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
             },
         }
     }
+
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let (whole, found) = cluster.delete_offsets(group, &partitions).await?;
     let mut worst = whole;
@@ -369,6 +380,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
         }
         results.insert(partition, error);
     }
+
     match worst {
         ErrorCode::NONE => println!(
             "Request succeed for deleting offsets with topic {} group {group}",
@@ -389,6 +401,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
         }
         other => print_error(&format!("Encounter some unknown error: {other}")),
     }
+
     println!("\n{:<30} {:<15} {:<15}", "TOPIC", "PARTITION", "STATUS");
     for ((topic, partition), error) in results {
         let number = match partition {

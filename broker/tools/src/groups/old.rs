@@ -93,6 +93,7 @@ impl ZkGroups {
             let name = Str::from(&topic);
             partitions.extend(assignment.partitions.into_keys().map(|p| (name.clone(), p)));
         }
+
         partitions.sort();
         let cluster = Cluster::new(brokers(&self.client).await?, ClientOptions::default());
         let mut cluster = cluster.with_retry_timeout(ADMIN_TIMEOUT);
@@ -103,6 +104,7 @@ impl ZkGroups {
             in_kafka = cluster.committed_offsets(group).await?;
             ends = cluster.offsets_at(&partitions, LATEST).await?;
         }
+
         let mut idle = self.members(group).await?;
         let mut rows = Vec::new();
         for partition in partitions {
@@ -121,6 +123,7 @@ impl ZkGroups {
                 ..OffsetRow::unknown(partition)
             });
         }
+
         rows.extend(
             idle.into_iter().map(|consumer_id| OffsetRow {
                 consumer_id,
@@ -183,6 +186,7 @@ impl ZkGroups {
         if !self.members(group).await?.is_empty() {
             return Ok(false);
         }
+
         let topics = self.topics(group).await?;
         match topic {
             // Nothing would be left of the group.

@@ -111,6 +111,7 @@ impl Options {
         if self.reset_offsets || self.delete_offsets {
             return Err("--reset-offsets and --delete-offsets need --bootstrap-server".to_owned());
         }
+
         let all = (self.all_groups, "all-groups");
         let of_members = (self.members || self.verbose, "members");
         let of_state = (self.state.is_some(), "state");
@@ -122,6 +123,7 @@ impl Options {
                 ));
             }
         }
+
         match (self.list, self.describe, self.delete) {
             (true, false, false) if !self.group.is_empty() => {
                 Err("Option \"[group]\" can't be used with option \"[list]\"".to_owned())
@@ -149,11 +151,13 @@ impl Options {
         if self.bootstrap_server.is_none() {
             return Err("Missing required argument \"[bootstrap-server]\"".to_owned());
         }
+
         let Some((_, action)) = self.action(&ACTIONS) else {
             return Err("Command must include exactly one action: --list, --describe, --delete, \
                  --reset-offsets, --delete-offsets"
                 .to_owned());
         };
+
         self.check_availability(action)?;
         let no_group = self.group.is_empty() && !self.all_groups;
         let scope = "[all-groups], [group]";
@@ -199,9 +203,11 @@ impl Options {
             Action::ResetOffsets => self.check_reset(no_group)?,
             _ => {}
         }
+
         if !self.group.is_empty() && self.all_groups {
             return Err("Option \"[group]\" can't be used with option \"[all-groups]\"".to_owned());
         }
+
         match action {
             Action::List if !self.topic.is_empty() => {
                 return Err("Option \"[topic]\" can't be used with option \"[list]\"".to_owned());
@@ -213,6 +219,7 @@ impl Options {
             }
             _ => {}
         }
+
         for argument in &self.topic {
             parse_topic_argument(argument).map_err(|failure| failure.0)?;
         }
@@ -243,13 +250,16 @@ impl Options {
                 "Option [reset-offsets] only accepts one of [execute] and [dry-run]".to_owned()
             );
         }
+
         if !self.dry_run && !self.execute {
             eprintln!("{DRY_RUN}");
         }
+
         if no_group {
             return Err("Option [reset-offsets] takes one of these options: [all-groups], [group]"
                 .to_owned());
         }
+
         let given = SCENARIOS.into_iter().filter(|name| self.is_given(name));
         let given: Vec<&str> = given.collect();
         match given[..] {
@@ -276,11 +286,13 @@ pub(super) fn parse_topic_argument(argument: &str) -> Result<(String, Option<Vec
     let Some((topic, partitions)) = argument.split_once(':') else {
         return Ok((argument.to_owned(), None));
     };
+
     if partitions.is_empty() || partitions.contains(':') {
         return Err(Failure::new(format!(
             "Invalid topic arg '{argument}', expected topic name and partitions"
         )));
     }
+
     let number = |text: &str| {
         text.parse().map_err(|_| {
             Failure::new(format!("Invalid partition '{text}' specified in topic arg '{argument}''"))

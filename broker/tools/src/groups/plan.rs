@@ -72,12 +72,14 @@ fn parse(text: &str, groups: &[String]) -> Result<Plan, (usize, String)> {
         if is_empty || at == 0 && row.starts_with("sep=") {
             continue;
         }
+
         if plan.is_empty() && titles.is_none() {
             titles = parse_header(row);
             if titles.is_some() {
                 continue;
             }
         }
+
         let read = match &titles {
             Some(titles) => parse_row_by_header(row, titles, groups),
             None => parse_row_by_position(row, groups),
@@ -134,6 +136,7 @@ fn parse_row_by_header(
         (None, [group]) => group,
         (None, _) => return Err(format!("'{row}' has no group")),
     };
+
     let value = |column| cell(column).ok_or_else(|| bad_row_message(row));
     let rest = [value(Column::Topic)?, value(Column::Partition)?, value(Column::Offset)?];
     offset_of(group, rest)
@@ -144,10 +147,12 @@ fn parse_row_by_position(row: &str, groups: &[String]) -> Result<Row, String> {
         let Some(mut cells) = split_cells(row, separator) else {
             continue;
         };
+
         // as Java's reader has it, a comma may end the line
         if cells.len() > 3 && cells.last().is_some_and(String::is_empty) {
             cells.pop();
         }
+
         let cells: Vec<&str> = cells.iter().map(String::as_str).collect();
         match (&cells[..], groups) {
             ([topic, partition, offset], [group]) => {
@@ -178,6 +183,7 @@ fn offset_of(group: &str, [topic, partition, offset]: [&str; 3]) -> Result<Row, 
         };
         format!("the {what} '{text}' is not a whole number{why}")
     };
+
     // so do programs write whole numbers that know fractions alone
     let bare = |text| str::strip_suffix(text, ".0").unwrap_or(text);
     let index = bare(partition).parse();
@@ -204,6 +210,7 @@ fn split_cells(row: &str, separator: char) -> Option<Vec<String>> {
             _ => cell.push(c),
         }
     }
+
     let trimmed = |cell: String| trim(&cell).to_owned();
     (!quoted).then(|| cells.into_iter().map(trimmed).collect())
 }

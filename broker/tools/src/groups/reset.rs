@@ -29,6 +29,7 @@ pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), 
             );
         }
     }
+
     for group in groups {
         let state = match cluster.describe_incremental(&group).await? {
             Some(found) => found.group_state,
@@ -42,6 +43,7 @@ pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), 
             results.insert(group, Offsets::new());
             continue;
         }
+
         let offsets = match &plan {
             Some(plan) => match plan.get(&group) {
                 Some(wanted) => clamp_to_log(cluster, wanted.clone()).await?,
@@ -57,6 +59,7 @@ pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), 
         }
         results.insert(group, offsets);
     }
+
     if options.export {
         println!("{}", format_csv(&results, options.group.len() == 1));
     } else {
@@ -69,11 +72,13 @@ fn print_offsets(results: &BTreeMap<String, Offsets>) {
     if results.is_empty() {
         return;
     }
+
     let line = |group: &str, topic: &str, partition: &str, offset: &str| {
         println!("{group:<30} {topic:<30} {partition:<10} {offset:<15}");
     };
     println!();
     line("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
+
     for (group, offsets) in results {
         for ((topic, partition), offset) in offsets {
             line(group, topic, &partition.to_string(), &offset.to_string());
@@ -131,10 +136,12 @@ async fn plan_offsets(
     if let Some(text) = &options.to_datetime {
         return offsets_at_time(cluster, &scope, parse_date_time(text)?).await;
     }
+
     if let Some(text) = &options.by_duration {
         let now = proto_runtime::process::clock::now_ms();
         return offsets_at_time(cluster, &scope, now.saturating_sub(duration_ms(text)?)).await;
     }
+
     let committed = cluster.committed_offsets(group).await?;
     if let Some(by) = options.shift_by {
         let mut wanted = Offsets::new();
@@ -184,6 +191,7 @@ pub(super) async fn offsets_at_time(
              known offset."
         );
     }
+
     offsets.extend(cluster.offsets_at(&none, LATEST).await?);
     Ok(offsets)
 }
@@ -207,6 +215,7 @@ pub(super) async fn clamp_to_log(
             offsets.insert(partition, offset);
             continue;
         };
+
         tracing::warn!(
             "New offset ({offset}) is {name} offset for topic partition {}-{}. Value will be set \
              to {bound}",

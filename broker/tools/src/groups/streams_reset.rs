@@ -86,12 +86,14 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
     let Some(id) = &options.application_id else {
         return on_standard_error("Missing required option(s) [application-id]");
     };
+
     let mut positions = POSITIONS.into_iter().filter(|name| options.is_given(name));
     if let Some((one, other)) = positions.next().zip(positions.next()) {
         return on_standard_error(&format!(
             "Option \"[{one}]\" can't be used with option \"[{other}]\""
         ));
     }
+
     match execute(id, &options).await {
         Ok(code) => code,
         Err(failure) => on_standard_error(&format!("ERROR: {failure}")),
@@ -109,21 +111,25 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let cluster = client.connect().await?.with_retry_timeout(timeout);
     let mut reset = Reset { id, options, cluster, topics: BTreeMap::new() };
     reset.remove_members().await?;
+
     for topic in fetch_all_topics(&mut reset.cluster).await?.topics {
         let name = topic.name.unwrap_or_default();
         let partitions = topic.partitions.iter().map(|one| (name.clone(), one.partition_index));
         reset.topics.insert(name.to_string(), partitions.collect());
     }
+
     if options.dry_run {
         println!(
             "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
         );
     }
+
     let has_all_topics = reset.reset_offsets().await?;
     let internal = reset.internal_topics()?;
     if !options.dry_run && !internal.is_empty() {
         delete_topics(&mut reset.cluster.clone(), &internal).await?;
     }
+
     println!("Done.");
     Ok(i32::from(!has_all_topics))
 }
@@ -152,6 +158,7 @@ impl Reset<'_> {
         if members.is_empty() {
             return Ok(());
         }
+
         if !self.options.force {
             let members: Vec<String> = members.iter().map(format_member).collect();
             return Err(Failure(format!(
@@ -161,11 +168,13 @@ impl Reset<'_> {
                 members.join(", ")
             )));
         }
+
         println!("Force deleting all active members in the group: {id}");
         // Apache's tool removes them in a dry run too.
         if self.options.dry_run {
             return Ok(());
         }
+
         let members = members.into_iter().map(|member| MemberIdentity {
             member_id: member.member_id,
             group_instance_id: member.group_instance_id,
@@ -179,6 +188,7 @@ impl Reset<'_> {
         let response = self.cluster.call_coordinator(id, &request, |r| Some(r.error_code)).await?;
         let codes = response.members.iter().map(|member| member.error_code);
         let mut codes = codes.chain([response.error_code]);
+
         // A member may have left by itself meanwhile.
         match codes.find(|code| code.is_some() && *code != ErrorCode::UNKNOWN_MEMBER_ID) {
             Some(code) => Err(Failure(format_exception(code))),
@@ -195,12 +205,14 @@ impl Reset<'_> {
             println!("No input or intermediate topics specified. Skipping seek.");
             return Ok(true);
         }
+
         if !inputs.is_empty() {
             println!("Reset-offsets for input topics [{}]", inputs.join(", "));
         }
         if !intermediates.is_empty() {
             println!("Seek-to-end for intermediate topics [{}]", intermediates.join(", "));
         }
+
         let mut has_all_topics = true;
         for (kind, label, topics) in
             [("input", "Topic: ", &inputs), ("intermediate", "Topic:", &intermediates)]
@@ -213,6 +225,7 @@ impl Reset<'_> {
             }
             missing.for_each(|topic| println!("{label}{topic}"));
         }
+
         let partitions = |topics: &[&str]| -> BTreeSet<TopicPartition> {
             topics.iter().filter_map(|topic| self.topics.get(*topic)).flatten().cloned().collect()
         };
@@ -226,6 +239,7 @@ impl Reset<'_> {
                 println!("Topic: {topic} Partition: {partition} Offset: {offset}");
             }
         }
+
         if !intermediates.is_empty() {
             println!(
                 "Following intermediate topics offsets will be reset to end (for consumer group {id})"
@@ -233,6 +247,7 @@ impl Reset<'_> {
             intermediates.iter().for_each(|(topic, _)| println!("Topic: {topic}"));
             offsets.extend(self.cluster.offsets_at(&intermediates, LATEST).await?);
         }
+
         if !offsets.is_empty() {
             if !self.options.dry_run {
                 self.cluster.commit_offsets(id, &offsets).await?;
@@ -252,6 +267,7 @@ impl Reset<'_> {
             (_, Some(text)) => Some(now_ms().saturating_sub(duration_ms(text)?)),
             _ => None,
         };
+
         let ends = self.cluster.offsets_at(partitions, LATEST).await?;
         if let Some(time) = time {
             // A negative time has another meaning in the request.
@@ -265,6 +281,7 @@ impl Reset<'_> {
             }
             return Ok(offsets);
         }
+
         let starts = self.cluster.offsets_at(partitions, EARLIEST).await?;
         let mut offsets: Offsets = if let Some(offset) = options.to_offset {
             partitions.iter().map(|name| (name.clone(), offset)).collect()
@@ -283,6 +300,7 @@ impl Reset<'_> {
         } else {
             return Ok(if options.to_latest { ends } else { starts });
         };
+
         for (name, offset) in &mut offsets {
             let (relation, bound) = match (starts[name], ends[name]) {
                 (_, end) if *offset >= end => ("higher than latest", end),
@@ -303,6 +321,7 @@ impl Reset<'_> {
         let mut topics: Vec<&str> =
             all.filter(|name| is_internal_of(self.id, name) && !of_user.contains(name)).collect();
         let mut kind = "inferred";
+
         // An empty value must not stand for all topics.
         if !options.internal_topics.is_empty() {
             let specified = names(&options.internal_topics);
@@ -316,6 +335,7 @@ impl Reset<'_> {
             kind = "specified";
             topics = specified;
         }
+
         println!("Deleting {kind} internal topics [{}]", topics.join(", "));
         topics.sort_unstable();
         topics.dedup();
@@ -367,6 +387,7 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
     ];
     const JOINS: [&str; 2] =
         ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE"];
+
     let numbered = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once('-'));
     let is_join = numbered.is_some_and(|(start, number)| {
         let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
@@ -388,6 +409,7 @@ async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Fai
         eprintln!("ERROR: deleting topic {}", one.name.as_deref().unwrap_or_default());
         eprintln!("{}", exception_with_reason(one.error_code, one.error_message.as_ref()));
     }
+
     if failed.is_empty() {
         Ok(())
     } else {

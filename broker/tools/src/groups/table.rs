@@ -23,6 +23,7 @@ pub(crate) fn format_table<const N: usize>(
     };
     let shown: Vec<(usize, usize)> = (0..N).filter(|at| columns[*at].2).map(width).collect();
     let mut out = String::from("\n");
+
     for line in &lines {
         let cells = shown.iter().map(|&(at, width)| {
             let padding = width - line[at].chars().count();
@@ -48,6 +49,7 @@ pub(super) fn format_partitions(partitions: &[(Str, i32)]) -> String {
     for (topic, index) in partitions {
         topics.entry(topic).or_default().push(*index);
     }
+
     let topics = topics.into_iter().map(|(topic, mut indexes)| {
         indexes.sort_unstable();
         let indexes: Vec<String> = indexes.iter().map(i32::to_string).collect();

@@ -11,6 +11,7 @@ use crate::errors::Failure;
 /// `+02:00`) or in UTC. Seconds and their parts may be left out.
 pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
     const EXAMPLE: &str = "(write 2026-12-20T10:00:00.000)";
+
     let unparseable = || {
         Failure::new(format!("java.text.ParseException: Unparseable date: \"{text}\" {EXAMPLE}"))
     };
@@ -20,6 +21,7 @@ pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
              {EXAMPLE}"
         )));
     };
+
     let at = time.find(['Z', '+', '-']).unwrap_or(time.len());
     let (clock, zone) = time.split_at(at);
     let numbers = |text: &str, separator: char| -> Option<Vec<i64>> {
@@ -30,12 +32,14 @@ pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
             })
             .collect()
     };
+
     let date = numbers(date, '-').ok_or_else(unparseable)?;
     let (whole, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
     let mut clock = numbers(whole, ':').ok_or_else(unparseable)?;
     if clock.len() == 2 && !time.contains('.') {
         clock.push(0);
     }
+
     let millis = numbers(fraction, '.').ok_or_else(unparseable)?;
     let offset = zone_offset(zone).ok_or_else(unparseable)?;
     let (&[year, month, day], &[hour, minute, second], &[millis]) =
@@ -43,6 +47,7 @@ pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
     else {
         return Err(unparseable());
     };
+
     let seconds = utc_seconds(year, [month, day, hour, minute, second]).filter(|_| millis < 1000);
     Ok((seconds.ok_or_else(unparseable)? - offset) * 1000 + millis)
 }
@@ -52,6 +57,7 @@ fn zone_offset(zone: &str) -> Option<i64> {
     if zone.is_empty() || zone == "Z" {
         return Some(0);
     }
+
     let (sign, rest) = match zone.split_at_checked(1)? {
         ("+", rest) => (1, rest),
         ("-", rest) => (-1, rest),
@@ -61,6 +67,7 @@ fn zone_offset(zone: &str) -> Option<i64> {
     if !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }
+
     let (hours, minutes): (i64, i64) = match digits.len() {
         2 => (digits.parse().ok()?, 0),
         4 => (digits[..2].parse().ok()?, digits[2..].parse().ok()?),
@@ -84,6 +91,7 @@ pub(super) fn duration_ms(text: &str) -> Result<i64, Failure> {
     if let Some(ms) = parse_duration(text) {
         return Ok(ms);
     }
+
     let short = intended_number(text, Unit::Time(1.0));
     match short.filter(|_| text.ends_with(char::is_alphabetic)) {
         Some(ms) => {

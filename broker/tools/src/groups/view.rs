@@ -60,6 +60,7 @@ pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
              {consumer:<c$} {host:<h$} {client}"
         );
     };
+
     line([
         "GROUP",
         "TOPIC",
@@ -71,6 +72,7 @@ pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
         "HOST",
         "CLIENT-ID",
     ]);
+
     for row in rows {
         let lag = row.current.zip(row.end).map(|(at, end)| end - at);
         line([
@@ -85,6 +87,7 @@ pub(super) fn format_offsets(group: &str, rows: &[OffsetRow]) -> String {
             &row.client_id,
         ]);
     }
+
     out.push('\n');
     out
 }
@@ -101,6 +104,7 @@ pub(super) fn format_old_offsets(rows: &[OffsetRow]) -> String {
             "{topic:<t$} {partition:<10} {current:<15} {end:<15} {lag:<15} {consumer:<c$} "
         );
     };
+
     line(["TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID"]);
     for row in rows {
         let lag = row.current.zip(row.end).map(|(at, end)| end - at);
@@ -130,6 +134,7 @@ pub(super) fn format_members(
     let h = column_width(15, members.iter().map(|m| m.client_host.as_str()));
     let n = column_width(15, members.iter().map(|m| m.client_id.as_str()));
     let mut out = String::from("\n");
+
     let mut line = |cells: [&str; 6], last: &str| {
         let [group, consumer, instance, host, client, count] = cells;
         let _ = write!(out, "{group:<g$} {consumer:<c$} ");
@@ -138,10 +143,12 @@ pub(super) fn format_members(
         }
         let _ = writeln!(out, "{host:<h$} {client:<n$} {count:<15} {last}");
     };
+
     line(
         ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"],
         if verbose { "ASSIGNMENT" } else { "" },
     );
+
     for (member, instance) in members.iter().zip(&instances) {
         let assigned = partitions_of(&member.member_assignment);
         let shown = if verbose { format_assignment(&assigned) } else { String::new() };
@@ -165,6 +172,7 @@ fn format_assignment(assigned: &[TopicPartition]) -> String {
     if assigned.is_empty() {
         return MISSING.to_owned();
     }
+
     let mut topics: Vec<&str> = assigned.iter().map(|(t, _)| t.as_str()).collect();
     topics.sort_unstable();
     topics.dedup();
@@ -213,6 +221,7 @@ pub(super) fn format_list(groups: &[ListedGroup], with_type: bool, with_state: b
         }
         out.push('\n');
     };
+
     line("GROUP", "TYPE", "STATE");
     for group in groups {
         line(&group.group_id, &format_group_type(group), or_unknown(&group.group_state));

@@ -47,6 +47,7 @@ impl InternalFormatter {
             "TransactionLogMessageFormatter" => Kind::Transactions,
             _ => return None,
         };
+
         let json = package == "org.apache.kafka.tools.consumer";
         let owner = match kind {
             Kind::Transactions => "TransactionLog",
@@ -71,6 +72,7 @@ impl InternalFormatter {
                 None => return Ok(()),
             }
         };
+
         if let Some(line) = line.map_err(|e| Failure::new(e.to_string()))? {
             out.extend_from_slice(line.as_bytes());
             out.push(b'\n');
@@ -132,6 +134,7 @@ impl InternalFormatter {
                 versioned_json(key, data)
             }
         };
+
         let value = match value {
             None => "null".to_owned(),
             Some(value) => {
@@ -163,6 +166,7 @@ fn decode_key(kind: Kind, key: &Bytes) -> Result<Key, StoredError> {
             Err(e) => Err(e),
         };
     }
+
     Ok(match OffsetsKey::read(key)? {
         OffsetsKey::Offset(key) => Key::Offset(key),
         OffsetsKey::Group(key) => Key::Group(key.group),
@@ -199,6 +203,7 @@ fn format_group(id: &Str, stored: &GroupMetadataValue) -> String {
             -1 => member.session_timeout,
             timeout => timeout,
         };
+
         let id = &member.member_id;
         let text = format!(
             "{id} -> MemberMetadata(memberId={id}, groupInstanceId={}, clientId={}, clientHost={}, \
@@ -210,6 +215,7 @@ fn format_group(id: &Str, stored: &GroupMetadataValue) -> String {
         );
         (hash_code(id), text)
     };
+
     let members = scala::in_table_order(stored.members.iter().map(member));
     let kind = stored.protocol_type.as_str();
     format!(
@@ -237,6 +243,7 @@ fn state_of(stored: &TransactionLogValue) -> &'static str {
         "Dead",
         "PrepareEpochFence",
     ];
+
     let state = usize::try_from(stored.transaction_status);
     let state = state.ok().and_then(|at| STATES.get(at));
     state.unwrap_or(&"unknown")
@@ -288,10 +295,12 @@ fn offset_json(version: i16, stored: &OffsetCommitValue) -> String {
     if version >= 3 {
         fields.push(("leaderEpoch", stored.leader_epoch.to_string()));
     }
+
     fields.push(("metadata", json_string(&stored.metadata)));
     if let Some(share) = StoredShareState::parse(stored.offset, &stored.metadata) {
         fields.push(("shareState", share_state_json(&share)));
     }
+
     fields.push(("commitTimestamp", stored.commit_timestamp.to_string()));
     if version == 1 {
         fields.push(("expireTimestamp", stored.expire_timestamp.to_string()));
@@ -316,6 +325,7 @@ fn share_state_json(stored: &StoredShareState) -> String {
         }
         json_object(&fields)
     });
+
     json_object(&[
         ("topicId", format!("\"{}\"", stored.topic_id)),
         ("leaderEpoch", stored.leader_epoch.to_string()),
@@ -354,17 +364,20 @@ fn group_json_with(
         let since = stored.current_state_timestamp;
         fields.push(("currentStateTimestamp", since.to_string()));
     }
+
     let members = stored.members.iter().map(|member| {
         let mut fields = vec![("memberId", json_string(&member.member_id))];
         if version >= 3 {
             let instance = member.group_instance_id.as_ref();
             fields.push(("groupInstanceId", json_string_or_null(instance)));
         }
+
         fields.push(("clientId", json_string(&member.client_id)));
         fields.push(("clientHost", json_string(&member.client_host)));
         if version >= 1 {
             fields.push(("rebalanceTimeout", member.rebalance_timeout.to_string()));
         }
+
         fields.push(("sessionTimeout", member.session_timeout.to_string()));
         fields.push(("subscription", show(MemberField::Subscription, &member.subscription)));
         fields.push(("assignment", show(MemberField::Assignment, &member.assignment)));
@@ -382,6 +395,7 @@ fn transaction_json(_version: i16, stored: &TransactionLogValue) -> String {
             json_object(&[("topic", json_string(&topic.topic)), ("partitionIds", partitions)])
         }))
     });
+
     let updated = stored.transaction_last_update_timestamp_ms;
     let started = stored.transaction_start_timestamp_ms;
     json_object(&[

@@ -161,6 +161,7 @@ fn dir_json(dir: &DescribeLogDirsResult, topics: &BTreeSet<String>) -> Value {
             })
         })
     });
+
     let error = errors::exception_class(dir.error_code);
     json!({
         "partitions": partitions.collect::<Vec<_>>(),

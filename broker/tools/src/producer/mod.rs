@@ -53,6 +53,7 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
     let topic = topic.as_str();
     let mut lost = 0;
     let mut unreadable = None;
+
     'read: while let Some(chunk) = lines.recv().await {
         for line in &chunk {
             let record = match reader.read(line, now_ms()) {
@@ -62,16 +63,19 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
                     break 'read;
                 }
             };
+
             match producer.send(record).await {
                 Ok(full) if options.sync || full => lost += flush(topic, &mut producer).await,
                 Ok(_) => {}
                 Err(undelivered) => lost += report_lost(topic, &undelivered),
             }
         }
+
         if lines.is_empty() {
             lost += flush(topic, &mut producer).await;
         }
     }
+
     lost += flush(topic, &mut producer).await;
     unreadable.map_or(Ok(lost), Err)
 }
@@ -89,6 +93,7 @@ fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failu
             )));
         }
     }
+
     const KEYS: [&str; 8] = [
         "parse.key",
         "key.separator",
@@ -99,6 +104,7 @@ fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failu
         "ignore.error",
         "null.marker",
     ];
+
     let file = options.reader_config.as_deref();
     let mut set = Settings::load_as_written(file, "property", &options.property)?;
     let pick = |key: &&str| Some(((*key).to_owned(), set.get(key)?.to_owned()));
@@ -170,6 +176,7 @@ fn read_lines(
         }
         Ok(())
     };
+
     show(1)?;
     // A carriage return ends a line, and so does the line feed that may follow it.
     let mut after_return = false;
@@ -187,6 +194,7 @@ fn read_lines(
             }
             rest = &rest[at + 1..];
         }
+
         pending.extend_from_slice(rest);
         after_return &= rest.is_empty();
         input.consume(taken);
@@ -194,6 +202,7 @@ fn read_lines(
         if at_end && !pending.is_empty() {
             lines.push(pending.split().freeze());
         }
+
         let count = lines.len();
         if count > 0 && !give(lines) || at_end {
             return Ok(());

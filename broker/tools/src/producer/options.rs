@@ -90,6 +90,7 @@ impl Options {
         {
             check_serializer(flag, class.as_deref())?;
         }
+
         let missing = |what: &str| Failure::new(format!("Missing required {what}"));
         let servers = self.bootstrap_server.as_ref();
         let servers = servers.or(self.broker_list.as_ref()).cloned();
@@ -99,8 +100,10 @@ impl Options {
         let file = self.producer_config.as_deref();
         let mut set = Settings::load(file, "producer-property", &self.producer_property)?;
         self.set_flags(&mut set);
+
         let producer = producer_options(&mut set)?;
         let client_id = set.get("client.id").unwrap_or("console-producer").to_owned();
+
         // servers come from the flag
         set.get("bootstrap.servers");
         let security = set.finish()?;
@@ -113,6 +116,7 @@ impl Options {
         set.set_default("request.timeout.ms", 1500);
         let codec = self.compression_codec.as_ref();
         set.override_with_flag("compression.type", "compression-codec", codec);
+
         let acks = self.request_required_acks.as_ref();
         set.override_with_flag("acks", "request-required-acks", acks);
         for (key, flag, value) in [

@@ -35,6 +35,7 @@ impl LineReader {
         let separator = text("headers.separator", ",");
         let pair = text("headers.key.separator", ":");
         let marker = null_marker.as_deref();
+
         for (equal, names) in [
             (delimiter == separator, "headers.delimiter and headers.separator"),
             (delimiter == pair, "headers.delimiter and headers.key.separator"),
@@ -48,6 +49,7 @@ impl LineReader {
                 return Err(kafka_exception(format!("{names} may not be equal")));
             }
         }
+
         let headers_separator = JavaRegex::new(&separator)
             .map_err(|e| kafka_exception(format!("headers.separator {separator}: {e}")))?;
         Ok(Self {
@@ -73,6 +75,7 @@ impl LineReader {
             &self.headers_delimiter,
             "headers delimiter",
         )?;
+
         let (key, rest) =
             self.split_field(self.parse_key, line, rest, &self.key_separator, "key separator")?;
         let value = line.slice(rest..);
@@ -104,6 +107,7 @@ impl LineReader {
         if !wanted {
             return Ok((None, from));
         }
+
         match find(&line[from..], mark.as_bytes()) {
             Some(at) => Ok((Some(line.slice(from..from + at)), from + at + mark.len())),
             None if self.ignore_error => Ok((None, from)),
@@ -122,6 +126,7 @@ impl LineReader {
         while pairs.len() > 1 && pairs.last().is_some_and(|p| p.is_empty()) {
             pairs.pop();
         }
+
         let owned = |s: &str| Bytes::copy_from_slice(s.as_bytes());
         let mut headers = Vec::with_capacity(pairs.len());
         for pair in pairs {

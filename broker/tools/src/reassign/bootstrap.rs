@@ -54,6 +54,7 @@ pub(super) async fn send_reassignments(
         };
         topics.entry(&tp.topic).or_default().push(partition);
     }
+
     let topics = topics.into_iter().map(|(name, partitions)| ReassignableTopic {
         name: name.into(),
         partitions,
@@ -64,14 +65,17 @@ pub(super) async fn send_reassignments(
         topics: topics.collect(),
         ..AlterPartitionReassignmentsRequest::default()
     };
+
     let moved = |code| code == ErrorCode::NOT_CONTROLLER;
     let called = cluster.call_controller(&request, |r| moved(r.error_code));
     let response = called.await?;
     response.error_code.check(response.error_message)?;
+
     let asked: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if response.responses.iter().map(|topic| topic.partitions.len()).sum::<usize>() < asked {
         return Err(UNANSWERED.into());
     }
+
     let mut refused = Vec::new();
     for topic in response.responses {
         for one in topic.partitions {
@@ -80,6 +84,7 @@ pub(super) async fn send_reassignments(
             }
         }
     }
+
     refused.sort_by(|a, b| a.0.cmp(&b.0));
     Ok(refused)
 }
@@ -96,6 +101,7 @@ pub(super) async fn list_reassignments(
     let called = cluster.call_controller(&request, |r| moved(r.error_code));
     let response = called.await?;
     response.error_code.check(response.error_message)?;
+
     let mut under_way = BTreeMap::new();
     for topic in response.topics {
         for partition in topic.partitions {
@@ -142,6 +148,7 @@ impl super::Cluster for Cluster {
         if topics.is_empty() {
             return Ok(Replicas::new());
         }
+
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         let metadata = self.fetch_metadata(Some(&names)).await?;
         let mut replicas = Replicas::new();

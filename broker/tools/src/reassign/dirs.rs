@@ -51,6 +51,7 @@ impl Place {
             );
             return (line, false);
         };
+
         // A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
         let is_wanted = |dir: &str| std::path::Path::new(dir) == std::path::Path::new(wanted);
         match &self.future {
@@ -114,6 +115,7 @@ pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, F
         lines.push(line);
         all_done &= is_done;
     }
+
     // Java prints an empty line where there are none
     println!("{}", lines.join("\n"));
     Ok(all_done)
@@ -144,9 +146,11 @@ pub(super) async fn start_moves(
                 );
             }
         }
+
         if dirs.is_empty() {
             return Ok(());
         }
+
         if Instant::now() >= until {
             return Err(End::Refused(format!(
                 "Timed out before log directory move{} could be started for: {}",
@@ -173,6 +177,7 @@ async fn request_moves(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica
             }],
             ..AlterReplicaLogDir::default()
         });
+
         let request = AlterReplicaLogDirsRequest {
             dirs: moves.collect(),
             ..AlterReplicaLogDirsRequest::default()

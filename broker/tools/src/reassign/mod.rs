@@ -112,6 +112,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
                  --zookeeper option will be removed in a future version of Kafka."
             );
         }
+
         let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
         let mut cluster = client.connect().await?;
         return match action {
@@ -135,6 +136,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
             }
         };
     }
+
     println!(
         "Warning: --zookeeper is deprecated, and will be removed in a future version of Kafka."
     );
@@ -169,6 +171,7 @@ fn placement(options: &Options) -> Result<Placement, Failure> {
         }
         Some(ids) => Goal::Drain(ids.into_iter().collect()),
     };
+
     Ok(Placement {
         goal,
         executes: options.execute,
@@ -203,6 +206,7 @@ async fn verify(
     let topics = partitions.iter().map(|(tp, _)| tp.topic.to_string());
     let current = cluster.replicas(&topics.collect()).await?;
     println!("Status of partition reassignment:");
+
     let sorted: BTreeMap<&TopicPartition, &Vec<i32>> =
         partitions.iter().map(|(tp, target)| (tp, target)).collect();
     for (tp, target) in sorted {
@@ -231,6 +235,7 @@ async fn clear_throttles(
     if !done || options.preserve_throttles {
         return Ok(());
     }
+
     let live = cluster.brokers().await?;
     let targets = partitions.iter().flat_map(|(_, replicas)| replicas.iter().copied());
     let brokers: BTreeSet<i32> = live.iter().map(|broker| broker.id).chain(targets).collect();
@@ -239,16 +244,19 @@ async fn clear_throttles(
         plural_suffix(brokers.len()),
         join_commas(&brokers)
     );
+
     let none = |keys: &[&'static str]| -> Changes { keys.iter().map(|key| (*key, None)).collect() };
     let rates = [RATES[0], RATES[1], ALTER_DIRS_RATE];
     let changes = brokers.iter().map(|id| (id.to_string(), none(&rates)));
     cluster.change(Entity::Broker, changes.collect()).await?;
+
     let topics: BTreeSet<&str> = partitions.iter().map(|(tp, _)| &*tp.topic).collect();
     println!(
         "Clearing topic-level throttles on topic{} {}",
         plural_suffix(topics.len()),
         join_commas(&topics)
     );
+
     let changes = topics.iter().map(|topic| ((*topic).to_owned(), none(&REPLICAS)));
     cluster.change(Entity::Topic, changes.collect()).await?;
     Ok(())
@@ -263,11 +271,13 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
     {
         return Err(Failure::new(format!("Topic {missing} not found.")).into());
     }
+
     let mut brokers = cluster.brokers().await?;
     brokers.retain(|broker| wanted.contains(&broker.id));
     if options.disable_rack_aware {
         brokers.iter_mut().for_each(|broker| broker.rack = None);
     }
+
     let mut proposed = Replicas::new();
     for topic in &topics {
         let partitions: Vec<&Vec<i32>> = current
@@ -278,6 +288,7 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
         let factor = partitions.first().map_or(0, |replicas| replicas.len());
         let start =
             Start { index: random_below(brokers.len())?, shift: random_below(brokers.len())? };
+
         let made = assign_replicas(&brokers, partitions.len(), factor, 0, start).map_err(|error| {
             Failure::new(match error {
                 AssignError::Racks => "Not all brokers have rack information. Add --disable-rack-aware in command line \
@@ -290,6 +301,7 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
             made.into_iter().map(|(index, replicas)| (TopicPartition::new(topic, index), replicas)),
         );
     }
+
     println!("Current partition replica assignment\n{}\n", plan::to_json(&current));
     println!("Proposed partition reassignment configuration\n{}", plan::to_json(&proposed));
     Ok(())
@@ -327,11 +339,13 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
     if !options.additional && !under_way.is_empty() {
         return Err(End::Refused(IN_PROGRESS.to_owned()));
     }
+
     let live = cluster.brokers().await?;
     let mut ids = proposed.values().flatten();
     if let Some(unknown) = ids.find(|id| live.iter().all(|broker| broker.id != **id)) {
         return Err(Failure::new(format!("Unknown broker id {unknown}")).into());
     }
+
     let topics = proposed.keys().map(|tp| tp.topic.to_string());
     let mut current = cluster.replicas(&topics.collect()).await?;
     current.retain(|tp, _| proposed.contains_key(tp));
@@ -341,14 +355,17 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         let text = format!("Unable to find partition: {}", join_commas(missing));
         return Err(Failure::new(text).into());
     }
+
     if options.disallow_replication_factor_change {
         check_factors(&current, &under_way, &proposed)?;
     }
+
     println!(
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \
          rollback",
         plan::to_json(&current)
     );
+
     let throttle = options.throttle.filter(|rate| *rate >= 0);
     let between_dirs = options.replica_alter_log_dirs_throttle.filter(|rate| *rate >= 0);
     if throttle.is_some() || between_dirs.is_some() {
@@ -357,6 +374,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
              removed."
         );
     }
+
     if let Some(rate) = throttle {
         let moves = plan::planned_moves(&under_way, &proposed, &current);
         let topics = plan::throttled_replicas(&moves).into_iter();
@@ -365,6 +383,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
             (topic, changes.collect())
         });
         cluster.change(Entity::Topic, topics.collect()).await?;
+
         let brokers = plan::brokers_of(&moves).into_iter();
         let brokers = brokers.map(|id| {
             let rates = RATES.map(|key| (key, Some(rate.to_string())));
@@ -373,6 +392,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         cluster.change(Entity::Broker, brokers.collect()).await?;
         println!("The inter-broker throttle limit was set to {rate} B/s");
     }
+
     if let Some(rate) = between_dirs {
         let brokers: BTreeSet<i32> = dirs.keys().map(|replica| replica.broker).collect();
         let limit = vec![(ALTER_DIRS_RATE, Some(rate.to_string()))];
@@ -380,6 +400,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
         cluster.change(Entity::Broker, brokers.collect()).await?;
         println!("The replica-alter-dir throttle limit was set to {rate} B/s");
     }
+
     cluster.begin(&proposed).await?;
     println!(
         "Successfully started partition reassignment{} for {}",
@@ -392,6 +413,7 @@ async fn start(cluster: &mut impl Cluster, options: &Options) -> Result<Dirs, En
 async fn cancel(cluster: &mut kafka_client::Cluster, options: &Options) -> Result<(), End> {
     let plan::Reassignment { partitions, dirs } =
         plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
+
     // (3.9 leaves out those that only get more replicas)
     let under_way = cluster.under_way().await?;
     let named = partitions.iter().map(|(tp, _)| tp);
@@ -407,6 +429,7 @@ async fn cancel(cluster: &mut kafka_client::Cluster, options: &Options) -> Resul
             join_commas(&active)
         );
     }
+
     let moving = dirs::moves_in_progress(cluster, &dirs).await?;
     if moving.is_empty() {
         println!("None of the specified partition moves are active.");

@@ -100,6 +100,7 @@ impl Options {
                     .to_owned(),
             );
         };
+
         if self.bootstrap_server.is_none() && self.zookeeper.is_none() {
             return Err("Please specify --bootstrap-server".to_owned());
         }
@@ -109,6 +110,7 @@ impl Options {
         if let Some(unfit) = self.unfit_with(name) {
             return Err(format!("Option \"[{unfit}]\" can't be used with action \"[{name}]\""));
         }
+
         let mut by_brokers = BY_BROKERS.into_iter().filter(|name| self.is_given(name));
         match by_brokers.next() {
             Some(flag) if self.bootstrap_server.is_none() => {

@@ -69,6 +69,7 @@ pub(super) fn parse_reassignment(file: &str) -> Result<Reassignment, Failure> {
                 Value::from(dirs.unwrap_or_default())
             )));
         }
+
         for (broker, dir) in replicas.iter().zip(dirs.unwrap_or_default()) {
             let text = || Failure::new(format!("Expected `String` value, received {dir}"));
             let dir = dir.as_str().ok_or_else(text)?;
@@ -92,12 +93,14 @@ pub(super) fn parse_and_check(file: &str) -> Result<(Replicas, Dirs), Failure> {
     if partitions.iter().any(|(_, replicas)| replicas.is_empty()) {
         return refuse("Partition replica list cannot be empty".into());
     }
+
     let names: Vec<TopicPartition> = partitions.iter().map(|(tp, _)| tp.clone()).collect();
     if let Some(twice) = describe_duplicates(&names) {
         return refuse(format!(
             "Partition reassignment contains duplicate topic partitions: {twice}"
         ));
     }
+
     let twice = partitions.iter().filter_map(|(tp, replicas)| {
         let twice = describe_duplicates(replicas)?;
         Some(format!("{tp} contains multiple entries for {twice}"))
@@ -176,6 +179,7 @@ pub(super) fn planned_moves(
             Move { sources: all.difference(&adding).copied().collect(), destinations: adding };
         (tp.clone(), moves)
     });
+
     let mut moves: BTreeMap<TopicPartition, Move> = begun.collect();
     for (tp, replicas) in proposed {
         let sources = match moves.remove(tp) {

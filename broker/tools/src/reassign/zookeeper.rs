@@ -110,6 +110,7 @@ impl Cluster for ZooKeeper {
                     None => drop(after.remove(key)),
                 }
             }
+
             if after != before {
                 access.set_config(&entity, Some(&before), &after).await.map_err(failed)?;
             }

@@ -130,6 +130,7 @@ impl Facts {
                 partition.election = election;
             }
         }
+
         for copy in report.copies {
             self.copies.entry(copy.name.clone()).or_default().push(Located { broker, copy });
         }

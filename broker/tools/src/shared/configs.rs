@@ -29,6 +29,7 @@ pub(crate) async fn describe_config(
         }
         configs.extend(result.configs);
     }
+
     configs.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(configs)
 }

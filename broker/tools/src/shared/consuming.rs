@@ -38,6 +38,7 @@ fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
             )));
         }
     };
+
     let partition_bytes = set.parse_value("max.partition.fetch.bytes")?;
     Ok(FetchOptions {
         max_wait_ms: set.parse_value("fetch.max.wait.ms")?.unwrap_or(base.max_wait_ms),
@@ -92,6 +93,7 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
             )));
         }
     };
+
     let remote_assignor = is_incremental.then(|| set.get("group.remote.assignor").map(Str::from));
     for key in ["session.timeout.ms", "heartbeat.interval.ms"] {
         if is_incremental && set.get(key).is_some() {
@@ -100,6 +102,7 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
             );
         }
     }
+
     let mut time = |key, unset| -> Result<Duration, Failure> {
         let set = set.flag_or_key_duration(key, None)?;
         Ok(set.unwrap_or(Duration::from_millis(unset)))
@@ -151,6 +154,7 @@ pub(crate) async fn connect_to_share_group(
             )));
         }
     }
+
     let mut client = client_options(&mut set, client_id)?;
     let options = ShareOptions {
         group: group.into(),
@@ -158,6 +162,7 @@ pub(crate) async fn connect_to_share_group(
         fetch: fetch_options(&mut set)?,
         max_records: set.parse_value("max.poll.records")?.unwrap_or(500).max(1),
     };
+
     set.get("bootstrap.servers");
     client.security = set.finish()?;
     let addresses = parse_addresses(servers)?;

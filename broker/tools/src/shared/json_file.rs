@@ -30,8 +30,10 @@ fn explain_parse_error(text: &str, error: &serde_json::Error) -> String {
     if trim(text).is_empty() {
         return "the file is empty".to_owned();
     }
+
     let line = text.lines().nth(error.line().saturating_sub(1));
     let column = error.column();
+
     // of the parser's bytes: the character that it stopped at, or the one before it
     let line = line.unwrap_or_default().as_bytes();
     let rest = &line[column.saturating_sub(1).min(line.len())..];

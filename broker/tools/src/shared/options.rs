@@ -66,6 +66,7 @@ pub async fn run_tool<T: Table>(
         }
         Parser::Argparse4j => parse_strictly(&tool, args),
     };
+
     let options: T = match parsed {
         Ok(options) => options,
         Err(code) => return code,
@@ -76,6 +77,7 @@ pub async fn run_tool<T: Table>(
             Parser::Argparse4j => format!("argument --{missing} is required"),
         });
     }
+
     match work(options).await {
         Ok(code) => code,
         Err(failure) => on_standard_error(&failure.0),

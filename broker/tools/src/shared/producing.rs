@@ -36,6 +36,7 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
              zstd"
         ))
     })?;
+
     let acks = match set.get("acks").unwrap_or("-1") {
         "-1" | "all" => -1,
         "0" => 0,
@@ -46,10 +47,12 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
             )));
         }
     };
+
     // A record never waits longer than those before it are under way, so there is no time to wait at least.
     for key in ["linger.ms", "metadata.max.age.ms"] {
         set.get(key);
     }
+
     let mut time = |key, unset| -> Result<Duration, Failure> {
         Ok(set.flag_or_key_duration(key, None)?.unwrap_or(unset))
     };
@@ -74,6 +77,7 @@ fn read_partitioner(set: &mut Settings) -> Result<Partitioner, Failure> {
     let Some(class) = set.get("partitioner.class").filter(|class| !class.is_empty()) else {
         return Ok(if ignores_keys { Partitioner::Sticky } else { Partitioner::ByKey });
     };
+
     Ok(match class.strip_prefix("org.apache.kafka.clients.producer.") {
         Some("RoundRobinPartitioner") => Partitioner::RoundRobin,
         Some("UniformStickyPartitioner") => Partitioner::Sticky,
@@ -99,11 +103,13 @@ pub(crate) fn transaction_options(
             "Must set acks to all in order to use the idempotent producer. Otherwise we cannot guarantee idempotence.",
         ));
     }
+
     if !producer.idempotence {
         return Err(Failure::new(
             "Cannot set a transactional.id without also enabling idempotence.",
         ));
     }
+
     let timeout = set.flag_or_key_duration("transaction.timeout.ms", None)?;
     Ok(TransactionOptions {
         transactional_id: transactional_id.into(),
@@ -130,6 +136,7 @@ pub(crate) async fn connect(
         security,
         ..ClientOptions::default()
     };
+
     let addresses = parse_addresses(servers).map_err(|_| {
         let form = "Please provide valid host:port like host1:9091,host2:9092";
         match servers.trim() {

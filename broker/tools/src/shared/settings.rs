@@ -87,6 +87,7 @@ impl Settings {
                 settings.values.insert(property.key.clone(), (value, place));
             }
         }
+
         for (key, value) in parse_key_values(pairs)? {
             if value.is_empty() && secrets::mentions_secret(&key) {
                 settings.unnamed.insert(key.clone());
@@ -130,6 +131,7 @@ impl Settings {
         let Some((value, place)) = self.values.get(key) else {
             return Ok(None);
         };
+
         let text = trim(value);
         // `parse` knows them in small letters alone
         let word = ["true", "false"].into_iter().find(|word| is_word(text, word));
@@ -163,6 +165,7 @@ impl Settings {
             ("SASL_PLAINTEXT", false, true),
             ("SASL_SSL", true, true),
         ];
+
         let protocol = self.get("security.protocol").unwrap_or(PROTOCOLS[0].0);
         let mut known = PROTOCOLS.into_iter();
         let Some((_, has_tls, has_login)) = known.find(|(name, ..)| is_word(protocol, name)) else {
@@ -171,6 +174,7 @@ impl Settings {
                 "security.protocol={protocol} is not one of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL"
             )));
         };
+
         let security = Security {
             tls: has_tls.then(|| self.tls_connector()).transpose()?,
             login: has_login.then(|| self.read_login()).transpose()?,
@@ -178,6 +182,7 @@ impl Settings {
         for warning in &self.warnings {
             tracing::warn!("{warning}");
         }
+
         for (key, (_, place)) in &self.values {
             if !self.used.contains(key) && !WITHOUT_MEANING.contains(&key.as_str()) {
                 let key = if self.unnamed.contains(key) { secrets::HIDDEN } else { key };
@@ -190,6 +195,7 @@ impl Settings {
     /// The user of `sasl.jaas.config`, or else of the section `KafkaClient` in the JAAS file.
     fn read_login(&mut self) -> Result<Arc<Login>, Failure> {
         const KEY: &str = "sasl.jaas.config";
+
         let is_default = self.get("sasl.mechanism").is_none();
         let name = self.get("sasl.mechanism").unwrap_or("GSSAPI");
         let mechanism = Mechanism::by_name(name).ok_or_else(|| {
@@ -199,6 +205,7 @@ impl Settings {
                 "sasl.mechanism={name} is not supported by this tool: set it to one of {known}"
             ))
         })?;
+
         let modules = match self.get(KEY) {
             Some(text) => {
                 vec![parse_value(KEY, text).map_err(|error| Failure(error.to_string()))?]
@@ -207,6 +214,7 @@ impl Settings {
                 .map_err(|error| Failure(error.to_string()))?
                 .unwrap_or_default(),
         };
+
         let mut get = |key: &str| self.get(key).map(str::to_owned);
         let login = Login::new(mechanism, &modules, &mut get);
         login.map(Arc::new).map_err(|error| match error {
@@ -234,17 +242,20 @@ let key = why.key();
         for key in ["ssl.keystore.type", "ssl.truststore.type", "ssl.protocol"] {
             self.get(key);
         }
+
         let settings = ssl::settings(|key| self.get(key).map(str::to_owned));
         let mut settings = settings.map_err(|why| {
             let key = why.key();
             Failure(format!("Invalid value for configuration {key}: {why}"))
         })?;
         settings.trust_defaults(&proto_runtime::process::java_options::kafka_options());
+
         if settings.trust_store.is_none() {
             return Err(Failure::new(
                 "TLS needs the certificates to trust, and the system has none: set ssl.truststore.location",
             ));
         }
+
         let connector = Connector::new("security.protocol=SSL", settings);
         connector.map(Arc::new).map_err(|error| Failure(error.to_string()))
     }

@@ -61,6 +61,7 @@ pub async fn connect_with(
         );
         waited = client.wait_connected(left).await;
     }
+
     match waited {
         Ok(()) => Ok((client, events)),
         Err(_) => Err(Failure::new(format!("{refusal} ({})", client.reach().describe_failures()))),
@@ -111,6 +112,7 @@ pub async fn create_with_parents(
         Err(error) if has_code(&error, ErrorCode::NoNode) => {}
         done => return done.map(drop),
     }
+
     for (at, _) in path.match_indices('/').skip(1) {
         match client.create(&path[..at], None, &acl, CreateMode::Persistent).await {
             Err(error) if !has_code(&error, ErrorCode::NodeExists) => return Err(error),

@@ -56,11 +56,13 @@ impl Bootstrap {
         if options.partitions.is_some_and(|p| p < 1) {
             return Err(Failure::new("The partitions must be greater than 0"));
         }
+
         let name = Str::from(options.topic.as_deref().unwrap_or_default());
         if name.is_empty() {
             let text = "The given topic name '' cannot be represented in a request.";
             return Err(Failure::new(text));
         }
+
         let wanted = new_topic(name.clone(), options)?;
         let topic = self.cluster.create_topic(wanted, TIMEOUT_MS, false).await?;
         match topic.error_code {
@@ -77,6 +79,7 @@ impl Bootstrap {
         let Some(count) = options.partitions.filter(|_| !names.is_empty()) else {
             return Ok(());
         };
+
         let assignment = options.assignment()?;
         let known = self.partition_counts(&names).await?;
         let topics = names.iter().map(|name| {
@@ -88,6 +91,7 @@ impl Bootstrap {
                 };
                 all.iter().skip(have).map(one).collect()
             });
+
             CreatePartitionsTopic {
                 name: name.as_str().into(),
                 count,
@@ -95,6 +99,7 @@ impl Bootstrap {
                 ..CreatePartitionsTopic::default()
             }
         });
+
         let request = CreatePartitionsRequest {
             topics: topics.collect(),
             timeout_ms: TIMEOUT_MS,
@@ -123,6 +128,7 @@ impl Bootstrap {
         if names.is_empty() {
             return Ok(());
         }
+
         let topics = names.into_iter().collect();
         let placement = Placement {
             goal: Goal::Factor { topics, factor },
@@ -166,12 +172,14 @@ impl Bootstrap {
         if names.is_empty() {
             return Ok(());
         }
+
         let request = self.cluster.deletion_request(&names, TIMEOUT_MS).await?;
         let response = self.cluster.connect_controller().await?.call(&request).await?;
         let done = response.responses.iter().filter(|topic| topic.error_code == ErrorCode::NONE);
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
             println!("{remark}");
         }
+
         match response.responses.iter().find(|r| r.error_code != ErrorCode::NONE) {
             Some(r) => Err(Failure::from_code(r.error_code, r.error_message.as_ref())),
             None => Ok(()),
@@ -196,9 +204,11 @@ impl Bootstrap {
                 names
             }
         };
+
         if names.is_empty() {
             return Ok(());
         }
+
         let topics = self.fetch_metadata(&names).await?;
         let live: Vec<i32> = self.cluster.brokers().iter().map(|b| b.node_id).collect();
         let configs = self.fetch_configs(&names).await?;
@@ -222,6 +232,7 @@ impl Bootstrap {
         let Some(name) = options.topic.as_deref().filter(|_| found.is_empty()) else {
             return Ok(None);
         };
+
         let request = CreateTopicsRequest {
             topics: vec![CreatableTopic {
                 name: name.into(),
@@ -233,6 +244,7 @@ impl Bootstrap {
             validate_only: true,
             ..CreateTopicsRequest::default()
         };
+
         let response = self.cluster.connect_controller().await?.call(&request).await?;
         let topic = response.topics.into_iter().next();
         let topic = topic.filter(|t| t.error_code == ErrorCode::TOPIC_ALREADY_EXISTS);
@@ -288,6 +300,7 @@ impl Bootstrap {
             Err(CallError::Unsupported { .. }) => return Ok(Reassignments::new()),
             Err(error) => return Err(error.into()),
         };
+
         let mut found = Reassignments::new();
         for topic in response.topics {
             for p in topic.partitions {
@@ -316,6 +329,7 @@ fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
         value: Some(value.into()),
         ..CreatableTopicConfig::default()
     });
+
     let factor = options.replication_factor.and_then(|f| i16::try_from(f).ok());
     let assigned = assignment.is_some();
     let assignments = assignment.unwrap_or_default().into_iter().zip(0..);
@@ -347,6 +361,7 @@ fn topic_view(
         let entry = entries.iter().find(|e| e.name.as_str() == wanted)?;
         entry.value.as_ref()?.parse().ok()
     };
+
     let partitions = topic.partitions.iter().map(|p| {
         let moving = reassignments.get(&(name.clone(), p.partition_index)).cloned();
         let (adding, removing) = moving.unwrap_or_default();
@@ -359,6 +374,7 @@ fn topic_view(
             removing,
         }
     });
+
     TopicView {
         id: Some(topic.topic_id).filter(|id| !id.is_zero()).map(|id| id.to_string()),
         configs: entries

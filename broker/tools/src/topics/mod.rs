@@ -45,6 +45,7 @@ pub async fn run(args: Vec<String>) -> i32 {
             return 1;
         }
     };
+
     match execute(&options, action).await {
         Ok(()) => 0,
         Err(failure) => {
@@ -63,6 +64,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
              both."
         );
     }
+
     if action == Action::Describe
         && options.if_exists
         && options.topic.is_some()
@@ -73,12 +75,14 @@ async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
              is not Uuid.ZERO_UUID"
         );
     }
+
     if let Some(hosts) = &options.zookeeper {
         let zookeeper = ZooKeeper::connect(hosts).await?;
         let result = run_via_zookeeper(&zookeeper, options, action).await;
         zookeeper.close().await;
         return result;
     }
+
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;

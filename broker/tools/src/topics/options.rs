@@ -102,6 +102,7 @@ impl Options {
                         --alter or --delete"
                 .to_owned());
         };
+
         match (&self.bootstrap_server, &self.zookeeper) {
             (None, None) => return Err("--bootstrap-server must be specified".to_owned()),
             (Some(_), Some(_)) => {
@@ -111,6 +112,7 @@ impl Options {
             }
             _ => {}
         }
+
         self.check_required(action)?;
         self.check_combinations(name, action)?;
         Ok(action)
@@ -165,6 +167,7 @@ impl Options {
         if !self.delete_config.is_empty() && self.bootstrap_server.is_some() {
             return clash("delete-config", "bootstrap-server");
         }
+
         if action == Action::Create && self.replica_assignment.is_some() {
             if self.partitions.is_some() {
                 return clash("replica-assignment", "partitions");
@@ -173,6 +176,7 @@ impl Options {
                 return clash("replica-assignment", "replication-factor");
             }
         }
+
         let given = REPORTS.into_iter().filter(|name| self.is_given(name));
         let given: Vec<&str> = given.collect();
         // The least number of replicas in sync is known to brokers and is not in ZooKeeper.
@@ -180,6 +184,7 @@ impl Options {
         if let (Some(report), true) = (by_least, self.zookeeper.is_some()) {
             return clash(report, "zookeeper");
         }
+
         match given[..] {
             [one, ..] if self.topics_with_overrides => clash(one, "topics-with-overrides"),
             // Each may be given with the others since 3.0.
@@ -217,6 +222,7 @@ impl Options {
         let Some(text) = self.replica_assignment.as_deref().filter(|t| !t.is_empty()) else {
             return Ok(None);
         };
+
         let mut partitions: Vec<Vec<i32>> = Vec::new();
         for (index, part) in split_list(text).enumerate() {
             let brokers = part
@@ -233,6 +239,7 @@ impl Options {
                 }
                 seen.push(*broker);
             }
+
             if partitions.first().is_some_and(|first| first.len() != brokers.len()) {
                 return Err(Failure::new(format!(
                     "Partition {index} has different replication factor: {brokers:?}"

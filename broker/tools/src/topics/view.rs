@@ -69,15 +69,18 @@ impl PartitionView {
             list(&self.replicas),
             list(&self.isr)
         );
+
         if !self.adding.is_empty() || !self.removing.is_empty() {
             let adding = list(&self.adding);
             let removing = list(&self.removing);
             let _ = write!(line, "\tAdding Replicas: {adding}\tRemoving Replicas: {removing}");
         }
+
         if style == Style::Broker {
             // Eligible leader replicas are a matter of KRaft.
             line.push_str("\tElr: N/A\tLastKnownElr: N/A");
         }
+
         line.push_str(topic.deletion_mark());
         line
     }
@@ -117,6 +120,7 @@ impl TopicView {
         if !filtered && (!options.topics_with_overrides || !self.configs.is_empty()) {
             lines.push(self.format_header());
         }
+
         if !options.topics_with_overrides {
             let mut partitions: Vec<&PartitionView> = self.partitions.iter().collect();
             partitions.sort_by_key(|p| p.index);

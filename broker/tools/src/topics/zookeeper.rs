@@ -89,6 +89,7 @@ impl ZooKeeper {
                 brokers.push((id, info));
             }
         }
+
         brokers.sort_by_key(|(id, _)| *id);
         Ok(brokers)
     }
@@ -103,6 +104,7 @@ impl ZooKeeper {
             waited += step;
             brokers = self.brokers().await?;
         }
+
         let aware = !options.disable_rack_aware;
         Ok(brokers
             .into_iter()
@@ -125,6 +127,7 @@ impl ZooKeeper {
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
+
         match self.write_topic(topic, &configs, partitions).await {
             Err(Failed::Exists) if options.if_not_exists => Ok(()),
             Err(Failed::Exists) => Err(Failure::new(format!("Topic '{topic}' already exists."))),
@@ -151,6 +154,7 @@ impl ZooKeeper {
         if all.iter().any(|name| name == topic) {
             return Err(Failed::Exists);
         }
+
         let colliding: Vec<&str> =
             all.iter().map(String::as_str).filter(|name| names_collide(name, topic)).collect();
         if !colliding.is_empty() {
@@ -158,6 +162,7 @@ impl ZooKeeper {
             let text = format!("Topic '{topic}' collides with existing topics: {others}");
             return Err(Failure::new(text).into());
         }
+
         validate(configs)?;
         // The configuration is written first, so that a broker that sees the topic also finds it.
         self.write_config(topic, configs).await?;
@@ -168,6 +173,7 @@ impl ZooKeeper {
                 .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }))
                 .collect(),
         };
+
         let assignment = assignment.encode();
         match self.create_znode(&paths::topic(topic), &assignment).await {
             Ok(()) => Ok(()),
@@ -241,6 +247,7 @@ impl ZooKeeper {
                 ..PartitionView::default()
             });
         }
+
         Ok(TopicView {
             id: None,
             configs: self.read_config(&name).await?.into_iter().collect(),
@@ -256,6 +263,7 @@ impl ZooKeeper {
         let added = options.configs()?;
         validate(&added.iter().cloned().collect())?;
         ensure_found(options, &names)?;
+
         for name in names {
             if !added.is_empty() || !options.delete_config.is_empty() {
                 self.alter_config(&name, &added, &options.delete_config).await?;
@@ -278,12 +286,14 @@ impl ZooKeeper {
              be removed in future releases."
         );
         println!("         Going forward, please use kafka-configs.sh for this functionality");
+
         let before = self.read_config(topic).await?;
         let mut configs = before.clone();
         configs.extend(added.iter().cloned());
         for name in removed {
             configs.remove(name.trim());
         }
+
         validate(&configs)?;
         let access = ZkAccess::default();
         access.set(Some(self.client.clone()));
@@ -304,6 +314,7 @@ impl ZooKeeper {
                 "The number of partitions for the internal topic {topic} cannot be changed."
             )));
         }
+
         println!(
             "WARNING: If partitions are increased for a topic that has a key, the partition logic \
              or ordering of the messages will be affected"
@@ -311,6 +322,7 @@ impl ZooKeeper {
         let Some(mut known) = self.read_assignment(topic).await? else {
             return Err(Failure::new(format!("The topic {topic} does not exist")));
         };
+
         let have = known.partitions.len();
         let wanted = usize::try_from(count).unwrap_or(0);
         if wanted <= have {
@@ -319,6 +331,7 @@ impl ZooKeeper {
                  currently has {have} partitions, {count} would not be an increase."
             )));
         }
+
         let fresh = match options.assignment()? {
             Some(all) if all.len() != wanted => {
                 return Err(Failure::new(format!(
@@ -338,9 +351,11 @@ impl ZooKeeper {
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
+
         for (index, replicas) in fresh {
             known.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
         }
+
         let path = paths::topic(topic);
         let known = known.encode();
         let set = self.client.set_data(&path, Some(&known), -1).await;
@@ -359,6 +374,7 @@ impl ZooKeeper {
                      deletion."
                 )));
             }
+
             match self.create_znode(&paths::delete_topic(&name), &[]).await {
                 Ok(()) => {
                     println!("Topic {name} is marked for deletion.");

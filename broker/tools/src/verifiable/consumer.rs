@@ -81,11 +81,13 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
     let session = options.session_timeout.unwrap_or(30_000);
     set.override_with_flag("session.timeout.ms", "session-timeout", Some(session));
+
     let instance = options.group_instance_id.as_ref();
     set.override_with_flag("group.instance.id", "group-instance-id", instance);
     let commits = Some(options.enable_autocommit);
     set.override_with_flag("enable.auto.commit", "enable-autocommit", commits);
     set.get("auto.offset.reset");
+
     let policy = options.reset_policy.as_deref().unwrap_or("earliest");
     let consuming = consumer_options(&mut set, reset(Some(policy))?, false)?;
     let topic = options.topic.as_deref().unwrap_or_default();
@@ -95,6 +97,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let client = (servers.as_str(), "consumer-1");
     let consumer = connect(set, client, group, subscription, consuming).await?;
     print_event("startup_complete", &[]);
+
     let mut reader = Reader {
         consumer,
         options,
@@ -110,9 +113,11 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         }
         Err(signal) => Some(signal),
     };
+
     if !reader.assigned.is_empty() {
         print_partitions("partitions_revoked", &reader.assigned);
     }
+
     Interrupt::close(ended, reader.consumer.close()).await;
     print_event("shutdown_complete", &[]);
     Ok(ended.unwrap_or(0))
@@ -157,9 +162,11 @@ impl Reader<'_> {
                 print_partitions("partitions_assigned", &assigned);
                 self.assigned = assigned;
             }
+
             if !has_records {
                 continue;
             }
+
             self.read().map_err(|e| failed(&e))?;
             if !self.options.enable_autocommit {
                 self.commit().await;
@@ -181,6 +188,7 @@ impl Reader<'_> {
             let summary = read.entry((topic.clone(), partition)).or_insert(new);
             summary.count += 1;
             summary.most = offset;
+
             if verbose {
                 let fields = [
                     ("key", json_string(record.key)),
@@ -191,6 +199,7 @@ impl Reader<'_> {
                 ];
                 print_event("record_data", &fields);
             }
+
             match left {
                 Some(left) => {
                     *left -= 1;
@@ -199,6 +208,7 @@ impl Reader<'_> {
                 None => ControlFlow::Continue(()),
             }
         })?;
+
         let count: u64 = read.values().map(|summary| summary.count).sum();
         let partitions = read.iter().map(|((topic, partition), summary)| {
             let topic = json!(topic.as_str());
@@ -207,6 +217,7 @@ impl Reader<'_> {
                 "{{\"topic\":{topic},\"partition\":{partition},\"count\":{count},\"minOffset\":{least},\"maxOffset\":{most}}}"
             )
         });
+
         let partitions: Vec<String> = partitions.collect();
         let partitions = format!("[{}]", partitions.join(","));
         print_event(
@@ -220,6 +231,7 @@ impl Reader<'_> {
         let Some((offsets, error)) = self.consumer.commit_now().await else {
             return;
         };
+
         let offsets = offsets.iter().map(|((topic, partition), offset)| {
             let topic = json!(topic.as_str());
             format!("{{\"topic\":{topic},\"partition\":{partition},\"offset\":{offset}}}")

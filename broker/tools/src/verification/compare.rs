@@ -45,6 +45,7 @@ pub(super) fn compare(
         let Some(offset) = offsets.get_mut(partition) else {
             continue;
         };
+
         let batches =
             replicas.iter().map(|(broker, data)| committed_batches(*broker, data, *offset));
         let batches: Vec<Vec<Seen>> = batches.collect();
@@ -56,6 +57,7 @@ pub(super) fn compare(
             };
             *offset = end;
         }
+
         let highest = replicas.iter().map(|(_, data)| data.high_watermark).max();
         let lag = highest.unwrap_or(-1) - *offset;
         if comparison.progress.as_ref().is_none_or(|most| lag > most.lag) {
@@ -83,6 +85,7 @@ fn compare_batch<'a>(
             comparison.have_parted = true;
             return None;
         }
+
         if first.crc != seen.crc {
             comparison.lines.push(format!(
                 "partition {partition} has unmatched checksum at offset {}; replica {one}'s checksum {}; replica \

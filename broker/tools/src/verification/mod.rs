@@ -77,6 +77,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             "No topics found. [topics-include] if specified, is either filtering out all topics or there is no topic.",
         ));
     }
+
     let time = options.time.unwrap_or(LATEST);
     replicas.offsets = start_offsets(&mut cluster, &replicas, time).await?;
     println!("{}: verification process is started", now());
@@ -88,9 +89,11 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         for line in lines {
             println!("{}: {line}", now());
         }
+
         if have_parted {
             return Ok(1);
         }
+
         if let Some(progress) = progress.filter(|_| reported.elapsed() >= interval) {
             reported = Instant::now();
             let Progress { partition, lag, at } = progress;
@@ -156,8 +159,10 @@ async fn fetch_all(
         let asks = async move { fetch(&connection?, partitions, replicas, options).await };
         asked.push((*id, asks));
     }
+
     let mut fetched: BTreeMap<TopicPartition, Fetched> = BTreeMap::new();
     let mut failed = false;
+
     // each waits for new records as long as --max-wait-ms says: together, not in turn
     let (ids, asks): (Vec<i32>, Vec<_>) = asked.into_iter().unzip();
     for (id, answer) in ids.into_iter().zip(join_bounded(asks).await) {
@@ -171,6 +176,7 @@ async fn fetch_all(
             fetched.entry(tp.clone()).or_default().push((id, data));
         }
     }
+
     if failed {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
@@ -187,6 +193,7 @@ async fn fetch(
     if replicas.ids.values().any(|id| id.is_zero()) {
         version = version.min(BY_ID - 1);
     }
+
     let wanted = partitions.iter().map(|tp| {
         let offset = replicas.offsets.get(tp).copied().unwrap_or(0);
         ((Str::from(&*tp.topic), tp.partition), offset)
@@ -208,6 +215,7 @@ async fn fetch(
             ..FetchTopic::default()
         }
     });
+
     let mut request = FetchRequest {
         max_wait_ms: options.max_wait_ms.unwrap_or(1000),
         min_bytes: 1,
@@ -215,12 +223,14 @@ async fn fetch(
         topics: topics.collect(),
         ..FetchRequest::default()
     };
+
     if version >= WITH_STATE {
         request.replica_state =
             ReplicaState { replica_id: DEBUGGING_CONSUMER_ID, ..ReplicaState::default() };
     } else {
         request.replica_id = DEBUGGING_CONSUMER_ID;
     }
+
     let response = connection.call_with_version(version, &request).await?;
     let names: HashMap<Uuid, &Str> = replicas.ids.iter().map(|(name, id)| (*id, name)).collect();
     let mut found = BTreeMap::new();

@@ -26,6 +26,7 @@ pub fn assign_range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32
         (None, Some(_)) => std::cmp::Ordering::Greater,
         (None, None) => a.member_id.cmp(&b.member_id),
     });
+
     let mut shares: Assignment =
         members.iter().map(|m| (m.member_id.clone(), BTreeMap::new())).collect();
     for (topic, count) in partitions {
@@ -37,6 +38,7 @@ pub fn assign_range(mut members: Vec<Subscriber>, partitions: &BTreeMap<Str, i32
         if among == 0 {
             continue;
         }
+
         let each = count / among;
         let more = count % among;
         let mut next = 0;

@@ -58,6 +58,7 @@ pub fn parse_addresses(list: &str) -> Result<Vec<(String, u16)>, AddressError> {
         });
         addresses.push(parsed.ok_or_else(|| AddressError(item.to_owned()))?);
     }
+
     if addresses.is_empty() {
         return Err(AddressError(list.to_owned()));
     }
@@ -79,6 +80,7 @@ async fn first_of(
             let options = options.clone();
             tries.spawn(async move { Connection::connect(&host, port, options).await });
         }
+
         let tried = if addresses.is_empty() {
             tries.join_next().await
         } else {
@@ -87,6 +89,7 @@ async fn first_of(
                 Err(_) => continue,
             }
         };
+
         match tried {
             Some(Ok(Ok(connection))) => return Ok(connection),
             Some(Ok(Err(error))) => last = Some(error),
@@ -133,6 +136,7 @@ impl Cluster {
         if let Some(open) = self.connections.get(&BOOTSTRAP).filter(|c| !c.is_closed()) {
             return Ok(open.clone());
         }
+
         let mut addresses: VecDeque<_> = self.bootstrap.iter().cloned().collect();
         for broker in &self.brokers {
             let address = (broker.host.to_string(), port_of(broker.port));
@@ -140,6 +144,7 @@ impl Cluster {
                 addresses.push_back(address);
             }
         }
+
         addresses.rotate_left(self.passed_over.checked_rem(addresses.len()).unwrap_or(0));
         let connection = first_of(addresses, &self.options).await?;
         self.cache_connection(BOOTSTRAP, &connection);
@@ -198,6 +203,7 @@ impl Cluster {
                     }
                     Err(error) => last = Some(error),
                 }
+
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(Duration::from_secs(1));
             }
@@ -241,8 +247,10 @@ impl Cluster {
         let Err(CallError::Closed(address)) = &first else {
             return first;
         };
+
         let hint = self.options.security.mismatch_hint();
         let waiting = || format!("{address} closes new connections{hint}, as over a quota of them");
+
         // on the heap: what a tool awaits is as large as all of this
         let tries = Box::pin(async {
             let mut left = self.options.request_timeout;
@@ -301,14 +309,17 @@ impl Cluster {
         let options = self.options.clone();
         let host = host.to_owned();
         let port = port_of(port);
+
         // a broker that is alone has just sent its address itself
         let is_one_of_many = self.brokers.len() > 1;
+
         // an error about the address that the user typed need not name its broker
         let was_typed = self.bootstrap.iter().any(|(h, p)| *h == host && *p == port);
         async move {
             if let Some(open) = open {
                 return Ok(open);
             }
+
             let connected = Connection::connect(&host, port, options).await;
             connected.map_err(|error| match error {
                 error if error.is_refused() && is_one_of_many => {
@@ -352,6 +363,7 @@ impl Cluster {
                 }
                 answer => return answer,
             }
+
             tokio::time::sleep(pause).await;
             waited += pause;
             pause = (pause * 2).min(Duration::from_secs(1));
@@ -380,6 +392,7 @@ impl Cluster {
             };
             names.iter().map(topic).collect::<Vec<_>>()
         };
+
         let request = MetadataRequest {
             // In version 0 all topics are an empty list.
             topics: match topics {
@@ -389,6 +402,7 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..MetadataRequest::default()
         };
+
         let answer = match connection.call_with_version(version, &request).await {
             // Apache's broker answers like this until a controller has reached it, and denies all topics.
             Ok(response) if response.brokers.is_empty() && response.controller_id < 0 => {
@@ -396,6 +410,7 @@ impl Cluster {
             }
             answer => answer,
         };
+
         let response = answer.inspect_err(|_| {
             self.connections.remove(&BOOTSTRAP);
             self.passed_over = self.passed_over.wrapping_add(1);
@@ -463,6 +478,7 @@ impl Cluster {
                 Err(refusal) if refusal.code.is_retriable() && waited < timeout => refusal,
                 Err(refusal) => return Ok(Err(refusal)),
             };
+
             tokio::time::sleep(step).await;
             waited += step;
             if waited == REPORT_AFTER {
@@ -486,6 +502,7 @@ impl Cluster {
         } else {
             request.key = key.into();
         }
+
         let r = connection.call_with_version(version, &request).await?;
         Ok(match r.coordinators.into_iter().next() {
             Some(c) => c.error_code.check(c.error_message).map(|()| (c.node_id, c.host, c.port)),

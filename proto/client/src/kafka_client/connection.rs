@@ -190,10 +190,12 @@ impl Connection {
         if is_zookeeper(host, port).await {
             return Err(CallError::ZooKeeper(address));
         }
+
         // Brokers before 0.10 hang up on a request that they do not know, and answer others.
         let mut connection = Self::open(host, port, options.clone()).await?;
         let known = ListOffsetsRequest { replica_id: -1, ..ListOffsetsRequest::default() };
         connection.exchange(connection.encode(0, &known)?).await?;
+
         match connection.with_versions().await {
             Err(CallError::Closed(_)) => {
                 connection = Self::open(host, port, options).await?;
@@ -233,6 +235,7 @@ impl Connection {
             };
             io::Result::Ok((stream, watch))
         };
+
         let late = |_| failed(io::ErrorKind::TimedOut.into());
         let connecting = timeout(options.connect_timeout, connecting).await;
         let (mut stream, watch) = connecting.map_err(late)?.map_err(failed)?;
@@ -242,6 +245,7 @@ impl Connection {
             let login = timeout(options.request_timeout, login).await;
             session = login.map_err(late)?.map_err(failed)?;
         }
+
         let (calls, inbox) = mpsc::channel(64);
         let end = ConnectionEnd::default();
         let max_frame = options.max_frame;
@@ -271,6 +275,7 @@ impl Connection {
                 ))
             }
         };
+
         Ok(Self {
             address,
             calls,
@@ -411,6 +416,7 @@ impl Connection {
             self.calls.send(call).await.map_err(|_| self.closed_error())?;
             receiver.await.map_err(|_| self.closed_error())
         };
+
         self.hold.wait_until_over().await;
         let after = self.options.request_timeout;
         let limited = async {
@@ -424,6 +430,7 @@ impl Connection {
                 }
             }
         };
+
         match api {
             // how long these take is the caller's wish, or that of others
             ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => limited.await,
@@ -481,6 +488,7 @@ async fn dial(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
             Err(error) => last = Some(error),
         }
     }
+
     let none = || io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     Err(last.unwrap_or_else(none))
 }
@@ -521,6 +529,7 @@ async fn exchange_frames(
         ended = read_answers(reader, &waiting, max_frame) => ended,
         () = silence => Ok(()),
     };
+
     if let Err(error) = ended {
         let kind = error.kind();
         if kind == io::ErrorKind::InvalidData {
@@ -545,6 +554,7 @@ async fn write_calls(
         if let Some(answer) = call.answer {
             lock(waiting).push_back((call.request.correlation_id, answer));
         }
+
         for segment in call.request.frame.into_segments() {
             // What we send never lies in a file.
             let Segment::Bytes(bytes) = segment else {
@@ -552,11 +562,13 @@ async fn write_calls(
             };
             writer.write_all(&bytes).await?;
         }
+
         writer.flush().await?;
         if let Some(written) = call.written {
             let _ = written.send(());
         }
     }
+
     // The last handle is gone: the other side is notified.
     writer.shutdown().await
 }
@@ -568,6 +580,7 @@ async fn read_answers(
 ) -> io::Result<()> {
     /// Answers up to this size arrive with their length in one read.
     const READ_BYTES: usize = 32 << 10;
+
     let mut reader = tokio::io::BufReader::with_capacity(READ_BYTES, reader);
     while let Some(frame) = read_frame(&mut reader, max_frame).await? {
         let id = frame.get(..4).map(|b| i32::from_be_bytes([b[0], b[1], b[2], b[3]]));
@@ -593,6 +606,7 @@ pub(super) async fn read_frame(
     else {
         return Ok(None);
     };
+
     // Grown as bytes arrive, not by what the length claims.
     let mut frame = BytesMut::with_capacity(len.min(1 << 20));
     let mut body = reader.take(len as u64);
@@ -625,6 +639,7 @@ fn versions_of_0_9() -> Vec<(i16, VersionRange)> {
         (ApiKey::DescribeGroups, 0),
         (ApiKey::ListGroups, 0),
     ];
+
     MAX_VERSIONS
         .iter()
         .map(|(key, max)| (*key as i16, VersionRange { min: 0, max: *max }))

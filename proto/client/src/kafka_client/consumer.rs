@@ -149,6 +149,7 @@ impl Consumer {
             if self.fetcher.has_records() {
                 return Ok(true);
             }
+
             let is_missing_leaders = self.fetcher.start().await.unwrap_or_else(|error| {
                 warn_once!(&mut self.reported, error.to_string());
                 true
@@ -156,10 +157,12 @@ impl Consumer {
             if let Some(error) = self.fetcher.take_unreachable() {
                 warn_once!(&mut self.reported, error.to_string());
             }
+
             let now = Instant::now();
             if end.is_some_and(|end| now >= end) {
                 return Ok(false);
             }
+
             let mut until = self.next_metadata.min(now + Duration::from_secs(1));
             let beats = self.membership.is_some() && self.joined;
             if beats && self.errands.len() < ERRANDS {
@@ -171,6 +174,7 @@ impl Consumer {
             if is_missing_leaders {
                 until = until.min(now + LEADER_LOOKUP_BACKOFF);
             }
+
             until = end.map_or(until, |end| until.min(end));
             let until = until.saturating_duration_since(now);
             tokio::select! {
@@ -207,22 +211,26 @@ impl Consumer {
         if now >= self.next_metadata {
             self.refresh_topics().await?;
         }
+
         if self.membership.is_none() {
             self.start_without_group();
             return self.look_up_positions().await;
         }
+
         let is_free = self.errands.len() < ERRANDS;
         if self.joined && is_free && now >= self.next_commit {
             if let Some(commit) = self.begin_commit() {
                 self.errands.spawn(commit);
             }
         }
+
         if self.joined && is_free && now >= self.next_heartbeat {
             if let Some(membership) = &self.membership {
                 self.errands.spawn(membership.heartbeat());
                 self.next_heartbeat = now + membership.heartbeat_interval();
             }
         }
+
         if !self.joined && !self.known.is_empty() {
             self.join().await?;
         }
@@ -241,6 +249,7 @@ impl Consumer {
             }
             Subscription::Pattern(_) => cluster.fetch_metadata(None).await,
         };
+
         let backoff = self.options.retry_backoff;
         let mut next = self.options.metadata_max_age;
         match answer {
@@ -249,6 +258,7 @@ impl Consumer {
                 if missing {
                     next = backoff;
                 }
+
                 // A group rebalances if the partitions have changed. A consumer of a single partition continues.
                 if let Some(membership) = &mut self.membership {
                     let is_outdated = membership.has_outdated_shares().await;
@@ -264,6 +274,7 @@ impl Consumer {
                 next = backoff;
             }
         }
+
         self.next_metadata = Instant::now() + next;
         Ok(())
     }
@@ -282,6 +293,7 @@ impl Consumer {
                     continue;
                 }
             }
+
             match topic.error_code {
                 ErrorCode::NONE => {
                     known.insert(name.detach(), topic.partitions.len());
@@ -307,9 +319,11 @@ impl Consumer {
         if self.joined || self.known.is_empty() {
             return;
         }
+
         let partition = partition.clone();
         let start = *start;
         self.joined = true;
+
         if start < 0 {
             self.queue_offset_lookup([(partition, start)]);
         } else {
@@ -324,6 +338,7 @@ impl Consumer {
         };
         self.errands = JoinSet::new();
         self.commit().await;
+
         let topics: Vec<Str> = match &self.subscription {
             Subscription::Topics(topics) => topics.clone(),
             _ => self.known.keys().cloned().collect(),
@@ -331,6 +346,7 @@ impl Consumer {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
+
         let mut kept = self.fetcher.positions().clone();
         self.fetcher.assign(BTreeMap::new());
         self.unplaced.clear();
@@ -338,6 +354,7 @@ impl Consumer {
         let heartbeat = membership.heartbeat_interval();
         let must_confirm = membership.must_confirm();
         kept.retain(|partition, _| membership.has_kept(partition));
+
         // In the new protocol the partitions arrive later, when other members have given them up.
         if assigned.is_empty() && !membership.options().is_incremental {
             let topics: Vec<&str> = self.known.keys().map(Str::as_str).collect();
@@ -348,12 +365,14 @@ impl Consumer {
             );
             warn_once!(&mut self.reported, line);
         }
+
         let added = assigned.iter().filter(|at| !kept.contains_key(at));
         let mut positions = self.starting_positions(&added.cloned().collect::<Vec<_>>()).await?;
         self.committed.retain(|at, _| kept.contains_key(at));
         self.committed.extend(positions.clone());
         positions.extend(kept);
         self.fetcher.assign(positions);
+
         let now = Instant::now();
         self.assigned = Some(assigned);
         self.rebalancing += now - begun;
@@ -372,6 +391,7 @@ impl Consumer {
         let Some(membership) = self.membership.as_mut().filter(|_| !assigned.is_empty()) else {
             return Ok(positions);
         };
+
         let group = membership.options().group.clone();
         loop {
             let coordinator = match membership.find_coordinator().await {
@@ -383,6 +403,7 @@ impl Consumer {
                 }
                 Err(error) => return Err(error.into()),
             };
+
             let error = match fetch_committed(&coordinator, &group, Some(assigned), true).await {
                 Ok(Ok(found)) => {
                     positions.extend(found);
@@ -399,15 +420,18 @@ impl Consumer {
             warn_once!(&mut self.reported, error);
             sleep(self.options.retry_backoff).await;
         }
+
         let mut fresh = Vec::new();
         for partition in assigned {
             if !positions.contains_key(partition) {
                 fresh.push((partition.clone(), self.reset_time(partition)?));
             }
         }
+
         if self.options.from_beginning {
             self.log_committed(&group, &positions);
         }
+
         self.queue_offset_lookup(fresh);
         Ok(positions)
     }
@@ -449,10 +473,12 @@ impl Consumer {
     async fn look_up_positions(&mut self) -> Result<(), ConsumerError> {
         /// A new topic has its leaders sooner.
         const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+
         let now = Instant::now();
         if self.unplaced.is_empty() || now < self.next_placing {
             return Ok(());
         }
+
         self.next_placing = now + self.options.retry_backoff;
         let isolation = i8::from(self.options.fetch.read_committed);
         let asked = list_reachable_offsets(self.fetcher.cluster(), &self.unplaced, isolation).await;
@@ -468,6 +494,7 @@ impl Consumer {
                 return Ok(());
             }
         };
+
         for (partition, offset) in found {
             match offset {
                 Ok(offset) => {
@@ -480,6 +507,7 @@ impl Consumer {
                 Err(error) => return Err(partition_error(partition, error)),
             }
         }
+
         if !self.unplaced.is_empty() && now - self.waiting_since >= LEADER_TIMEOUT {
             let waiting = self.unplaced.keys().map(|(topic, n)| format!("{topic}-{n}"));
             let line = format!(
@@ -499,6 +527,7 @@ impl Consumer {
             PartitionFailure::OutOfRange(partition, offset) => (partition, offset),
         };
         let time = self.reset_time(&partition)?;
+
         tracing::warn!(
             "Fetch position {offset} is out of range for partition {}-{}, resetting offset",
             partition.0,
@@ -532,6 +561,7 @@ impl Consumer {
     /// the consumer.
     async fn commit(&mut self) {
         const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
         let begun = Instant::now();
         while let Some(commit) = self.begin_commit() {
             let done = commit.await;
@@ -542,6 +572,7 @@ impl Consumer {
                 CoordinatorCall::Commit(_, Err(error)) => error.is_retriable(),
                 CoordinatorCall::Heartbeat(_) | CoordinatorCall::IncrementalHeartbeat(_) => false,
             };
+
             let _ = self.apply_coordinator_reply(done);
             if !may_pass || begun.elapsed() >= CLOSE_TIMEOUT {
                 return;
@@ -558,6 +589,7 @@ impl Consumer {
         else {
             return None;
         };
+
         membership.set_cluster(cluster);
         let refused = match answer {
             Ok(refused) => refused.first().map(|(_, error)| error.to_string()),
@@ -576,6 +608,7 @@ impl Consumer {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
+
         membership.set_cluster(cluster);
         match errand {
             CoordinatorCall::Heartbeat(answer) => self.joined &= membership.is_member(answer)?,

@@ -186,6 +186,7 @@ impl Fetcher {
                 }
             }
         }
+
         for (leader, asked) in by_leader {
             let partitions = asked.iter().cloned().collect();
             let options = self.options;
@@ -228,11 +229,13 @@ impl Fetcher {
         let Some(done) = self.running.join_next().await else {
             return std::future::pending().await;
         };
+
         let Ok((leader, partitions, answer)) = done else {
             // A task that panicked: its leader is asked again.
             self.busy.clear();
             return Vec::new();
         };
+
         self.busy.remove(&leader);
         match answer {
             Ok((connection, response)) => {
@@ -243,6 +246,7 @@ impl Fetcher {
             }
             Err(error) => self.unreachable = Some(error),
         }
+
         for partition in partitions.keys() {
             self.leaders.remove(partition);
         }
@@ -267,6 +271,7 @@ impl Fetcher {
                 if asked.get(&partition) != Some(&position) || answered.contains(&partition) {
                     continue;
                 }
+
                 match data.error_code {
                     ErrorCode::NONE => {}
                     ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -289,6 +294,7 @@ impl Fetcher {
                         continue;
                     }
                 }
+
                 let aborted = data.aborted_transactions.unwrap_or_default();
                 if let Some(records) = data.records.bytes().filter(|b| !b.is_empty()) {
                     self.buffered.push_back(Fetched {
@@ -311,11 +317,13 @@ impl Fetcher {
             let Some(position) = self.positions.get_mut(&fetched.partition) else {
                 continue;
             };
+
             let before = *position;
             let flow = deliver_records(&fetched, position, self.options, each)?;
             if flow.is_break() {
                 return Ok(flow);
             }
+
             if *position == before {
                 return Err(decode_error(
                     &fetched.partition,
@@ -351,6 +359,7 @@ async fn fetch(
             ..FetchTopic::default()
         }
     });
+
     let request = FetchRequest {
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
@@ -378,6 +387,7 @@ fn deliver_records(
         if options.check_crcs {
             batch.check_crc().map_err(failed)?;
         }
+
         let producer = batch.header.producer_id;
         if options.read_committed {
             while let Some(first) =
@@ -387,6 +397,7 @@ fn deliver_records(
                 starting.pop_first();
             }
         }
+
         if batch.header.is_control() {
             if is_abort(&batch, &mut scratch).map_err(failed)? {
                 aborting.remove(&producer);
@@ -398,6 +409,7 @@ fn deliver_records(
                 if record.offset < *position {
                     continue;
                 }
+
                 *position = record.offset + 1;
                 let flow = each(Delivered {
                     topic: &fetched.partition.0,

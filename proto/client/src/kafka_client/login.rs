@@ -153,6 +153,7 @@ impl fmt::Display for Login {
             let principal = account.principal();
             return write!(f, "{} (GSSAPI)", principal.unwrap_or("the owner of the ticket cache"));
         }
+
         let issuer = match &self.0 {
             Credential::Bearer(tokens) => tokens.issuer(),
             _ => None,
@@ -226,6 +227,7 @@ impl Login {
     /// The class of a mechanism's login module, and the options that name a user.
     pub fn jaas_template(mechanism: Mechanism) -> (&'static str, &'static str) {
         const PASSWORD: &str = "username=\"NAME\" password=\"PASSWORD\"";
+
         match mechanism {
             Mechanism::Plain => {
                 ("org.apache.kafka.common.security.plain.PlainLoginModule", PASSWORD)
@@ -475,6 +477,7 @@ impl<'a> Exchange<'a> {
         if self.versions.handshake == 0 {
             return self.exchange(&with_length(&token)?).await;
         }
+
         let request = SaslAuthenticateRequest {
             auth_bytes: token.into(),
             ..SaslAuthenticateRequest::default()
@@ -485,6 +488,7 @@ impl<'a> Exchange<'a> {
             let message = answer.error_message;
             return Err(LoginFailure::Refused { message }.into());
         }
+
         let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|ms| *ms > 0);
         let usable = lifetime.map(|ms| Duration::from_millis(ms).mul_f64(RENEWAL_SHARE));
         self.renew_at = usable.and_then(|usable| sent.checked_add(usable));
@@ -513,6 +517,7 @@ impl<'a> Exchange<'a> {
                 return answer.await.map_err(|_| closed());
             }
         };
+
         stream.write_all(frame).await?;
         stream.flush().await?;
         match read_frame(stream, MAX_ANSWER_BYTES).await {

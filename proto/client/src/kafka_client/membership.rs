@@ -218,6 +218,7 @@ impl Membership {
             member.topics = topics.to_vec();
             return self.join_incrementally(topics).await;
         }
+
         let mut reported = Reported::default();
         loop {
             let coordinator = match self.find_coordinator().await {
@@ -229,6 +230,7 @@ impl Membership {
                 }
                 Err(error) => return Err(error),
             };
+
             let error = match self.try_join(&coordinator, topics).await {
                 Ok(Ok(assigned)) => return Ok(assigned),
                 Ok(Err(error)) => error,
@@ -238,6 +240,7 @@ impl Membership {
                 }
                 Err(error) => return Err(error),
             };
+
             if !self.recover(error) {
                 return Err(GroupError::Refused {
                     group: self.options.group.clone(),
@@ -245,6 +248,7 @@ impl Membership {
                     message: String::new(),
                 });
             }
+
             if error != ErrorCode::MEMBER_ID_REQUIRED {
                 sleep(self.options.retry_backoff).await;
             }
@@ -302,6 +306,7 @@ impl Membership {
         let Some(member) = &mut self.incremental else {
             return Ok(true);
         };
+
         let taken = answer.and_then(|answer| {
             let taken = member.on_answer(&answer);
             taken.map_err(|error| {
@@ -351,6 +356,7 @@ impl Membership {
             }],
             ..JoinGroupRequest::default()
         };
+
         // Both wait for the other members.
         let coordinator = coordinator.with_extra_timeout(self.options.max_poll_interval);
         let group = &self.options.group;
@@ -360,9 +366,11 @@ impl Membership {
         if joined.error_code == ErrorCode::MEMBER_ID_REQUIRED || joined.error_code.is_none() {
             self.member_id = joined.member_id.detach();
         }
+
         if joined.error_code.is_some() {
             return Ok(Err(joined.error_code));
         }
+
         self.generation = joined.generation_id;
         self.shared.clear();
         let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
@@ -370,6 +378,7 @@ impl Membership {
         } else {
             Vec::new()
         };
+
         let request = SyncGroupRequest {
             group_id: self.options.group.clone(),
             generation_id: self.generation,
@@ -380,6 +389,7 @@ impl Membership {
             assignments,
             ..SyncGroupRequest::default()
         };
+
         let leader = &joined.leader;
         let waiting = || format!("member {leader} has not shared the partitions out yet");
         let synced = reporter.wait(waiting, coordinator.call(&request)).await?;
@@ -406,10 +416,12 @@ impl Membership {
                 }
             })
             .collect();
+
         let mut topics: Vec<&str> =
             members.iter().flat_map(|m| m.topics.iter().map(Str::as_str)).collect();
         topics.sort_unstable();
         topics.dedup();
+
         let metadata = self.cluster.fetch_metadata(Some(&topics)).await?;
         let counts = partition_counts(&metadata);
         let mut assignments = Vec::with_capacity(members.len());
@@ -428,6 +440,7 @@ impl Membership {
                 ..SyncGroupRequestAssignment::default()
             });
         }
+
         self.shared = counts;
         Ok(assignments)
     }
@@ -441,6 +454,7 @@ impl Membership {
             group_instance_id: self.options.instance_id.clone(),
             ..HeartbeatRequest::default()
         };
+
         let incremental = self.incremental_heartbeat();
         let mut cluster = self.cluster.clone();
         async move {
@@ -509,9 +523,11 @@ impl Membership {
             request.member_epoch = if request.instance_id.is_some() { LEAVE_STATIC } else { LEAVE };
             let _ = call_coordinator(&mut self.cluster, &request.group_id, &request).await;
         }
+
         if self.member_id.is_empty() || self.options.instance_id.is_some() {
             return;
         }
+
         let found = find(&mut self.cluster, &self.options.group, Duration::ZERO);
         let Ok(coordinator) = found.await else {
             return;
@@ -519,6 +535,7 @@ impl Membership {
         let Ok(version) = coordinator.version_of::<LeaveGroupRequest>() else {
             return;
         };
+
         let mut request = LeaveGroupRequest {
             group_id: self.options.group.clone(),
             ..LeaveGroupRequest::default()
@@ -532,6 +549,7 @@ impl Membership {
         } else {
             request.member_id = self.member_id.clone();
         }
+
         // When it does not arrive, the session ends by itself.
         let _ = coordinator.call_with_version(version, &request).await;
         self.member_id = Str::EMPTY;

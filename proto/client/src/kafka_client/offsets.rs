@@ -133,6 +133,7 @@ pub async fn delete_records(
                 ..DeleteRecordsTopic::default()
             }
         });
+
         let request = DeleteRecordsRequest {
             topics: topics.collect(),
             timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
@@ -172,6 +173,7 @@ async fn ask_leader(
             .collect(),
         ..ListOffsetsTopic::default()
     });
+
     let request = ListOffsetsRequest {
         replica_id: -1,
         isolation_level: if version >= 2 { isolation_level } else { 0 },
@@ -179,6 +181,7 @@ async fn ask_leader(
         ..ListOffsetsRequest::default()
     };
     let response = connection.call_with_version(version, &request).await?;
+
     let offset = |p: &ListOffsetsPartitionResponse| match p.error_code {
         ErrorCode::NONE if version == 0 => Ok(p.old_style_offsets.first().copied().unwrap_or(-1)),
         ErrorCode::NONE => Ok(p.offset),
@@ -211,6 +214,7 @@ pub async fn fetch_committed(
         require_stable: require_stable && version >= 7,
         ..OffsetFetchRequest::default()
     };
+
     if version >= 8 {
         let topic = |(name, p): (&Str, &Vec<(i32, ())>)| OffsetFetchRequestTopics {
             name: name.clone(),
@@ -231,6 +235,7 @@ pub async fn fetch_committed(
         request.group_id = group.into();
         request.topics = topics.as_ref().map(|t| t.iter().map(topic).collect());
     }
+
     let response = coordinator.call_with_version(version, &request).await?;
     let mut error = response.error_code;
     let mut rows = Vec::new();
@@ -240,6 +245,7 @@ pub async fn fetch_committed(
             (name, p.committed_offset, p.error_code)
         }));
     }
+
     for group in &response.groups {
         error = group.error_code;
         for topic in &group.topics {
@@ -249,9 +255,11 @@ pub async fn fetch_committed(
             }));
         }
     }
+
     if error.is_some() {
         return Ok(Err(error));
     }
+
     let mut offsets = BTreeMap::new();
     for (partition, offset, error) in rows {
         match error {
@@ -310,6 +318,7 @@ pub async fn commit(
             .collect(),
         ..OffsetCommitRequest::default()
     };
+
     let version = coordinator.version_of::<OffsetCommitRequest>()?.min(LAST_VERSION_WITH_NAMES);
     let response = coordinator.call_with_version(version, &request).await?;
     let refused = response.topics.into_iter().flat_map(|topic| {

@@ -16,6 +16,7 @@ pub enum Partitioner {
 pub fn murmur2(data: &[u8]) -> i32 {
     const M: u32 = 0x5bd1_e995;
     const SEED: u32 = 0x9747_b28c;
+
     let mut h = SEED ^ data.len() as u32;
     let mut words = data.chunks_exact(4);
     for word in &mut words {
@@ -23,6 +24,7 @@ pub fn murmur2(data: &[u8]) -> i32 {
         let k = (k ^ (k >> 24)).wrapping_mul(M);
         h = h.wrapping_mul(M) ^ k;
     }
+
     let rest = words.remainder();
     if !rest.is_empty() {
         for (i, byte) in rest.iter().enumerate() {
@@ -30,6 +32,7 @@ pub fn murmur2(data: &[u8]) -> i32 {
         }
         h = h.wrapping_mul(M);
     }
+
     h = (h ^ (h >> 13)).wrapping_mul(M);
     (h ^ (h >> 15)) as i32
 }

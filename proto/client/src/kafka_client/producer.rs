@@ -210,6 +210,7 @@ impl Producer {
         let Some(reason) = self.spoilt.take() else {
             return transactions.end(&mut self.cluster, true).await;
         };
+
         transactions.end(&mut self.cluster, false).await?;
         // Which sequence numbers the brokers have seen is not known.
         self.identity = Some(transactions.init(&mut self.cluster).await?);
@@ -244,6 +245,7 @@ impl Producer {
                 return Err(Undelivered { records, reason });
             }
         }
+
         let size = record.size();
         let (at, is_sticky) = match (self.options.partitioner, &record.key) {
             (Partitioner::RoundRobin, _) => (self.take_turn(), false),
@@ -252,6 +254,7 @@ impl Producer {
             }
             _ => (self.sticky, true),
         };
+
         let limit = self.options.batch_size;
         let queue = &mut self.partitions[at].queue;
         let open = queue.back_mut().filter(|b| b.encoded.is_none() && b.bytes + size <= limit);
@@ -268,6 +271,7 @@ impl Producer {
                 }
             }
         }
+
         self.buffered += size;
         Ok(self.buffered >= self.options.buffer_memory.min(1 << 20))
     }
@@ -317,6 +321,7 @@ impl Producer {
             }
             sleep(self.options.retry_backoff).await;
         }
+
         Err(DeliveryError::Explained(format!(
             "Topic {} not present in metadata after {} ms.",
             self.topic,
@@ -359,6 +364,7 @@ impl Producer {
                 self.fail_queued(&error.to_string());
             }
         }
+
         let mut reported = Reported::default();
         while self.partitions.iter().any(|p| !p.queue.is_empty()) {
             if !self.send_round(&mut reported).await {
@@ -369,6 +375,7 @@ impl Producer {
                 warn_once!(&mut reported, error.to_string());
             }
         }
+
         self.buffered = 0;
         if !self.partitions.is_empty() {
             self.next_sticky();
@@ -394,6 +401,7 @@ impl Producer {
         if self.running.is_empty() {
             again = self.begin_round(reported).await;
         }
+
         while let Some(done) = self.running.join_next().await {
             let Ok((partitions, answer)) = done else {
                 continue; // a task that panicked: its batches are sent again
@@ -412,6 +420,7 @@ impl Producer {
                 partition.next_sequence = 0;
             }
         }
+
         // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let leaders = self.partitions.iter().map(|partition| partition.leader);
         let mut hung_up = leaders.filter(|leader| self.cluster.has_lost(*leader));
@@ -420,12 +429,14 @@ impl Producer {
                 warn_once!(reported, error.to_string());
             }
         }
+
         let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
         for (at, partition) in self.partitions.iter().enumerate() {
             if !partition.queue.is_empty() {
                 by_leader.entry(partition.leader).or_default().push(at);
             }
         }
+
         let mut again = false;
         for (leader, partitions) in by_leader {
             match self.request_for(leader, &partitions).await {
@@ -456,6 +467,7 @@ impl Producer {
         let Some(batch) = partition.queue.front() else {
             return false;
         };
+
         let reason = match outcome {
             Outcome::Done(base_offset) => {
                 partition.next_sequence = sequence_after(partition.next_sequence, batch);
@@ -493,12 +505,14 @@ impl Producer {
             Outcome::Again(reason) => DeliveryError::Explained(reason),
             Outcome::Failed(reason) | Outcome::TooLarge(reason) => reason,
         };
+
         let dropped = partition.queue.pop_front();
         if self.transactions.is_some() {
             self.fail_transaction(&reason.to_string());
         } else if self.identity.is_some_and(|(id, _)| id >= 0) {
             self.is_identity_over = true;
         }
+
         if let Some(batch) = dropped {
             let records = batch.records;
             self.lost.push(Undelivered { records, reason });
@@ -514,6 +528,7 @@ impl Producer {
         if leader < 0 {
             return Err(ErrorCode::LEADER_NOT_AVAILABLE.to_string());
         }
+
         let connection = self.cluster.connect_broker(leader).await;
         let connection = connection.map_err(|e| e.to_string())?;
         let version = connection.version_of::<ProduceRequest>();
@@ -521,9 +536,11 @@ impl Producer {
         if self.identity.is_none() {
             self.init_producer_id().await;
         }
+
         if self.identity.is_none() {
             return Err("no broker has given a producer id yet".to_owned());
         }
+
         let mut data = Vec::with_capacity(partitions.len());
         for at in partitions {
             let records = self.encode(*at, version)?;
@@ -533,6 +550,7 @@ impl Producer {
                 ..PartitionProduceData::default()
             });
         }
+
         let timeout = self.options.request_timeout.as_millis();
         let request = ProduceRequest {
             transactional_id: self.transactions.as_ref().map(|t| t.id().clone()),
@@ -558,10 +576,12 @@ impl Producer {
         let Some(batch) = partition.queue.front_mut() else {
             return Ok(Bytes::new());
         };
+
         let format = version.min(3);
         if let Some((_, bytes)) = batch.encoded.as_ref().filter(|(f, _)| *f == format) {
             return Ok(bytes.clone());
         }
+
         let built = if format < 3 {
             build_message_set(&batch.records, u8::from(format == 2), compression)
         } else {
@@ -590,6 +610,7 @@ impl Producer {
             self.identity = Some((-1, -1));
             return;
         }
+
         let request = InitProducerIdRequest {
             transaction_timeout_ms: i32::MAX,
             ..InitProducerIdRequest::default()
@@ -645,6 +666,7 @@ fn partition_outcomes(
             return partitions.iter().map(again).collect();
         }
     };
+
     let mut results: BTreeMap<usize, Outcome> = BTreeMap::new();
     for p in response.responses.iter().flat_map(|t| &t.partition_responses) {
         let why = match &p.error_message {
@@ -660,6 +682,7 @@ fn partition_outcomes(
         };
         results.insert(usize::try_from(p.index).unwrap_or(usize::MAX), outcome);
     }
+
     let why = "the broker's answer leaves the partition out";
     let missing = || Outcome::Failed(DeliveryError::Explained(why.to_owned()));
     partitions.iter().map(|p| (*p, results.remove(p).unwrap_or_else(missing))).collect()

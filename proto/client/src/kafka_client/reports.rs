@@ -94,10 +94,12 @@ impl WaitReporter {
         let Some(user) = &self.0 else {
             return work.await;
         };
+
         let mut work = pin!(work);
         if let Ok(done) = timeout(user.moment, &mut work).await {
             return done;
         }
+
         let line = what();
         if user.is_due(&line) {
             tracing::warn!("{line}");

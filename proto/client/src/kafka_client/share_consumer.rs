@@ -124,6 +124,7 @@ impl ShareConsumer {
             if Instant::now() >= self.next_heartbeat {
                 self.heartbeat().await?;
             }
+
             self.send_fetches(limit);
             let until =
                 self.next_lookup.map_or(self.next_heartbeat, |due| due.min(self.next_heartbeat));
@@ -178,10 +179,12 @@ impl ShareConsumer {
         let (busy, idle): (BTreeMap<_, _>, BTreeMap<_, _>) =
             all.partition(|(_, session)| session.is_busy);
         self.sessions = busy;
+
         for session in idle.into_values() {
             let Some(connection) = session.connection else {
                 continue;
             };
+
             let has_acknowledgements = !session.acknowledgements.is_empty();
             let error = match connection.call(&self.closing_request(session.acknowledgements)).await
             {
@@ -206,6 +209,7 @@ impl ShareConsumer {
             acknowledge_types: run.acknowledge_types,
             ..Default::default()
         };
+
         let acknowledgements = acknowledgements.into_iter().filter(|(_, runs)| !runs.is_empty());
         let partitions = acknowledgements.map(|(partition_index, runs)| AcknowledgePartition {
             partition_index,
@@ -258,6 +262,7 @@ impl ShareConsumer {
             }
             Err(error) => return Err(error.into()),
         };
+
         match answer.error_code {
             ErrorCode::NONE => {
                 self.epoch = answer.member_epoch;
@@ -268,6 +273,7 @@ impl ShareConsumer {
                     });
                     self.assigned = all.collect();
                 }
+
                 // Apache's coordinator assigns a topic's partitions a moment after the first heartbeat.
                 if self.assigned.is_empty() {
                     interval = interval.min(Duration::from_secs(1));
@@ -296,6 +302,7 @@ impl ShareConsumer {
                 return Ok(());
             }
         };
+
         match topic.error_code {
             ErrorCode::NONE => {}
             error if may_come(error) => {
@@ -304,11 +311,13 @@ impl ShareConsumer {
             }
             error => return Err(ConsumerError::Topic { topic: name, error }),
         }
+
         if topic.topic_id != self.topic_id {
             // The sessions are about a topic that was deleted.
             (self.sessions, self.running) = Default::default();
             self.topic_id = topic.topic_id;
         }
+
         let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
         self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
         self.next_lookup = None;
@@ -329,12 +338,15 @@ impl ShareConsumer {
                 None => has_leaderless = true,
             }
         }
+
         if has_leaderless {
             self.schedule_lookup();
         }
+
         for leader in wanted.keys() {
             self.sessions.entry(*leader).or_default();
         }
+
         let options = &self.options;
         for (&leader, session) in self.sessions.iter_mut().filter(|(_, session)| !session.is_busy) {
             let wanted = wanted.remove(&leader).unwrap_or_default();
@@ -344,6 +356,7 @@ impl ShareConsumer {
             {
                 continue;
             }
+
             let mut request = ShareFetchRequest {
                 group_id: Some(options.group.clone()),
                 member_id: Some(self.member_id.clone()),
@@ -354,6 +367,7 @@ impl ShareConsumer {
                 batch_size: options.max_records,
                 ..session.next_request(self.topic_id, wanted)
             };
+
             let open = session.connection.clone();
             let reached = self.cluster.start_connect(leader);
             self.running.spawn(async move {
@@ -398,14 +412,17 @@ impl ShareConsumer {
             }
             Ok(answer) => answer,
         };
+
         let session = self.sessions.entry(leader).or_default();
         session.connection = Some(connection);
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         session.is_busy = false;
+
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             if data.acknowledge_error_code.is_some() {
                 self.report_lost_acknowledgements(&data.acknowledge_error_code.to_string());
             }
+
             match data.error_code {
                 ErrorCode::NONE if data.acquired_records.is_empty() => {}
                 ErrorCode::NONE => self.buffered.push_back((leader, data)),
@@ -445,9 +462,11 @@ impl Session {
             partitions: self.partitions.difference(&wanted).copied().collect(),
             ..Default::default()
         };
+
         for index in wanted.difference(&self.partitions) {
             named.entry(*index).or_default();
         }
+
         let partitions = named.into_iter().map(|(partition_index, acknowledgement_batches)| {
             FetchPartition { partition_index, acknowledgement_batches, ..Default::default() }
         });
@@ -498,10 +517,12 @@ fn deliver(
         if options.fetch.check_crcs {
             batch.check_crc()?;
         }
+
         end = batch.header.last_offset();
         if batch.header.is_control() {
             continue;
         }
+
         for record in batch.records(&mut scratch, MAX_BATCH)? {
             let record = record?;
             let offset = record.offset;
@@ -509,10 +530,12 @@ fn deliver(
                 push_run(runs, (passed.first_offset, passed.last_offset), GAP);
                 ranges.pop_front();
             }
+
             let Some(range) = ranges.front_mut().filter(|range| range.first_offset <= offset)
             else {
                 continue;
             };
+
             push_run(runs, (range.first_offset, offset - 1), GAP);
             range.first_offset = offset + 1;
             let (outcome, flow) = each(Delivered {
@@ -523,14 +546,17 @@ fn deliver(
                 delivery_count: Some(range.delivery_count),
                 record,
             });
+
             if let Some(outcome) = outcome {
                 push_run(runs, (offset, offset), outcome as i8);
             }
+
             if flow.is_break() {
                 return Ok(flow);
             }
         }
     }
+
     // An offset behind the last batch may have a record that the answer does not have.
     for range in ranges {
         push_run(runs, (range.first_offset, range.last_offset.min(end)), GAP);

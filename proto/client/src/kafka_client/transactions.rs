@@ -87,10 +87,12 @@ impl Transactions {
         if new.is_empty() {
             return Ok(());
         }
+
         let mut topics: BTreeMap<Str, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in new.iter().cloned() {
             topics.entry(topic).or_default().push(partition);
         }
+
         let topic = |(name, partitions)| AddPartitionsToTxnTopic {
             name,
             partitions,
@@ -117,6 +119,7 @@ impl Transactions {
         if self.entered.is_empty() {
             return Ok(());
         }
+
         let request = EndTxnRequest {
             transactional_id: self.id().clone(),
             producer_id: self.identity.0,
@@ -168,6 +171,7 @@ impl Transactions {
                     error.to_string()
                 }
             };
+
             if begun.elapsed() >= after {
                 let api = R::KEY;
                 return Err(TransactionError::TimedOut { after, api, last });
@@ -190,6 +194,7 @@ impl Transactions {
                 Err(refused) => return Ok(Err(refused)),
             },
         };
+
         self.coordinator = Some(coordinator.clone());
         let version = coordinator.version_of::<R>()?;
         // later versions are for brokers

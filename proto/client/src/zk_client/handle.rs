@@ -109,6 +109,7 @@ impl ZkClient {
             login: config.login,
             max_outstanding: MAX_OUTSTANDING,
         };
+
         let session = Session::new(machine, 0);
         let (commands, receiver) = mpsc::channel(MAX_OUTSTANDING);
         let (event_sender, events) = mpsc::channel(MAX_UNREAD_EVENTS);
@@ -123,6 +124,7 @@ impl ZkClient {
             status_sender,
             reach.clone(),
         );
+
         let task = task.with_silence(config.silence);
         tokio::spawn(task.with_kerberos(config.kerberos).run());
         let client = Self {

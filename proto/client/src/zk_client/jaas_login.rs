@@ -83,6 +83,7 @@ impl LoginProperties {
         let Some(location) = self.file.as_ref().filter(|_| !self.is_off) else {
             return Ok(());
         };
+
         let path = jaas::path_of(location);
         let bytes = std::fs::read(Path::new(path))
             .map_err(|error| JaasLoginError::Unreadable { path: path.to_owned(), error })?;
@@ -94,6 +95,7 @@ impl LoginProperties {
         let Some([module, ..]) = file.section(section) else {
             return Ok(());
         };
+
         let invalid = |error| JaasLoginError::Incomplete {
             path: path.to_owned(),
             section: section.to_owned(),
@@ -106,10 +108,12 @@ impl LoginProperties {
             client.kerberos = Some(KerberosLogin { account, server });
             return Ok(());
         }
+
         let login = Login::from_module(module).map_err(invalid)?;
         if self.is_fips {
             return Err(JaasLoginError::ForbiddenByFips { path: path.to_owned() });
         }
+
         client.login = Some(login);
         Ok(())
     }

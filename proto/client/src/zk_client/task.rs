@@ -185,6 +185,7 @@ impl Connection {
                         let error = io::Error::new(io::ErrorKind::TimedOut, why);
                         return Poll::Ready(Step::Read(Err(error)));
                     }
+
                     if output.has_remaining() {
                         if let Poll::Ready(n) = pin!(stream.write_buf(output)).poll(context) {
                             return Poll::Ready(Step::Written(n));
@@ -194,6 +195,7 @@ impl Connection {
                     {
                         return Poll::Ready(Step::Written(Err(error)));
                     }
+
                     if read {
                         pin!(stream.read_buf(input)).poll(context).map(Step::Read)
                     } else {
@@ -290,6 +292,7 @@ impl Task {
             let woken = self.wait().await;
             self.handle_wakeup(woken);
         }
+
         // Commands that came too late are refused by the machine like any others.
         self.commands.close();
         while let Ok(command) = self.commands.try_recv() {
@@ -338,6 +341,7 @@ impl Task {
             }
             Wakeup::EventRoom | Wakeup::Timeout => {}
         }
+
         if self.session.poll_timeout().is_some_and(|due| now >= due) {
             self.session.handle_timeout(now);
         }
@@ -446,15 +450,18 @@ impl Task {
         if let Some(why) = self.session.take_login_failure() {
             self.reach.record_failure(why);
         }
+
         // Handles see the state before they see an event or a reply that follows from it.
         self.callers.publish_status(&self.session);
         if let Some(event) = self.blocked.take() {
             self.notify(event);
         }
+
         while self.blocked.is_none() {
             let Some(event) = self.session.poll_event() else {
                 break;
             };
+
             match event {
                 Event::Dial(server) => {
                     tracing::debug!(%server, "connecting to ZooKeeper");
@@ -487,6 +494,7 @@ impl Task {
                 Event::Reply { id, result, .. } => self.callers.answer(id, result),
             }
         }
+
         if let Some(bytes) = self.session.poll_transmit() {
             if let Connection::Open(open) = &mut self.connection {
                 if open.output.is_empty() {

@@ -61,10 +61,12 @@ pub(super) fn write(
         let reason = "the file exists and is not a bundle. Name a new file".to_owned();
         return Err(Error::Archive { archive: archive.to_owned(), reason });
     }
+
     let name = format!("{FOLDER_PREFIX}{}", std::process::id());
     let folder = std::env::temp_dir().join(&name);
     // fails if an entry of that name already exists
     DirBuilder::new().mode(0o700).create(&folder)?;
+
     let written = write_files(&folder, facts, kafka).and_then(|()| {
         let mut tar = Command::new("tar");
         tar.arg("-czf").arg(archive).arg("-C").arg(std::env::temp_dir());
@@ -89,10 +91,12 @@ fn write_files(
     let facts = &harmless.facts;
     let machines = serde_json::to_string_pretty(&facts.machines)?;
     fs::write(folder.join("machines.json"), machines)?;
+
     // The findings on the terminal quote values that the bundle leaves out.
     let findings = serde_json::to_string_pretty(&report::to_json(&checks::run(facts, kafka)))?;
     fs::write(folder.join("findings.json"), &*escape::json(&findings))?;
     fs::write(folder.join("cluster.txt"), format!("{:#?}\n{:#?}\n", facts.members(), facts.kafka))?;
+
     for (service, logs) in log_folders() {
         let files = fs::read_dir(logs).into_iter().flatten().flatten();
         for log in files.filter(|file| file.path().is_file()) {

@@ -26,6 +26,7 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
         let location = value("location")?;
         Some(StoreSettings::file(location, password.unwrap_or_default()))
     };
+
     let is_set_to =
         |key: &str, word| file.trimmed_value(key).is_some_and(|text| is_word(text, word));
     let weak_key = WeakAlgorithms::ZOOKEEPER_KEY;
@@ -81,6 +82,7 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
             Some((store, settings.own_faults(usages)))
         })
         .collect();
+
     let lists = all.iter().flat_map(|(settings, _)| settings.list_warnings());
     let lists: Vec<CertificateFault> =
         lists.map(|sentence| CertificateFault { sentence, is_early: false }).collect();
@@ -95,11 +97,13 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
             .chain(lists.iter().cloned())
             .collect(),
     };
+
     let mut found = BTreeSet::new();
     for (settings, _) in all {
         let Some(keys) = &settings.key_store else {
             continue;
         };
+
         let entries = keys.read().unwrap_or_default().keys;
         let chains = entries.iter().flat_map(|entry| &entry.chain);
         let own: Vec<Summary> = chains.filter_map(Summary::parse).collect();
@@ -107,6 +111,7 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
         let Some(trust) = &settings.trust_store else {
             continue;
         };
+
         let store = trust.read().unwrap_or_default();
         let trusted = store.trusted.iter().chain(&store.unmarked);
         let trusted: Vec<Summary> = trusted.filter_map(Summary::parse).collect();

@@ -102,24 +102,29 @@ impl Harmless {
         let mut machines = facts.machines.clone();
         let files = machines.iter_mut().flat_map(|machine| &mut machine.files);
         files.for_each(|file| keep_known_entries(file, kafka));
+
         // as JSON, so that the rule also holds for a field that is added later
         let mut machines = serde_json::to_value(machines)?;
         let mut names = BTreeSet::new();
         keep_plain(&mut machines, &mut names);
+
         let mut machines: Vec<Machine> = serde_json::from_value(machines)?;
         for (shown, machine) in machines.iter_mut().zip(&facts.machines) {
             if is_plain(&machine.version.replace([' ', '(', ')', '+'], "")) {
                 shown.version.clone_from(&machine.version);
             }
         }
+
         let keys = kafka.into_iter().flat_map(|kafka| kafka.keys());
         names.extend(keys.filter(|key| !is_secret(key)).map(str::to_owned));
         let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
         names.extend(topics.map(|topic| topic.name.clone()));
         names.extend(LOG_NAMES.map(str::to_owned));
         names.extend(ApiKey::ALL.iter().map(|key| key.name().to_owned()));
+
         let codes = ErrorCode::ALL.iter().filter_map(|code| code.name());
         names.extend(codes.map(str::to_owned));
+
         // The reason may quote the file of --command-config.
         let kafka = facts.kafka.clone().map(|answer| {
             // Subjects may be the names of people.
@@ -151,6 +156,7 @@ impl Harmless {
             };
             shown.push_str(if is_harmless { word } else { "*" });
             shown.push(' ');
+
             // A value may have blanks. The text behind the number of a line quotes a file.
             is_whole = previous != "line" && (value.is_none() || is_harmless) && word != "=";
             if !is_whole {
@@ -158,6 +164,7 @@ impl Harmless {
             }
             previous = word;
         }
+
         if !is_whole {
             shown.push_str(LEFT_OUT);
         }
@@ -172,6 +179,7 @@ impl Harmless {
             && is_lower(word.strip_prefix(|c: char| c.is_ascii_uppercase()).unwrap_or(word));
         let is_abbreviation =
             word.len() <= MAX_CAPITALS && word.bytes().all(|b| b.is_ascii_uppercase());
+
         // a partition, or a host with its port
         let name = word.rsplit_once(['-', ':']).filter(|(_, end)| is_number(end));
         is_ordinary
@@ -198,6 +206,7 @@ fn is_number(word: &str) -> bool {
 fn split_log_line(line: &str) -> Option<(&str, &str, &str)> {
     const TIME: &str = "0000-00-00 00:00:00,000";
     const LEVELS: [&str; 5] = ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
+
     let timed = line.strip_prefix('[').unwrap_or(line);
     let time = timed.get(..TIME.len())?.replace(|c: char| c.is_ascii_digit(), "0");
     let rest = timed.get(TIME.len()..).filter(|_| time == TIME)?;

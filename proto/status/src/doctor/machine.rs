@@ -66,6 +66,7 @@ pub(super) async fn inspect(
         units: installed_units(root),
         ..Machine::default()
     };
+
     for path in paths {
         let server = ServerProcess::with_file(path);
         let mut file = keep_known_keys(ConfigFile::read_for(path, server.as_ref())?, kafka)?;
@@ -78,6 +79,7 @@ pub(super) async fn inspect(
             is_unprivileged,
         ));
         add_broker_data(&mut file, server.as_ref().map(|server| server.pid));
+
         match &server {
             Some(server) => {
                 add_options(&mut file, server);
@@ -85,6 +87,7 @@ pub(super) async fn inspect(
             }
             None => machine.taken_ports.extend(taken_ports(&file)),
         }
+
         add_folders(&mut machine, &file);
         add_hosts(&mut machine, &file);
         let with_secrets = read_with_overrides(path, server.as_ref())?;
@@ -107,12 +110,14 @@ pub(super) async fn inspect(
             }
             _ => {}
         }
+
         machine.certificates.extend(certificates::read(&stores));
         machine
             .unreadable
             .extend(user.iter().flat_map(|user| user.find_unreadable(&file, &stores)));
         machine.files.push(file);
     }
+
     machine.unknown_hosts.sort();
     machine.unknown_hosts.dedup();
     Ok(machine)
@@ -139,6 +144,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             machine.is_myid_private |=
                 opened.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied);
         }
+
         if let Some(folder) = &mut folder {
             // A container that runs as root can write all files, whichever user the image gives the folder.
             let is_root = |one: &ServerProcess| {
@@ -147,8 +153,10 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             if ServerProcess::with_file(&file.path).as_ref().is_some_and(is_root) {
                 folder.foreign = None;
             }
+
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.dropped_znodes = storage::dropped_znodes(path);
+
             // A broker answers for its own folders, because its file does not list the damage.
             if key == "dataDir" {
                 folder.scrub = crate::scrub::Report::read(path);
@@ -164,6 +172,7 @@ fn add_options(file: &mut ConfigFile, server: &ServerProcess) {
     if file.kind != Kind::ZooKeeper {
         return;
     }
+
     let variables = server.environment();
     let values = server_check::option_variables().into_iter().filter_map(|name| {
         let (_, value) = variables.iter().find(|(known, _)| known == name)?;
@@ -188,10 +197,12 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
     if file.kind != Kind::Broker {
         return;
     }
+
     let folders = file.data_folders();
     if folders.iter().any(|(_, path)| path.contains("${")) {
         return;
     }
+
     let mut named = Vec::new();
     for (_, path) in &folders {
         let folder = Path::new(path);
@@ -200,9 +211,11 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
         file.stored_ids.extend(id.map(|id| (path.clone(), id)));
         named.extend(folder.canonicalize().ok());
     }
+
     if folders.is_empty() {
         named.extend(Path::new(DEFAULT_LOG_DIR).canonicalize().ok());
     }
+
     let locked = pid.map(locked_folders).unwrap_or_default();
     let omitted = locked.iter().filter(|folder| !named.contains(folder));
     // A path that has a secret in it is known only as it is shown.
@@ -279,6 +292,7 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
         }
         Kind::MyId => {}
     }
+
     let taken = ports.into_iter().filter_map(|(key, port)| {
         let port = port.filter(|port| *port > 0 && port_holder::is_listened(*port))?;
         let holder = port_holder::find_holder(port)
@@ -338,11 +352,13 @@ fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     let addresses = connect.split(',').map(str::trim).filter(|one| !one.is_empty());
     hosts
         .extend(addresses.map(|one| one.rsplit_once(':').map_or(one, |(host, _)| host).to_owned()));
+
     for host in hosts {
         let name = host.trim_start_matches('[').trim_end_matches(']');
         if name.is_empty() || is_every_interface(name) || is_local(&host) {
             continue;
         }
+
         match (name, 0).to_socket_addrs() {
             Ok(found) => {
                 let mut addresses: Vec<IpAddr> = found.map(|address| address.ip()).collect();

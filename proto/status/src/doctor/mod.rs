@@ -75,6 +75,7 @@ pub fn command(name: &'static str) -> Command {
         option("bundle", "file", "Also writes a .tar.gz with findings, configuration and the ends of this machine's logs, without passwords").value_hint(ValueHint::FilePath),
         flag("facts", "Prints what this machine has, as --ssh asks for it, and judges nothing"),
     ];
+
     arguments::command(
         name,
         "Looks at the configuration, this machine and the running servers, and names what will cause trouble: a sentence and a command each",
@@ -133,6 +134,7 @@ pub async fn run(program: Program, kafka: Option<&dyn KafkaSupport>, args: &[Str
         eprintln!("--wait needs --restart with the id of a broker, and no --files");
         return NO_RESULT;
     }
+
     examine(&options, kafka).await.unwrap_or_else(|error| {
         error.print();
         NO_RESULT
@@ -143,11 +145,13 @@ async fn examine(options: &Options, kafka: Option<&dyn KafkaSupport>) -> Result<
     if let (Some(option), None) = (options.kafka_option(), kafka) {
         return Err(Error::NeedsKafka(option.to_owned()));
     }
+
     if options.facts {
         let machine = inspect_local_machine(options, kafka).await?;
         println!("{}", escape::json(&serde_json::to_string(&machine)?));
         return Ok(0);
     }
+
     let facts = collect_facts(options, kafka).await?;
     let findings = checks::run(&facts, kafka);
     report::print(&findings, options.json);
@@ -157,6 +161,7 @@ async fn examine(options: &Options, kafka: Option<&dyn KafkaSupport>) -> Result<
     if let Some(archive) = &options.bundle {
         bundle::write(archive, &facts, kafka)?;
     }
+
     Ok(match findings.first().map(|worst| worst.level) {
         None | Some(Level::Note) => 0,
         Some(Level::Error) => 2,
@@ -207,6 +212,7 @@ async fn collect_facts(
         facts.machines.push(Machine { files, ..Machine::default() });
         return Ok(facts);
     }
+
     facts.machines = match &options.ssh {
         Some(hosts) => remote::hosts(hosts).map(inspect_host).collect::<Result<_, _>>()?,
         None => vec![inspect_local_machine(options, kafka).await?],

@@ -28,6 +28,7 @@ impl Finding {
         if !self.about.is_empty() {
             let _ = write!(text, "{}: ", self.about);
         }
+
         if let Some(file) = &self.file {
             text.push_str(file);
             if let Some(line) = self.line {
@@ -35,6 +36,7 @@ impl Finding {
             }
             text.push_str(": ");
         }
+
         let id = self.rule.doctor_id().unwrap_or_default();
         let _ = write!(text, "{} [{id}]", self.sentence);
         let text = escape::line(&text);
@@ -53,6 +55,7 @@ pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
         groups.resize_with(groups.len().max(index + 1), Vec::new);
         groups[index].push(finding);
     }
+
     let merge = |group: &Vec<&Finding>| {
         let files = join_distinct(group.iter().filter_map(|one| one.file.as_deref()));
         let in_files = group.iter().filter(|one| one.file.is_some());
@@ -99,10 +102,12 @@ pub(super) fn print(findings: &[Finding], as_json: bool) {
         println!("{}", escape::json(&report.to_string()));
         return;
     }
+
     let findings = merge_equal(findings);
     for finding in &findings {
         println!("{}", finding.text());
     }
+
     let count = |level| findings.iter().filter(|one| one.level == level).count();
     match findings.len() - count(Level::Note) {
         0 => println!("Nothing found."),

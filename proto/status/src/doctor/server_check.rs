@@ -43,9 +43,11 @@ pub(super) fn check_local(
     /// Reads two files as zkServer.sh does, and runs the rest of its arguments.
     const WITH_ENV_FILES: &str = r#"for file in "$1" "$2"; do [ ! -r "$file" ] || . "$file" &> /dev/null; done
         export SERVER_JVMFLAGS JVMFLAGS; exec "${@:3}""#;
+
     let Some(program) = server_program(file.kind) else {
         return Vec::new();
     };
+
     let path = server.map_or_else(|| PathBuf::from(&file.path), |server| server.line.file.clone());
     let mut check = Command::new(&program);
     if file.kind == Kind::ZooKeeper {
@@ -61,21 +63,25 @@ pub(super) fn check_local(
         check.args(scripts.map(|script| Some(script).filter(is_read).unwrap_or_default()));
         check.arg(program);
     }
+
     if let Some(server) = server {
         imitate(&mut check, server);
     }
+
     let path = path.display().to_string();
     let mut report = run(check, &path);
     let is_doubtful = |problem: &Problem| {
         let needs_rights = problem.kind == ProblemKind::Security || report.errors.contains(problem);
         is_unprivileged && problem.scope == Scope::Machine && needs_rights
     };
+
     let all = report.errors.iter().chain(&report.warnings);
     let doubtful: Vec<String> =
         all.filter(|one| is_doubtful(one)).map(ToString::to_string).collect();
     for problems in [&mut report.errors, &mut report.warnings] {
         problems.retain(|problem| !doubtful.contains(&problem.message));
     }
+
     add_report(file, &path, &report);
     doubtful
 }
@@ -89,6 +95,7 @@ fn imitate(check: &mut Command, server: &ServerProcess) {
             check.env_remove(name);
         }
     }
+
     // Providers read any variable. One such as LD_PRELOAD would run another user's code.
     variables.retain(|(name, _)| {
         options.contains(&name.as_str()) || is_trusted(server.user) && name != "PATH"
@@ -108,11 +115,13 @@ pub(super) fn check_copy(file: &mut ConfigFile) {
     let Some(program) = server_program(file.kind) else {
         return;
     };
+
     let mut check = Command::new(program);
     let path = file.path.clone();
     for name in option_variables() {
         check.env_remove(name);
     }
+
     let mut report = run(check, &path);
     for problems in [&mut report.errors, &mut report.warnings] {
         problems.retain(|problem| problem.scope == Scope::File);
@@ -145,6 +154,7 @@ fn add_report(file: &mut ConfigFile, path: &str, report: &Report) {
             file.warning_kinds.push(problem.kind);
         }
     }
+
     for (key, value, _) in file.entries.iter_mut().filter(|(_, value, _)| value.contains("${")) {
         if let Some(effective) = report.value(key) {
             effective.clone_into(value);

@@ -52,6 +52,7 @@ impl ServiceUser {
             let folder = path.ancestors().skip(1).find(|folder| self.is_denied(folder, ENTER));
             folder.or(self.is_denied(&path, READ).then_some(&*path)).map(Path::to_owned)
         });
+
         let describe = |path: PathBuf| Unreadable {
             path: path.display().to_string(),
             is_folder: path.is_dir(),

@@ -46,6 +46,7 @@ pub(super) fn sd_card_daily_writes(root: &Path, device: u64) -> Option<(String, 
     if !name.starts_with("mmcblk") {
         return None;
     }
+
     let counters = fs::read_to_string(folder.join("stat")).ok()?;
     let sectors: u64 = counters.split_whitespace().nth(6)?.parse().ok()?;
     let uptime = fs::read_to_string(root.join("proc/uptime")).ok()?;

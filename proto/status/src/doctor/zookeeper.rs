@@ -68,6 +68,7 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
         let alone = port.map(|port| Target { host: host.to_owned(), port, server: None });
         return alone.into_iter().collect();
     }
+
     let each = servers.into_iter().filter_map(|server| {
         let (host, ..) = server.addresses.first()?.clone();
         let own = if has_tls { server.secure_client.clone() } else { server.client.clone() };
@@ -156,6 +157,7 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
         Answer::NoQuorum => member.is_waiting = true,
         Answer::Silent | Answer::Refused(_) => {}
     }
+
     // A single `server.N` line makes no ensemble.
     let is_member = member.mode.as_deref() != Some("standalone");
     let server = target.server.as_ref().filter(|_| is_member);
@@ -194,6 +196,7 @@ pub(super) async fn inspect_ensemble(
             };
         }
     };
+
     let tls = connector.as_deref();
     let targets = client_ports(file, tls.is_some());
     let answers = query_servers(&targets, tls).await;
@@ -206,6 +209,7 @@ pub(super) async fn inspect_ensemble(
             };
         }
     }
+
     let each = targets.iter().zip(&answers);
     let mut members = join_bounded(each.map(|(to, answer)| to_member(to, answer)).collect()).await;
     if let Some(leader) = members.iter().position(Member::is_leader) {
@@ -218,6 +222,7 @@ pub(super) async fn inspect_ensemble(
             }
         }
     }
+
     let serving = members.iter().find(|member| member.mode.is_some());
     let tree = match serving {
         Some(member) => inspect_tree(&member.address, connector, kafka).await,
@@ -256,9 +261,11 @@ async fn inspect_tree(
             login.apply(&mut config).map_err(|error| error.to_string())?;
         }
     }
+
     let Some(client) = open_session(config).await? else {
         return Ok(None);
     };
+
     let mut tree = Tree::default();
     // the sizes that were read in time are kept
     let read = timeout(READ_TIMEOUT, read_tree(&client, &mut tree)).await;
@@ -288,11 +295,13 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
             };
             let ahead_ms = stat.mtime.saturating_sub(now_ms());
             tree.changed_ahead_ms = tree.changed_ahead_ms.max(Some(ahead_ms));
+
             let parent = path.trim_end_matches('/');
             for name in names.iter().take(MAX_ZNODES - queued) {
                 waiting.push_back(format!("{parent}/{name}"));
                 queued += 1;
             }
+
             tree.largest.push(Znode {
                 data_bytes: u64::try_from(stat.data_length).unwrap_or(0),
                 // each name follows its length
@@ -300,6 +309,7 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
                 path,
             });
         }
+
         let largest = &mut tree.largest;
         largest.sort_by_key(|znode| std::cmp::Reverse(znode.data_bytes.max(znode.children_bytes)));
         largest.truncate(MAX_REPORTED_ZNODES);

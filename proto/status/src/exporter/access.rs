@@ -69,14 +69,17 @@ impl Login {
         let Some(credentials) = basic.and_then(|(_, text)| STANDARD.decode(text).ok()) else {
             return false;
         };
+
         let fingerprint = digest::digest(&digest::SHA256, &credentials);
         if self.accepted.get().is_some_and(|known| is_equal(known.as_ref(), fingerprint.as_ref())) {
             return true;
         }
+
         // Each waiting check has a reference, and holds one of the port's connections.
         if Arc::strong_count(&self.turn) > MAX_WAITING_CHECKS {
             return false;
         }
+
         let turn = self.turn.clone().lock_owned().await;
         let check = tokio::task::spawn_blocking(move || {
             let _turn = turn;
@@ -93,6 +96,7 @@ impl Login {
         let Some(colon) = credentials.iter().position(|byte| *byte == b':') else {
             return false;
         };
+
         let user = &credentials[..colon];
         let password = &credentials[colon + 1..];
         let has_password = match self.hashing {
@@ -123,12 +127,14 @@ fn read_hashing(algorithm: &str, basic: &Node) -> Result<Hashing, FileError> {
         "PBKDF2WithHmacSHA512" => (pbkdf2::PBKDF2_HMAC_SHA512, "210000"),
         _ => return Err(basic.error("has an unknown algorithm")),
     };
+
     // Agents take keyLength as bytes, and later ones also as bits.
     let bytes = basic.require("passwordHash")?.text()?.replace(':', "").len() / 2;
     let length = basic.text_of("keyLength")?.map_or(Ok(128), |length| length.parse());
     if length != Ok(bytes) && length != Ok(bytes * 8) {
         return Err(basic.error("has a passwordHash whose length is not keyLength"));
     }
+
     let rounds = basic.text_of("iterations")?.as_deref().unwrap_or(default_rounds).parse();
     Ok(Hashing::Pbkdf2(function, rounds.map_err(|_| basic.error("has invalid iterations"))?))
 }
@@ -169,11 +175,13 @@ pub(super) fn read_https(ssl: &Node, server: &dyn Server) -> Result<Https, FileE
         "protocols",
         "ciphers",
     ])?;
+
     let key_store = read_store(ssl, "keyStore", server)?;
     let content = key_store.read().map_err(|error| Box::new(TlsError::KeyStore(error)))?;
     if content.keys.len() + content.unreadable_keys.len() > 1 {
         return Err(ssl.error("names a key store with several keys: keep only that of the alias"));
     }
+
     let is_mutual = ssl.is_set("mutualTLS")?;
     let protocols = read_list(ssl, "protocols")?;
     let allows = |name| protocols.is_empty() || protocols.iter().any(|one| one == name);
@@ -198,6 +206,7 @@ fn apply_java_options(settings: &mut Settings, server: &dyn Server) -> Result<()
     if settings.trust_store.is_some() {
         settings.revocation = Revocation::default().with_java_options(property)?;
     }
+
     let protection = Protection {
         ports: vec![settings.clone()],
         connects_with_tls: false,

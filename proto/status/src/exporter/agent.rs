@@ -36,6 +36,7 @@ impl Agent {
         if !has_rules && !name.contains("prometheus") && !name.contains("exporter") {
             return None;
         }
+
         let on_host = |(host, rest): (&str, &str)| {
             let (port, file) = rest.split_once(':').filter(|_| !host.is_empty())?;
             let port = port.parse().ok()?;

@@ -99,6 +99,7 @@ pub fn quote_if_needed(value: &str) -> Cow<'_, str> {
     if value.chars().all(|c| c.is_ascii_alphanumeric() || "_-%. \t".contains(c)) {
         return value.into();
     }
+
     let mut quoted = String::from('"');
     for c in value.chars() {
         match c {
@@ -128,6 +129,7 @@ impl NamePattern {
             is_escaped = c == '\\' && !is_escaped;
             c == ',' && !is_quoted
         });
+
         let mut properties = Vec::new();
         let mut allows_others = false;
         for part in parts {
@@ -172,6 +174,7 @@ fn matches_wildcards(pattern: &str, text: &str) -> bool {
         let Some(found) = text.next() else {
             return wanted.is_none();
         };
+
         if wanted != Some(found) && wanted != Some('?') {
             let Some((behind_star, rest)) = &mut last_star else {
                 return false;

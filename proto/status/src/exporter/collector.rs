@@ -114,6 +114,7 @@ impl Collector {
         for (_, (gone, _)) in self.cache.extract_if(|_, (_, seen)| *seen != self.scrape) {
             self.free_bytes += gone.size();
         }
+
         let mut families: Vec<_> = self.families.drain().collect();
         families.sort_by(|a, b| a.0.cmp(&b.0));
         let mut text = String::new();
@@ -151,6 +152,7 @@ impl Bean<'_> {
             *free_bytes += known.size();
             cache.remove(key.as_str());
         }
+
         let outcome = rules.apply((self.name, &key[..self.prefix]), attribute, value);
         let new = Arc::new(Attribute { key: key.as_str().into(), value: value.clone(), outcome });
         if let Some(left) = free_bytes.checked_sub(new.size()) {
@@ -188,6 +190,7 @@ fn write_family(samples: &Samples, version: AgentVersion, names: &[&str], out: &
     let Some((first_key, first, _)) = all().next() else {
         return;
     };
+
     let is_v1 = version == AgentVersion::V1;
     let is_mixed = is_v1 && all().any(|(_, series, _)| series.kind != first.kind);
     let kind = if is_mixed { MetricType::Untyped } else { first.kind };
@@ -196,6 +199,7 @@ fn write_family(samples: &Samples, version: AgentVersion, names: &[&str], out: &
     if !names.is_empty() && !names.contains(&name.as_str()) {
         return;
     }
+
     write_header(&name, first.help.as_deref().unwrap_or(&without_hidden(first_key)), kind, out);
     let mut seen = HashSet::with_capacity(samples.len());
     let names_beans = is_v1 && !all().all(|(_, series, _)| seen.insert(&*series.labels));
@@ -212,6 +216,7 @@ fn write_family(samples: &Samples, version: AgentVersion, names: &[&str], out: &
             }
             out.push('}');
         }
+
         out.push(' ');
         write_number(number, out);
         out.push('\n');

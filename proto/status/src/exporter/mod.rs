@@ -91,6 +91,7 @@ async fn serve(agent: &Agent, limits: Limits, server: Arc<dyn Server>) -> Result
     if let Some(key) = server.key_of_port(*port) {
         return Err(PortError::Configured(key));
     }
+
     let content = read_file(file).map_err(FileError::Unreadable)?;
     let version = agent.read_version();
     let rules = Rules::parse(&content, version.unwrap_or(AgentVersion::V0))?;
@@ -99,6 +100,7 @@ async fn serve(agent: &Agent, limits: Limits, server: Arc<dyn Server>) -> Result
     if let Some(http) = &http {
         http.check_keys(&["authentication", "ssl", "threads", "metrics"])?;
     }
+
     let section = |key| http.as_ref()?.get(key);
     let login =
         section("authentication").map(|node| Login::read(&node).map(Arc::new)).transpose()?;
@@ -107,19 +109,23 @@ async fn serve(agent: &Agent, limits: Limits, server: Arc<dyn Server>) -> Result
         let holder = port_holder::find_holder(*port).map(|who| format!(", held by {who}"));
         PortError::Bind { holder: holder.unwrap_or_default(), error }
     })?;
+
     if version.is_none() {
         warn!(
             "{jar} has no version in its name or manifest, so metrics have the names of agents 0.x. \
              For those of 1.x, end the name in the option with -1.0.jar"
         );
     }
+
     for key in IGNORED_SECTIONS.iter().filter(|key| root.get(key).is_some()) {
         warn!("{file}: {key} is not supported, and has no effect");
     }
+
     let scheme = if https.is_some() { "https" } else { "http" };
     info!(
         "Serving the JMX exporter's metrics at {scheme}://{host}:{port}/metrics, by the rules in {file}"
     );
+
     let exporter = Arc::new(Mutex::new(Exporter {
         server,
         collector: Collector::new(rules),
@@ -146,9 +152,11 @@ async fn answer(
             return Response { headers, ..Response::new(401, "text/plain", "") };
         }
     }
+
     if request.path == "/-/healthy" {
         return Response::new(200, "text/plain", "Exporter is healthy.\n");
     }
+
     let names = request.metric_names();
     let text = exporter.lock().await.scrape(&names).await;
     let mut encodings = request.accept_encoding.as_deref().unwrap_or_default().split(',');
@@ -187,12 +195,14 @@ impl Exporter {
             self.failed_reloads = self.failed_reloads.saturating_add(1);
             warn!("The JMX exporter's previous rules stay in use: {}: {why}", self.file);
         }
+
         self.collector.begin(begun - self.started);
         self.server.collect(&mut self.collector).await;
         let mut families = Vec::new();
         if !self.collector.rules().excludes_process {
             process::export_process(&mut self.collector, &mut families);
         }
+
         let mut text = self.collector.finish(names);
         families.extend(self.own_families(begun.elapsed()));
         telemetry::retain_named(&mut families, names);

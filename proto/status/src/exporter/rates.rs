@@ -31,6 +31,7 @@ impl Rates {
         if interval < MIN_INTERVAL {
             return;
         }
+
         let previous = *self;
         *self = Self::new(count, self.age + interval, now);
         if previous.age >= MIN_INTERVAL {

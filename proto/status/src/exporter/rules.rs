@@ -115,6 +115,7 @@ impl Rules {
         if !self.selects(bean, attribute) {
             return outcome;
         }
+
         let prefix = without_hidden(prefix);
         let value = value.to_string();
         let snake_case = to_snake_case(attribute);
@@ -123,10 +124,12 @@ impl Rules {
             let value = if rule.hides_value { "<cache>" } else { &value };
             let text = [&prefix, attribute, ": ", value].concat();
             outcome.depends_on_digits |= rule.reads_digits && !rule.hides_value;
+
             let groups = rule.pattern.as_ref().and_then(|pattern| pattern.find_groups(&text));
             if rule.pattern.is_some() && groups.is_none() {
                 continue;
             }
+
             let has_value = groups.as_ref().is_some_and(|g| g.end() > text.len() - value.len());
             outcome.depends_on_digits |= has_value && !rule.hides_value;
             outcome.series = self.build_series(rule, groups.as_ref(), bean, attribute);
@@ -154,12 +157,14 @@ impl Rules {
                 (format!("{}_{first}_{attribute}", bean.domain), labels.collect())
             }
         };
+
         let name = to_safe_name(&name, self.has_lowercase_names);
         let kind = if self.infers_counters && name.ends_with("_total") {
             MetricType::Counter
         } else {
             rule.kind.unwrap_or(MetricType::Untyped)
         };
+
         let name = match self.version {
             AgentVersion::V0 => &name,
             AgentVersion::V1 => strip_reserved_suffixes(&name),
@@ -181,9 +186,11 @@ impl Rules {
         for (name, _) in &mut labels {
             *name = to_safe_name(&name.replace(':', "_"), self.has_lowercase_labels);
         }
+
         if self.version == AgentVersion::V1 {
             labels.sort();
         }
+
         let mut text = String::new();
         for (at, (name, value)) in labels.iter().enumerate() {
             if name != "_objectname" && labels[..at].iter().all(|(earlier, _)| earlier != name) {
@@ -203,6 +210,7 @@ impl Rule {
         for (name, value) in node.get("labels").map_or(Ok(Vec::new()), |map| map.entries())? {
             labels.push((name, value.text()?));
         }
+
         labels.sort();
         let rule = Self {
             pattern: regex
@@ -223,6 +231,7 @@ impl Rule {
                 _ => None,
             },
         };
+
         match &rule.name {
             None if rule.help.is_some() || !rule.labels.is_empty() => {
                 Err(node.error("has help or labels, but no name"))
@@ -272,6 +281,7 @@ fn to_safe_name(name: &str, is_lowercase: bool) -> String {
     if name.starts_with(|c: char| c.is_ascii_digit()) {
         safe.push('_');
     }
+
     for c in name.chars() {
         if c.is_ascii_alphanumeric() || c == ':' {
             safe.push(if is_lowercase { c.to_ascii_lowercase() } else { c });

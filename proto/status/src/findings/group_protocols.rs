@@ -32,11 +32,13 @@ pub fn finding(brokers: &[i32], groups: &[String]) -> Option<Finding> {
         [id] => format!("Broker {id} does"),
         ids => format!("Brokers {} do", ids.join(", ")),
     };
+
     let named = groups.iter().take(MAX_NAMED_GROUPS).map(|group| format!("{group:?}"));
     let mut names = named.collect::<Vec<_>>().join(", ");
     if groups.len() > MAX_NAMED_GROUPS {
         names += &format!(" and {} more", groups.len() - MAX_NAMED_GROUPS);
     }
+
     let sentence = format!(
         "{subject} not serve group.protocol=consumer and share groups. The clients of these groups fail when such a \
          broker becomes their coordinator, or leads a share group's partition: {names}"

@@ -86,6 +86,7 @@ impl Partitions {
         if self.len() <= MAX_NAMED {
             return;
         }
+
         let of_topic = self.0.get(topic).into_iter().flatten();
         let asked = of_topic.filter(|index| partition.is_none_or(|wanted| wanted == **index));
         let mut names: Vec<String> =

@@ -67,6 +67,7 @@ impl<'a> Matches<'a> {
         if line.version != VERSION || !self.question.is_answered_by(line.event.kind, &line.about) {
             return;
         }
+
         if let Question::Topic(topic, partition) = self.question {
             let listed = &line.about.partitions;
             if listed.contains(topic, *partition) {
@@ -76,6 +77,7 @@ impl<'a> Matches<'a> {
                     " (Not all partitions were recorded: this one may not be among them.)";
             }
         }
+
         self.entries.retain(|known| !known.is_same_event(&line.event));
         self.entries.push_back(line.event);
         if self.entries.len() > self.max_entries {
@@ -99,6 +101,7 @@ impl<'a> Matches<'a> {
             files.push(BufReader::new(file.take(wanted)));
             left -= wanted;
         }
+
         for file in files.into_iter().rev() {
             for line in file.split(b'\n') {
                 self.add_line(&line?);

@@ -64,6 +64,7 @@ impl Question {
                 return Err("Ask one question at a time".to_owned());
             }
         }
+
         match question {
             Self::Topic(topic, _) => Ok(Self::Topic(topic, partition)),
             _ if partition.is_some() => Err("A partition needs its topic".to_owned()),
@@ -165,6 +166,7 @@ impl Answer {
         let mut others = other.events;
         drop_outdated(&mut own, &others);
         drop_outdated(&mut others, &own);
+
         let mut own = VecDeque::from(own);
         let mut others = VecDeque::from(others);
         while let (Some(first), Some(second)) = (own.front(), others.front()) {
@@ -181,6 +183,7 @@ impl Answer {
                 self.events.extend(others.pop_front());
             }
         }
+
         self.events.extend(own.into_iter().chain(others));
         for note in other.notes {
             self.add(note);

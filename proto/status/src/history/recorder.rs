@@ -75,6 +75,7 @@ impl Recorder {
             Some(last) => last.kind == Kind::Stop,
             None => !folder.join(FILE).exists(),
         };
+
         let recorder = Arc::new(Self {
             folder: folder.to_owned(),
             server: server.to_owned(),
@@ -84,6 +85,7 @@ impl Recorder {
             }),
             changed: Condvar::new(),
         });
+
         let sentence = if has_stopped {
             "The process started."
         } else {
@@ -102,10 +104,12 @@ impl Recorder {
         event.hash(&mut hasher);
         let hash = hasher.finish();
         let mut state = self.lock();
+
         // The stop stays the last event.
         if state.is_closing {
             return;
         }
+
         state.is_closing = event.kind == Kind::Stop;
         let at_ms = now_ms();
         let mut entry = Entry {
@@ -117,6 +121,7 @@ impl Recorder {
             sentence: event.sentence,
             ask: event.ask,
         };
+
         let is_repeated = |(other, earlier): &(u64, Entry)| {
             *other == hash && (0..REPEAT_MS).contains(&(at_ms - earlier.at_ms))
         };
@@ -126,20 +131,24 @@ impl Recorder {
             entry.count = earlier.count + 1;
             state.drop_unwritten(|one, _| one.hash == hash);
         }
+
         while state.recent.len() >= MAX_RECENT_ENTRIES {
             state.recent.pop_front();
         }
+
         state.recent.push_back((hash, entry.clone()));
         let number = state.next_number;
         let line = Line::encode(entry, event.subjects);
         state.next_number += 1;
         state.unwritten_bytes += line.len();
         state.unwritten.push_back(Unwritten { number, hash, line });
+
         if state.unwritten_bytes > MAX_UNWRITTEN_BYTES {
             // Room for many, so that a flood does not pass through the queue for each event.
             let target = MAX_UNWRITTEN_BYTES / 8 * 7;
             state.drop_unwritten(|one, bytes| bytes > target && one.number != number);
         }
+
         if !state.has_writer {
             let recorder = self.clone();
             let thread = std::thread::Builder::new().name("history".to_owned());
@@ -158,6 +167,7 @@ impl Recorder {
             let lines = lines.join("\n");
             let was_failing = state.is_failing;
             drop(state);
+
             let written = files::append(&self.folder, &lines);
             drop(lines);
             if let (Err(error), false) = (&written, was_failing) {
@@ -167,6 +177,7 @@ impl Recorder {
                     path.display()
                 );
             }
+
             state = self.lock();
             state.is_failing = written.is_err();
             let mut pause = RETRY_INTERVAL;
@@ -174,12 +185,15 @@ impl Recorder {
                 state.drop_unwritten(|one, _| one.number < end);
                 pause = WRITE_INTERVAL;
             }
+
             if is_last {
                 break;
             }
+
             let waited = self.changed.wait_timeout_while(state, pause, |state| !state.is_closing);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
+
         state.unwritten.shrink_to_fit();
         state.has_writer = false;
         self.changed.notify_all();

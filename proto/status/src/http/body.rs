@@ -50,6 +50,7 @@ impl RequestBody {
             let Some(frame) = frame.map_err(|_| io::ErrorKind::TimedOut)? else {
                 return Ok(None);
             };
+
             // Trailers are ignored.
             if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {
                 self.bytes += data.len() as u64;
@@ -141,10 +142,12 @@ fn send_chunks(
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => Err(error),
         };
+
         let failed = piece.is_err();
         let waits = visit.presence().idle_guard();
         let given = runtime.block_on(tokio::time::timeout(idle, give.send(piece)));
         drop(waits);
+
         match given {
             Ok(Ok(())) if !failed => {}
             // the connection is gone, or the source is

@@ -46,6 +46,7 @@ impl ConnectionSlots {
                     holder.leave.notify_one();
                 }
             }
+
             // All of them may be busy: one of them is silent soon.
             let _ = tokio::time::timeout(Duration::from_millis(50), self.left.notified()).await;
         }

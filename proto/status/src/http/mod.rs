@@ -138,6 +138,7 @@ pub async fn serve_with_tls<H, F>(
     if let Some(https) = &https {
         https.acceptor.live().spawn_reloader();
     }
+
     let https = Arc::new(https);
     let handler = Arc::new(handler);
     let slots = Arc::new(ConnectionSlots::default());
@@ -150,6 +151,7 @@ pub async fn serve_with_tls<H, F>(
                 continue;
             }
         };
+
         // A client of an IPv4 address on a socket of both families.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
         let crowded = proto_runtime::process::limits::fd_number(&stream) >= limits.crowded_from;
@@ -158,6 +160,7 @@ pub async fn serve_with_tls<H, F>(
         let handler = handler.clone();
         let holder = place.holder.clone();
         let https = https.clone();
+
         tokio::spawn(async move {
             let accepted = tokio::select! {
                 socket = Socket::accept(stream, peer, (*https).as_ref(), limits.idle) => socket,
@@ -166,6 +169,7 @@ pub async fn serve_with_tls<H, F>(
             let Some(mut socket) = accepted else {
                 return;
             };
+
             let is_tls = socket.is_tls();
             let subject = socket.subject.take();
             let service = service_fn(|request| {
@@ -185,6 +189,7 @@ pub async fn serve_with_tls<H, F>(
                     Ok::<_, std::convert::Infallible>(to_hyper_response(response, visit, limits))
                 }
             });
+
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
                 .header_read_timeout(limits.idle)
@@ -192,6 +197,7 @@ pub async fn serve_with_tls<H, F>(
                 // One that has closed its side (`nc -N`) waits for the answer.
                 .half_close(true)
                 .serve_connection(TokioIo::new(socket), service);
+
             tokio::select! {
                 ended = connection => if let Err(error) = ended {
                     tracing::debug!("HTTP connection of {peer}: {error}");
@@ -242,6 +248,7 @@ fn to_hyper_response(
     let mut rendered = hyper::Response::new(body);
     *rendered.status_mut() =
         StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+
     let headers = rendered.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(response.content_type));
     for (name, value) in response.headers {

@@ -46,6 +46,7 @@ impl Socket {
         let Some(https) = https else {
             return Some(Self::plain(stream));
         };
+
         if let Some(plain_connections) = &https.plain_connections {
             let mut first = [0];
             let peeked = tokio::time::timeout(idle, stream.peek(&mut first)).await;
@@ -57,6 +58,7 @@ impl Socket {
                 return Some(Self::plain(stream));
             }
         }
+
         let why = match https.acceptor.accept(&stream).await {
             Ok(accepted) => {
                 // The handshake and the response are several small writes.
@@ -72,10 +74,12 @@ impl Socket {
             Err(Refusal::Silent) => return None,
             Err(refusal) => refusal.to_string(),
         };
+
         if https.acceptor.may_complain(peer, &why) {
             let port = stream.local_addr().map_or(0, |address| address.port());
             tracing::warn!("Closing the HTTPS connection of {peer} to port {port}: {why}");
         }
+
         finish(&stream).await;
         None
     }
@@ -100,6 +104,7 @@ impl AsyncRead for Socket {
         let Wire::Tls(tls) = &this.write else {
             return Pin::new(&mut this.read).poll_read(cx, buffer);
         };
+
         while this.opened.is_empty() {
             ready!(this.read.as_ref().poll_read_ready(cx))?;
             let mut sealed = [0; READ_BYTES];
@@ -115,6 +120,7 @@ impl AsyncRead for Socket {
                 return Poll::Ready(Ok(()));
             }
         }
+
         let count = this.opened.len().min(buffer.remaining());
         buffer.put_slice(&this.opened[..count]);
         this.opened.advance(count);

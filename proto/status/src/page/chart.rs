@@ -50,6 +50,7 @@ impl Unit {
                 text.trim_end_matches('0').trim_end_matches('.').to_owned()
             }
         };
+
         match self {
             Self::Count => number(),
             Self::Bytes => format_size(value as u64),
@@ -102,6 +103,7 @@ fn marks(events: &[Entry], span_ms: i64, now_ms: i64) -> Vec<(f32, String)> {
             by_place.entry(place).or_default().push(entry);
         }
     }
+
     let mark = |entries: Vec<&Entry>| {
         let line = |entry: &&Entry| {
             let text = shorten(&entry.sentence, MAX_EVENT_CHARS);
@@ -132,6 +134,7 @@ pub(super) fn render_charts(
         let time = LocalTime::from_millis(ms);
         format!("{:02}:{:02}", time.hour, time.minute)
     };
+
     html! {
         section id="curves" {
             @for chart in charts {

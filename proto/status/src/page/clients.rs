@@ -108,11 +108,13 @@ impl Report {
         if !version.is_ok_and(|version| version >= ApiKey::DescribeLogDirs.flexible_from()) {
             return Err(Absence::NoList);
         }
+
         let answer = broker.describe_log_dirs(WithLogs::None, Inquiry::Clients.to_tags()).await;
         let response = answer.map_err(|_| Absence::Unreachable)?;
         if response.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
             return Err(Absence::Refused);
         }
+
         Reply::from_tags(&response.unknown_tags)
             .and_then(|reply| reply.clients)
             .ok_or(Absence::NoList)
@@ -187,6 +189,7 @@ impl ClientList {
         if reports.is_empty() {
             notes.push("No broker is known yet, so the clients are unknown.".to_owned());
         }
+
         for (id, report) in reports {
             match report {
                 Err(absence) => absent.entry(absence).or_default().push(id.to_string()),
@@ -203,17 +206,20 @@ impl ClientList {
                 }
             }
         }
+
         for (absence, ids) in absent {
             let brokers = format_brokers(&ids);
             let reason = absence.reason();
             notes.push(format!("The clients of {brokers} are unknown. {reason}"));
         }
+
         let is_complete = notes.is_empty();
         if !young.is_empty() {
             let brokers = format_brokers(&young);
             let time = format_duration(uptime_ms);
             notes.push(format!("The list has no clients from before the start of {brokers}. The last start was {time} ago."));
         }
+
         clients.sort_by(|a, b| a.identity.cmp(&b.identity));
         clients.dedup_by(|next, kept| {
             let is_same = next.identity == kept.identity;
@@ -223,6 +229,7 @@ impl ClientList {
             is_same
         });
         clients.sort_by_key(|one| one.removed.is_empty());
+
         let cut = clients.iter().filter(|one| one.has_more_topics);
         let names = format_first_names(cut.map(|one| format!("'{}'", one.identity.client_id)));
         if !names.is_empty() {
@@ -240,6 +247,7 @@ impl ClientList {
                 0 if !self.is_complete => Cell::Unknown,
                 count => Cell::count(count),
             };
+
         let list = if self.is_complete {
             Cell::State(Level::Ok, "complete")
         } else {
@@ -251,6 +259,7 @@ impl ClientList {
             ("Too old for Kafka 4", count(|one| !one.removed.is_empty())),
             ("List", list),
         ];
+
         let columns = &[
             "Client id",
             "Address",
@@ -263,6 +272,7 @@ impl ClientList {
             "Connections",
             "Last request",
         ];
+
         let row = |at: usize| self.clients[at].cells(now_ms);
         page.add(Table::new(
             query,

@@ -65,9 +65,11 @@ pub fn merge(curves: impl Iterator<Item = Curve>, join: fn(f32, f32) -> f32) -> 
             merged.push(curve);
             continue;
         };
+
         if known.values.len() < curve.values.len() {
             std::mem::swap(known, &mut curve);
         }
+
         let pairs = known.values.iter_mut().rev().zip(curve.values.iter().rev());
         for (own, other) in pairs {
             *own = own.iter().chain(other).copied().reduce(join);
@@ -89,9 +91,11 @@ impl Series {
         let Some(missed) = step.checked_sub(self.end) else {
             return;
         };
+
         if !self.runs.is_empty() {
             self.extend(missed.min(MAX_STEPS) as u16, f32::NAN);
         }
+
         self.extend(1, value);
         self.end = step + 1;
         let steps: u64 = self.runs.iter().map(|(count, _)| u64::from(*count)).sum();
@@ -104,6 +108,7 @@ impl Series {
                 self.runs.pop_front();
             }
         }
+
         if self.runs.capacity() > 4 * self.runs.len() {
             self.runs.shrink_to_fit();
         }
@@ -155,6 +160,7 @@ impl Curves {
         let mut curves = self.lock();
         let all = curves.entry(measure).or_default();
         all.retain(|_, series| series.end + MAX_STEPS > step);
+
         let latest_end = all.values().map(|series| series.end).max().unwrap_or(0);
         let mut has_dropped_ended = false;
         let mut has_made_room = false;
@@ -163,6 +169,7 @@ impl Curves {
                 series.push(step, value);
                 continue;
             }
+
             if all.len() >= limit && !std::mem::replace(&mut has_dropped_ended, true) {
                 all.retain(|_, series| series.end >= latest_end);
             }

@@ -173,6 +173,7 @@ impl Server {
             }
             _ => return None,
         };
+
         let command = if self.is_silent { place.ping_command() } else { command };
         let sentence = format!("ZooKeeper server {} {problem}.", self.name());
         let mut finding = rule.warning(sentence, command).about(&self.key());

@@ -29,6 +29,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
     };
     let here = href(false);
     let has_records = matches!(query.subject, Subject::Records(_));
+
     // Records would move while they are read, and each reload would read the logs.
     let can_update = !has_records || query.records.is_live;
     let service = &site.address.service;
@@ -234,6 +235,7 @@ fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>)
         field,
         is_descending: current.map_or(class == Some("number"), |is_descending| !is_descending),
     });
+
     let order = current.map(|is_descending| if is_descending { "descending" } else { "ascending" });
     html! {
         th scope="col" class=[class] aria-sort=[order] {
@@ -263,6 +265,7 @@ fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
             cells(column).any(is_wide).then_some("wide")
         }
     };
+
     let columns = (0..table.columns.len()).filter(is_shown);
     let columns: Vec<_> = columns.map(|column| (column, class(column))).collect();
     let number = |count: usize| format_thousands(i64::try_from(count).unwrap_or(i64::MAX));

@@ -30,6 +30,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
         "data": page.data,
         "tables": Value::Object(tables),
     });
+
     if query.wants_curves {
         value["curves"] = page.charts.iter().map(chart_json).collect();
     }

@@ -244,6 +244,7 @@ impl Cluster {
         for (id, broker) in &self.brokers {
             page.findings.extend(broker_findings(*id, broker, &rated, servers, &self.runner));
         }
+
         page.findings.extend(super::placement::empty_broker_findings(self));
         let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
         let up = self.brokers.values().filter(is_up).count();
@@ -252,12 +253,14 @@ impl Cluster {
             let sentence = "Kafka has no controller: no partition gets a new leader.";
             page.findings.push(Rule::NoController.error(sentence, "kafka-doctor.sh"));
         }
+
         page.findings.extend(partition_findings(&rated, Some("?table=trouble&page=1")));
         page.facts.extend([
             ("Brokers up", Cell::Text(format!("{up} of {}", self.brokers.len()))),
             ("Topics", Cell::count(self.topics.len())),
             ("Partitions", Cell::count(rated.len())),
         ]);
+
         let brokers: Vec<_> = self.brokers.iter().collect();
         let columns = &[
             "Broker",
@@ -271,6 +274,7 @@ impl Cluster {
             "Size",
             "Disk",
         ];
+
         let row = |at: usize| {
             let (&id, broker) = brokers[at];
             let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
@@ -306,6 +310,7 @@ impl Cluster {
         let Some((&id, broker)) = found else {
             return Page::missing(title, "This broker is not registered, and has no replicas.");
         };
+
         let mut rated = self.partitions_by_health();
         rated.retain(|(_, partition, _)| partition.replicas.contains(&id));
         let [leads, replicas, out_of_sync] = replica_counts(id, &rated);
@@ -315,6 +320,7 @@ impl Cluster {
         for finding in &mut page.findings {
             finding.href = None;
         }
+
         page.findings.extend(partition_findings(&rated, None));
         page.facts = vec![
             ("Machine", broker.address_cell()),
@@ -324,6 +330,7 @@ impl Cluster {
             ("Replicas", replicas),
             ("Out of sync", out_of_sync),
         ];
+
         let row = |at: usize| {
             let dir = &broker.log_dirs[at];
             let state = match (dir.has_failed, dir.shortage.is_some()) {
@@ -333,6 +340,7 @@ impl Cluster {
             };
             vec![Cell::Code(dir.path.clone()), state, Cell::Bytes(dir.bytes), disk_cell(dir.space)]
         };
+
         let name = ("log_dirs", "Log directories");
         let columns = &["Path", "State", "Size", "Disk"];
         page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
@@ -354,6 +362,7 @@ impl Cluster {
         let Some(topic) = self.topics.get(name) else {
             return Page::missing(title, "This topic does not exist.");
         };
+
         let rated: Vec<Rated<'_>> =
             topic.partitions.iter().map(|one| (name, one, topic.health(one))).collect();
         let (once, all) = topic.sizes();
@@ -364,6 +373,7 @@ impl Cluster {
         for (id, broker) in &self.brokers {
             page.findings.extend(scrub::topic_findings(*id, broker, name));
         }
+
         let logs = topic.partitions.iter().map(|one| {
             let [first, end, _] = offsets(one.index);
             Some(first?..end?)
@@ -375,6 +385,7 @@ impl Cluster {
             ("Size", Cell::bytes(once)),
             ("With replicas", Cell::bytes(all)),
         ];
+
         let columns = &[
             "Partition",
             "State",
@@ -386,6 +397,7 @@ impl Cluster {
             "End offset",
             "Oldest record",
         ];
+
         let row = |at: usize| {
             let (_, partition, health) = rated[at];
             let [first, end, oldest_ms] = offsets(partition.index);
@@ -451,6 +463,7 @@ fn broker_findings(
                     format!(": producers cannot write to {}", format_count(stopped, "partition")),
                 ),
             };
+
             let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
             let port = broker.port.or(host.is_some_and(is_unreachable).then_some(Port::Silent));
             let start = place.start_command(Service::Kafka);
@@ -507,6 +520,7 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         ),
         (Health::UnderReplicated, Rule::UnderReplicated, "with replicas out of sync"),
     ];
+
     let mut findings = Vec::new();
     for (kind, rule, words) in kinds {
         let all = rated.iter().filter(|(.., health)| *health == kind);
@@ -514,6 +528,7 @@ fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
         if count == 0 {
             continue;
         }
+
         let names = all.clone().map(|(topic, one, _)| format!("{topic}-{}", one.index));
         let count = format_count(count, "partition");
         let names = format_first_names(names);

@@ -170,10 +170,12 @@ impl Query {
             let sign = if sort.is_descending { "-" } else { "" };
             parameters.push(format!("sort={sign}{}", encode(&sort.field)));
         }
+
         let search = self.search.iter().map(|text| ("search", text.clone()));
         for (name, value) in self.records.parameters().into_iter().chain(search) {
             parameters.push(format!("{name}={}", encode(&value)));
         }
+
         parameters.extend(self.is_unfolded.then(|| "internal".to_owned()));
         parameters.extend(self.is_paused.then(|| "paused".to_owned()));
         let mut href = self.subject.href();

@@ -37,10 +37,12 @@ impl<T: Send + Sync + 'static> Shared<T> {
         if let Some(result) = last.get(&key).and_then(|(_, result)| result.upgrade()) {
             return result;
         }
+
         let result = Arc::new(compute.await);
         if last.len() >= MAX_RESULTS {
             return result;
         }
+
         last.insert(key, (Instant::now(), Arc::downgrade(&result)));
         let kept = result.clone();
         let lifetime = self.lifetime;

@@ -123,6 +123,7 @@ impl Site {
         if self.audience == Audience::Off || !PATHS.contains(&path) {
             return None;
         }
+
         let done = |response| Some(Route::Done(with_security_headers(response)));
         // A foreign `Host` from loopback is a site whose name was rebound to this machine.
         let is_local =
@@ -130,11 +131,13 @@ impl Site {
         if self.audience == Audience::Local && !is_local {
             return done(Response::new(403, TEXT, self.remote_access_message()));
         }
+
         if request.method != Method::GET && request.method != Method::HEAD {
             let mut response = Response::new(405, TEXT, "use GET\n");
             response.headers.push(("allow", "GET, HEAD".to_owned()));
             return done(response);
         }
+
         let file = |kind, text: &'static str| done(Response::new(200, kind, text));
         match path {
             "/status.css" => file("text/css; charset=utf-8", include_str!("status.css")),
@@ -199,6 +202,7 @@ impl Site {
                  port, also for other containers. Publish the port only for the host itself:\n\n    -p 127.0.0.1:{port}:{port}\n"
             );
         };
+
         format!(
             "The status page opens only on its own machine, under the name localhost. From another machine run\n\n    \
              {tunnel}\n\nand open localhost:{port}. With {key}=all it opens for every client that reaches this port.\n"
@@ -219,6 +223,7 @@ impl Site {
         let lost = [Rule::ServerDown, Rule::ServerSilent, Rule::BrokerDown, Rule::BrokerSilent];
         page.findings
             .sort_by_key(|finding| (Reverse(finding.level), !lost.contains(&finding.rule)));
+
         if query.subject == Subject::Overview {
             self.set_first_seen(&mut page, now_ms);
             if let Some(id) = &query.table {
@@ -229,6 +234,7 @@ impl Site {
                 }
             }
         }
+
         let is_list = page.records.is_none() && !page.is_missing && !page.is_forbidden;
         if let Some(text) = query.search.as_ref().filter(|_| is_list) {
             page.facts.clear();
@@ -237,6 +243,7 @@ impl Site {
                 page.notes.push(format!("Nothing here contains '{text}'."));
             }
         }
+
         let status = match (page.is_forbidden, page.is_missing) {
             (true, _) => 403,
             (_, true) => 404,

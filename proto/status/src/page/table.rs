@@ -50,9 +50,11 @@ impl Table {
         if page > 1 {
             links.push(("Previous", href(page - 1)));
         }
+
         if page < pages {
             links.push(if is_preview { ("Show all", href(1)) } else { ("Next", href(page + 1)) });
         }
+
         let skipped = (page - 1) * rows;
         let shown = skipped..total.min(skipped + rows);
         let shown = shown.map(|at| order.as_ref().map_or(at, |order| order[at]));
@@ -73,6 +75,7 @@ fn select_rows(
     if search.is_none() && column.is_none() {
         return None;
     }
+
     let search = search.map(str::to_lowercase);
     let mut found = Vec::new();
     for at in 0..total {
@@ -82,6 +85,7 @@ fn select_rows(
             found.push((column.and_then(|column| sort_key(cells.get(column)?)), at));
         }
     }
+
     let is_descending = sort.is_some_and(|sort| sort.is_descending);
     // Unknown values are last in both directions.
     found.sort_by(|(a, _), (b, _)| {

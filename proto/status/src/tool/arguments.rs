@@ -69,6 +69,7 @@ impl Arguments {
         args.iter()
             .filter_map(|arg| stray_character_warning(arg))
             .for_each(|line| tracing::warn!("{line}"));
+
         // The tools have sentences of their own for these.
         let words = Arg::new(WORDS).action(ArgAction::Append).hide(true);
         match command.no_binary_name(true).arg(words).try_get_matches_from(args) {

@@ -84,6 +84,7 @@ impl ConfigFile {
             properties.set("myid".to_owned(), id.trim().to_owned(), 1);
             return Ok(Self::new(Kind::MyId, path, &properties));
         }
+
         let mut properties = read_with_overrides(path, server)?;
         let has = |key: &str| properties.value(key).is_some();
         let kind = if has("dataDir") {
@@ -93,6 +94,7 @@ impl ConfigFile {
         } else {
             return Err(Error::UnknownFile(path.to_owned()));
         };
+
         // members that were changed while the ensemble ran
         let dynamic = properties.trimmed_value("dynamicConfigFile").map(str::to_owned);
         if let Some(members) = dynamic.and_then(|file| read_properties(&file).ok()) {
@@ -100,6 +102,7 @@ impl ConfigFile {
                 properties.set(member.key.clone(), member.value.clone(), 0);
             }
         }
+
         let mut file = Self::new(kind, path, &properties);
         if let Some(start) = server.and_then(|server| server.folder.as_deref()) {
             file.resolve_folders(start);
@@ -116,6 +119,7 @@ impl ConfigFile {
                 if has_variable { folder } else { start.join(folder).display().to_string() };
             by_key.entry(key).or_default().push(folder);
         }
+
         for (key, value, _) in &mut self.entries {
             if let Some(folders) = by_key.get(key.as_str()) {
                 *value = folders.join(",");

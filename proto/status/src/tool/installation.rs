@@ -98,6 +98,7 @@ pub(crate) fn config_paths(named: &[String], kinds: &[Kind]) -> Vec<String> {
         let files = files.into_iter().flatten();
         return files.map(|file| file.display().to_string()).collect();
     }
+
     let expand = |path: &String| {
         let inside =
             existing(["zoo.cfg", "server.properties"].map(|name| Path::new(path).join(name)));

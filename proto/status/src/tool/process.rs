@@ -158,11 +158,13 @@ impl ServerProcess {
         let folder = link("cwd");
         line.file =
             std::path::absolute(folder.clone().unwrap_or_default().join(&line.file)).ok()?;
+
         let here = identity(&line.file).ok()?;
         let there = identity(Path::new(&format!("/proc/{pid}/root{}", line.file.display())));
         if there.is_ok_and(|there| there != here) {
             return None;
         }
+
         Some(Self {
             pid,
             name: invocation.name.clone(),

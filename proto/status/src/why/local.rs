@@ -34,6 +34,7 @@ pub(super) async fn query_servers(
         Question::Session(_) | Question::Znode(_) | Question::Leader => Some(Kind::ZooKeeper),
         Question::Controller | Question::Topic(..) | Question::Group(_) => Some(Kind::Broker),
     };
+
     let mut asked = Vec::new();
     for path in &paths {
         match ConfigFile::read_for(path, ServerProcess::with_file(path).as_ref()) {
@@ -56,6 +57,7 @@ pub(super) async fn query_servers(
             Err(error) => asked.push(Err(error)),
         }
     }
+
     if asked.is_empty() {
         let files = match wanted {
             Some(Kind::Broker) => "server.properties",
@@ -93,9 +95,11 @@ fn read(folders: &[String], question: &Question, count: usize) -> Asked {
             }
         }
     }
+
     if failures.len() == folders.len() {
         return Err(Error::History(failures));
     }
+
     failures.iter().for_each(|failure| answer.add_note(failure));
     Ok(answer)
 }
@@ -105,16 +109,19 @@ fn ask_zookeeper(folders: &[String], question: &Question, count: usize) -> Asked
     let (Some(data_dir), Some(log_dir)) = (folders.first(), folders.last()) else {
         return Err(Error::NoDataDir);
     };
+
     let recorded = read(&folders[..1], question, count)?;
     if !matches!(question, Question::Session(_) | Question::Znode(_)) {
         return Ok(recorded);
     }
+
     let program = std::env::current_exe()?.with_file_name("zk-server");
     let mut command = Command::new(&program);
     command.args(["--why", data_dir, log_dir]);
     for (name, value) in question.to_pairs() {
         command.arg(name).arg(value);
     }
+
     let failed = |reason| Error::Command { command: program.display().to_string(), reason };
     let output = command.output().map_err(|error| failed(error.to_string()))?;
     let answer = serde_json::from_slice(&output.stdout);
@@ -141,6 +148,7 @@ async fn ask_broker(
         }
         _ => Err("metrics.http.port is not set".to_owned()),
     };
+
     match (recorded, live) {
         // Memory has the events that a full disk has not taken.
         (Ok(mut answer), Ok(live)) => {
@@ -168,6 +176,7 @@ async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
     let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
     let opened = hyper::client::conn::http1::handshake(TokioIo::new(socket)).await;
     let (mut sender, connection) = opened.map_err(io::Error::other)?;
+
     // The sender is dropped with the answer, which ends the connection.
     let answer = async move {
         let response = sender.send_request(request).await.map_err(io::Error::other)?;

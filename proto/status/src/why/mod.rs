@@ -48,6 +48,7 @@ pub fn command(name: &'static str) -> Command {
         ),
         arguments::json(),
     ];
+
     arguments::command(
         name,
         "Prints why something happened, from the history of this machine's servers. They need not run. Without a question it prints the recent events",
@@ -72,6 +73,7 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
             return NO_RESULT;
         }
     };
+
     let count = given.value("last").unwrap_or(DEFAULT_EVENTS);
     let ssh = given.value::<String>("ssh");
     let configs = given.values("config");
@@ -82,9 +84,11 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
         }
         None => local::query_servers(&configs, &question, count).await,
     };
+
     if asked.is_empty() {
         eprintln!("--ssh names no machine");
     }
+
     let mut answer = Answer::default();
     let mut answered = false;
     let mut code = 0;
@@ -100,9 +104,11 @@ pub async fn run(program: Program, args: Vec<String>) -> i32 {
             }
         }
     }
+
     if !answered {
         return NO_RESULT;
     }
+
     drop_referrals(&mut answer.events);
     answer.events.drain(..answer.events.len().saturating_sub(count));
     if given.has("json") {
@@ -120,6 +126,7 @@ fn parse_question(given: &Arguments) -> Result<Question, String> {
             text::format_name(&word)
         ));
     }
+
     let mut pairs = Vec::new();
     for name in ["session", "znode", "leader", "controller", "topic", "partition", "group"] {
         let value = match name {
@@ -137,6 +144,7 @@ fn ask_machine(host: &str, question: &Question, count: usize, configs: &[String]
     for (name, value) in question.to_pairs().into_iter().chain(configs) {
         arguments += &format!(" --{name}={}", escape::shell_word(&value));
     }
+
     // A machine on which one of two servers has answered still has an answer.
     let output =
         remote::run_tool(host, SCRIPTS, &format!("{arguments} || [ $? = {PARTLY_ANSWERED} ]"))?;
@@ -179,6 +187,7 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
     for entry in &answer.events {
         println!("{}  {}: {}", entry.time(), escape::line(&entry.server), entry.text());
     }
+
     if answer.events.is_empty() {
         let recorder = match question {
             Question::Group(_) => {
@@ -187,6 +196,7 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
             Question::Topic(..) => " Each broker records only while it runs.",
             _ => "",
         };
+
         if has_asked_others {
             println!("No event is recorded on these machines.")
         } else {
@@ -195,10 +205,12 @@ fn print(answer: &Answer, question: &Question, has_asked_others: bool) {
             )
         }
     }
+
     for note in clock_notes(&answer.events).iter().chain(answer.notes.iter().map(|note| &note.text))
     {
         println!("{}", escape::line(note));
     }
+
     if let Some(hint) = partition_hint(answer, question) {
         println!("{hint}");
     }

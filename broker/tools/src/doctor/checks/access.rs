@@ -47,6 +47,7 @@ pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding
     let sentence = format!(
         "not checked: the ACLs do not allow this client to describe {hidden}, so problems of topics and disks may be missed"
     );
+
     let command = format!(
         "kafka-acls.sh --bootstrap-server {} --command-config admin.properties --add --allow-principal User:NAME \
          --operation Describe --operation DescribeConfigs --cluster --topic '*'",

@@ -13,6 +13,7 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let Some((_, zoo)) = facts.files(Kind::ZooKeeper).next() else {
         return Vec::new();
     };
+
     let tick = zoo.number("tickTime").unwrap_or(3000);
     let limit = |key: &str, ticks: i64| {
         zoo.number(key).filter(|ms| *ms >= 0).unwrap_or(ticks.saturating_mul(tick))
@@ -20,6 +21,7 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let min = limit("minSessionTimeout", 2);
     let max = limit("maxSessionTimeout", 20);
     const KEY: &str = "zookeeper.session.timeout.ms";
+
     let outside = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let wanted = file.number(KEY)?;
         // The limits of a file may contradict each other.
@@ -73,6 +75,7 @@ pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
                 "broker.id",
             ));
         }
+
         for path in &file.omitted_dirs {
             let sentence = format!(
                 "the running broker has its data in {path}, which log.dirs does not name: the next start is without that data"
@@ -138,10 +141,12 @@ pub(super) fn check_duplicate_addresses(facts: &Facts) -> Vec<Finding> {
         let Some((key, addresses)) = advertised_of(file) else {
             continue;
         };
+
         let place = match machine.name.as_str() {
             "" => file.path.clone(),
             name => format!("{} of {name}", file.path),
         };
+
         // Without a host a broker advertises the name of its machine.
         let is_fixed = |address: &&str| !host_of(address).is_empty() && !address.ends_with(":0");
         let fixed = addresses.into_iter().filter(is_fixed);
@@ -152,6 +157,7 @@ pub(super) fn check_duplicate_addresses(facts: &Facts) -> Vec<Finding> {
                 owners.insert(address, place.clone());
                 continue;
             };
+
             let sentence = format!(
                 "{address} is advertised here and by {owner}: only one of these brokers can start"
             );
@@ -197,6 +203,7 @@ pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     let ensemble = ensemble_hosts(facts);
     let others = files.filter_map(|(machine, file)| {
         let (other_hosts, other_path) = connect_of(file)?;
@@ -214,6 +221,7 @@ pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
     const KEY: &str = "unclean.leader.election.enable";
+
     let sentence =
         "a replica that is behind may become the leader: acknowledged records are lost then";
     let files = facts.files(Kind::Broker);
@@ -225,6 +233,7 @@ pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
     });
     let mut found: Vec<Finding> = in_files.collect();
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+
     if found.is_empty() {
         let is_unclean = |topic: &&Topic| topic.settings.as_ref().is_some_and(|set| set.is_unclean);
         found.extend(topics.filter(is_unclean).map(|topic| {

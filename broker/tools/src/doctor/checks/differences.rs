@@ -143,6 +143,7 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
         let command = format!("give all brokers the same {key}");
         Some(Rule::Differs.finding(level, format!("{key} is {values}: {effect}"), command))
     });
+
     let found = COMPARED.into_iter().filter_map(|(key, (level, effect), read)| {
         let values = compare(&|set| Some(read(&set.defaults)))?;
         let sentence = format!("the default of {key} is {values}: {effect}");

@@ -22,6 +22,7 @@ pub(super) fn check_outlooks(facts: &Facts) -> Vec<Finding> {
 /// Finds entries of the exempt topics that protect nothing.
 fn check_exemptions(facts: &Facts) -> Option<Finding> {
     const KEY: &str = "log.dir.limit.exempt.topics";
+
     let kafka = facts.kafka().filter(|_| facts.restart.is_none())?;
     let entries =
         kafka.settings.values().filter_map(|set| set.get(KEY)).flat_map(|list| list.split(','));
@@ -29,6 +30,7 @@ fn check_exemptions(facts: &Facts) -> Option<Finding> {
         ["", "*"].contains(&entry)
             || kafka.topics.iter().any(|topic| DiskLimit::matches(entry, &topic.name))
     };
+
     let mut unused = BTreeSet::from_iter(entries);
     unused.retain(|entry| !is_used(*entry));
     let names = Vec::from_iter(unused).join(", ");
@@ -61,12 +63,14 @@ fn outlook_finding(dir: &LogDir) -> Option<Finding> {
             format_duration(ms)
         );
     }
+
     if outlook.shorter_leaders > 0 {
         sentence += &format!(
             ". The broker leads {} whose older records only other replicas have",
             format_count(outlook.shorter_leaders, "partition")
         );
     }
+
     let (level, command) = match (outlook.limit_bytes, outlook.full_in_ms) {
         (Some(_), Some(ms)) => (
             if ms < MIN_LASTING_MS { Level::Warning } else { Level::Note },

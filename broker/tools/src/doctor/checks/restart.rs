@@ -11,6 +11,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
     let Some(id) = facts.restart else {
         return Vec::new();
     };
+
     let of_restart = |finding| Finding { rule: Rule::Restart, ..finding };
     let kafka = match &facts.kafka {
         Some(Ok(kafka)) => kafka,
@@ -20,14 +21,17 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
             return vec![Rule::Restart.error("not asked: no broker is named", command)];
         }
     };
+
     if let Some(finding) = check_kafka_rights(facts, kafka) {
         return vec![of_restart(finding)];
     }
+
     if !kafka.brokers.contains_key(&id) {
         let sentence = format!("broker {id} is not registered");
         let command = "name the broker.id of a running broker";
         return vec![Rule::Restart.error(sentence, command)];
     }
+
     let needed = |topic: &Topic| topic.settings.as_ref().map_or(1, |set| set.min_in_sync);
     let stops = |topic: &Topic, one: &Partition| {
         // A broker that hangs stays in the ISR for a while, and cannot take over.
@@ -35,6 +39,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         one.in_sync.contains(&id)
             && one.in_sync.iter().filter(can_take_over).count() < needed(topic)
     };
+
     let can_catch_up = |topic: &Topic, one: &Partition| one.replicas.len() > needed(topic);
     let now = partition_names(facts, |topic, one| stops(topic, one) && can_catch_up(topic, one));
     let now = now.map(|names| {
@@ -43,6 +48,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         );
         Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait"))
     });
+
     let always =
         partition_names(facts, |topic, one| stops(topic, one) && !can_catch_up(topic, one));
     let always = always.map(|names| {

@@ -57,6 +57,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         None if files >= MIN_COUNTED_FILES => files,
         None => return Vec::new(),
     };
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let topics: BTreeSet<&str> = topics.map(|topic| topic.name.as_str()).collect();
     let starts_small = facts
@@ -73,6 +74,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
             } else {
                 (level, effect)
             };
+
             let brokers = format_count(count, "broker");
             let sentence = format!("{key} is {factor}, and the cluster has {brokers}: {effect}");
             let command = format!("start the missing brokers, or set {key}={count}");
@@ -92,9 +94,11 @@ pub(super) fn check_retention(facts: &Facts) -> Vec<Finding> {
             format!("for {ms} hours, remove {RETENTION_MS} and set log.retention.hours={ms}");
         is_short(&ms).then(|| Rule::Retention.warning(sentence, command))
     });
+
     if !found.is_empty() {
         return found;
     }
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let short = topics.filter_map(|topic| {
         let settings = topic.settings.as_ref().filter(|set| !set.is_compacted)?;

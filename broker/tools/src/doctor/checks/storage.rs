@@ -44,6 +44,7 @@ fn disk_forecast_finding(
         let sum = by_topic.entry(name).or_default();
         *sum = sum.saturating_add(more.unwrap_or(0));
     }
+
     let needed = by_topic.values().copied().fold(0, u64::saturating_add);
     let (largest, _) = by_topic.into_iter().max_by_key(|(_, bytes)| *bytes)?;
     (needed > free.max(MIN_PLANNED_BYTES)).then(|| {
@@ -54,6 +55,7 @@ fn disk_forecast_finding(
             format_size(needed),
             format_size(free)
         );
+
         let command = format!(
             "add a disk, or have the oldest records of each partition deleted: kafka-configs.sh --bootstrap-server {} \
              --alter --entity-type topics --entity-name {} --add-config retention.bytes=BYTES",

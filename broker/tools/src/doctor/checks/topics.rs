@@ -65,6 +65,7 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
         Some(Err(why)) => return vec![unanswered_finding(facts, why)],
         Some(Ok(kafka)) => kafka,
     };
+
     let known = known_brokers(kafka);
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
     let start = start_command(facts, Kind::Broker);
@@ -111,6 +112,7 @@ pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
     let brokers = facts.kafka().map_or(0, |kafka| kafka.brokers.len());
     let factor =
         if topic == OFFSETS_TOPIC { brokers.min(REPLICATED_FROM) } else { REPLICATED_FROM };
+
     // The option is a regular expression, in which a period would match other topics.
     let pattern = match name_or(topic, "TOPIC") {
         name if name.contains('.') => format!("'{}'", name.replace('.', "[.]")),
@@ -129,6 +131,7 @@ pub(super) fn check_empty_brokers(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka().filter(sees_all) else {
         return Vec::new();
     };
+
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|one| &one.replicas).copied();
     let empty = find_empty_brokers(kafka.brokers.keys().copied(), replicas);
@@ -276,6 +279,7 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
             let command = format!("start the awaited broker with its own disk. This names it: {}", recover_command(facts));
             return Rule::Leaderless.error(sentence, command);
         }
+
         let sentence =
             format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);
@@ -308,6 +312,7 @@ fn isr_advice(kafka: &Kafka) -> String {
     for one in partitions.filter(|one| one.leader >= 0) {
         missing.extend(one.replicas.iter().filter(|id| !one.in_sync.contains(id)));
     }
+
     let advice = missing.into_iter().map(|id: i32| {
         let mut dirs = kafka.log_dirs.iter();
         if !kafka.brokers.contains_key(&id) {
@@ -326,6 +331,7 @@ pub(super) fn check_future_timestamps(facts: &Facts) -> Vec<Finding> {
     if !check_own_clock(facts).is_empty() {
         return Vec::new();
     }
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let ahead = topics.filter(|topic| topic.partitions.iter().any(|one| one.has_future_record));
     ahead

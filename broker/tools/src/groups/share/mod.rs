@@ -103,13 +103,16 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<i32, Failu
             code = 1;
             continue;
         };
+
         if !options.members && options.state.is_none() {
             print_offsets(cluster, &id, options.verbose).await?;
             continue;
         }
+
         if group.members.is_empty() {
             eprintln!("\nShare group '{id}' has no active members.");
         }
+
         if options.state.is_some() {
             print_state(&group, super::describe_coordinator(cluster, &id).await?, options.verbose);
         } else if !group.members.is_empty() {
@@ -125,6 +128,7 @@ async fn print_offsets(cluster: &mut Cluster, group: &str, verbose: bool) -> Res
         println!("\nShare group '{group}' has no offset information.");
         return Ok(());
     }
+
     let columns = [
         ("GROUP", 15, true),
         ("TOPIC", 15, true),
@@ -133,6 +137,7 @@ async fn print_offsets(cluster: &mut Cluster, group: &str, verbose: bool) -> Res
         ("START-OFFSET", 13, true),
         ("LAG", 0, true),
     ];
+
     let rows = offsets.iter().map(|((topic, index), one)| {
         [
             group.to_owned(),
@@ -156,6 +161,7 @@ fn print_state(group: &DescribedGroup, coordinator: String, verbose: bool) {
         ("ASSIGNMENT-EPOCH", 17, verbose),
         ("#MEMBERS", 0, true),
     ];
+
     let row = [
         group.group_id.to_string(),
         coordinator,
@@ -177,6 +183,7 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
         ("MEMBER-EPOCH", 13, verbose),
         ("ASSIGNMENT", 0, true),
     ];
+
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.sort_by_key(|member| &member.member_id);
     let rows = members.iter().map(|member| {
@@ -224,11 +231,13 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure
         };
         failed.push(format!("* Group '{id}' could not be deleted due to: {why}"));
     }
+
     let deleted = deleted.join(", ");
     if failed.is_empty() {
         println!("Deletion of requested share groups ({deleted}) was successful.");
         return Ok(0);
     }
+
     print_error("Deletion of some share groups failed:");
     println!("{}", failed.join("\n"));
     if !deleted.is_empty() {
@@ -247,6 +256,7 @@ async fn plan_offsets(
         let missing = || Failure(format!("No reset plan for group {group} found in {path}"));
         return clamp_to_log(cluster, wanted.ok_or_else(missing)?).await;
     }
+
     let partitions: Vec<TopicPartition> = if options.topic.is_empty() {
         requests::offsets(cluster, group).await?.into_keys().collect()
     } else {
@@ -256,12 +266,14 @@ async fn plan_offsets(
         return clamp_to_log(cluster, partitions.into_iter().map(|one| (one, offset)).collect())
             .await;
     }
+
     if options.to_current {
         let starts = requests::offsets(cluster, group).await?.into_iter();
         let starts = starts.map(|(partition, one)| (partition, one.start_offset));
         let known: Offsets = starts.filter(|(_, offset)| *offset >= 0).collect();
         return current_offsets(cluster, partitions, &known).await;
     }
+
     match &options.to_datetime {
         Some(text) => offsets_at_time(cluster, &partitions, parse_date_time(text)?).await,
         None if options.to_earliest => Ok(cluster.offsets_at(&partitions, EARLIEST).await?),
@@ -278,20 +290,24 @@ async fn reset_offsets(
     if described.is_some_and(|group| !group.members.is_empty()) {
         return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
     }
+
     let offsets = plan_offsets(cluster, options, group).await?;
     if options.execute && !offsets.is_empty() {
         cluster.set_start_offsets(group, &offsets).await?;
     }
+
     if options.export {
         println!("{}", format_csv(&[(group.to_owned(), offsets)].into(), true));
         return Ok(0);
     }
+
     let columns = [
         ("GROUP", 15, true),
         ("TOPIC", 15, true),
         ("PARTITION", 10, true),
         ("NEW-OFFSET", 0, true),
     ];
+
     let rows = offsets.iter().map(|((topic, index), offset)| {
         [group.to_owned(), topic.to_string(), index.to_string(), offset.to_string()]
     });

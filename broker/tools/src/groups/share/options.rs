@@ -53,14 +53,17 @@ impl Options {
         if self.bootstrap_server.is_none() {
             return Err("Missing required argument \"[bootstrap-server]\"".into());
         }
+
         let Some((name, action)) = self.action(&ACTIONS) else {
             return Err("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, \
                         --delete-offsets."
                 .into());
         };
+
         if let Some(unfit) = self.unfit_with(name) {
             return Err(format!("Option \"[{unfit}]\" can't be used with option \"[{name}]\""));
         }
+
         match self.broken_rule(action) {
             Some(rule) => Err(format!("Option [{name}] {rule}")),
             None => self.states().map(|_| action),

@@ -43,6 +43,7 @@ pub(super) async fn offsets(
     let response =
         cluster.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
     let mut offsets = BTreeMap::new();
+
     for found in response.await?.groups {
         found.error_code.check(found.error_message.clone())?;
         for topic in found.topics {
@@ -75,6 +76,7 @@ pub(super) async fn delete_offsets(
     };
     let response = cluster.call_coordinator(group, &request, |r| Some(r.error_code)).await?;
     response.error_code.check(response.error_message)?;
+
     for topic in response.responses {
         let result = match topic.error_code {
             ErrorCode::NONE => Ok(()),

@@ -91,6 +91,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
     if rate == Some(0) {
         return Err(Failure::new("With --throttle 0 no replica would be copied."));
     }
+
     let mut run = Run {
         cluster,
         placement,
@@ -101,6 +102,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
         completed_plans: 0,
         has_checked_ids: false,
     };
+
     let mut reported = String::new();
     let failure = loop {
         let why = match run.reach_goal().await {
@@ -113,12 +115,14 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
                 "{why}\nReassignments that have begun continue. Repeat the command for the rest."
             ));
         }
+
         if why != reported {
             println!("Retrying: {why}");
             reported = why;
         }
         sleep(MAX_POLL_INTERVAL).await;
     };
+
     if let Some(throttle) = run.throttle.filter(Throttle::is_set) {
         let removed = throttle.remove(&mut run.cluster, &run.placement.goal).await;
         if removed.is_err() {
@@ -151,6 +155,7 @@ impl Run {
             if !std::mem::replace(&mut self.has_checked_ids, true) {
                 self.refuse_unknown_brokers(&snapshot).await?;
             }
+
             let layout = self.read_layout(&snapshot).await?;
             let goal = &self.placement.goal;
             let plan = plan(&layout, goal).or_else(|refusal| fail(refusal.to_string()))?;
@@ -162,6 +167,7 @@ impl Run {
                 })
                 .map(|(name, assignment)| (name.clone(), target_of(assignment)))
                 .collect();
+
             if !self.placement.executes {
                 print_preview(&layout, &plan, &running);
                 if let Some(text) = self.describe_blocked_deletions(&snapshot).await? {
@@ -169,14 +175,17 @@ impl Run {
                 }
                 return Ok(());
             }
+
             self.needed_brokers =
                 layout.brokers.keys().copied().filter(|id| !goal.drains(*id)).collect();
+
             // A reassignment that cannot end is not waited for yet: the plan may give it another target.
             let mut awaited = running.clone();
             awaited.retain(|name, target| snapshot.obstacle(name, target).is_none());
             if awaited.is_empty() && plan.changes.is_empty() {
                 awaited = running;
             }
+
             if !awaited.is_empty() {
                 self.adopt(&snapshot, awaited).await?;
             } else if plan.changes.is_empty() {
@@ -198,6 +207,7 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(());
         };
+
         let deletions = list_deletions(&mut self.cluster).await?.unwrap_or_default();
         let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
         let replicas = replicas.chain(deletions.values().flatten());
@@ -205,6 +215,7 @@ impl Run {
         let Some(id) = drained.iter().find(|id| !known.contains(id)) else {
             return Ok(());
         };
+
         // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
         if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
             let goal = &self.placement.goal;
@@ -212,6 +223,7 @@ impl Run {
                 throttle.remove(&mut self.cluster, goal).await?;
             }
         }
+
         let known = format_first_names(known.iter().map(i32::to_string));
         fail(format!(
             "Broker {id} is not registered and has no replicas, so there is nothing to drain. The cluster's brokers: {known}."
@@ -251,6 +263,7 @@ impl Run {
                 partition.replicas = target;
             }
         }
+
         for (id, rack) in &snapshot.brokers {
             let logs = fetch_logs(&mut self.cluster, *id).await?;
             for (name, bytes) in logs.sizes() {
@@ -258,6 +271,7 @@ impl Run {
                     partition.bytes = partition.bytes.max(bytes);
                 }
             }
+
             let name = id.to_string();
             let configs =
                 fetch_configs(&mut self.cluster, Resource::Broker, &[&name], &[BROKER_MIN_FREE])
@@ -270,6 +284,7 @@ impl Run {
             };
             layout.brokers.insert(*id, broker);
         }
+
         if let Goal::Factor { topics, .. } = &self.placement.goal {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
             let configs =
@@ -288,12 +303,14 @@ impl Run {
             "Waiting for the reassignments that have begun: {}.",
             format_names(awaited.keys())
         );
+
         if let Some(throttle) = &mut self.throttle {
             let mut moves =
                 planned_moves(&snapshot.reassignments, &Replicas::new(), &Replicas::new());
             moves.retain(|name, _| awaited.contains_key(name));
             throttle.set(&mut self.cluster, snapshot, moves).await?;
         }
+
         self.moving = awaited;
         Ok(())
     }
@@ -332,11 +349,13 @@ impl Run {
             current.insert(partition.clone(), from.clone());
             proposed.insert(partition.clone(), to.clone());
         }
+
         if let Some(throttle) = &mut self.throttle {
             let mut moves = planned_moves(&snapshot.reassignments, &proposed, &current);
             moves.retain(|name, _| topics.contains(&*name.topic));
             throttle.set(&mut self.cluster, &snapshot, moves).await?;
         }
+
         let targets = proposed.iter().map(|(name, to)| (name, Some(to.clone())));
         let refused = send_reassignments(&mut self.cluster, targets).await?;
         proposed.retain(|name, _| refused.iter().all(|(other, ..)| other != name));
@@ -358,6 +377,7 @@ impl Run {
             let topics = self.moving.keys().map(|name| &*name.topic).collect();
             let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
             self.failing_since = None;
+
             // A deleted topic needs no move.
             self.moving.retain(|name, target| {
                 let now = snapshot.partitions.get(name);
@@ -365,6 +385,7 @@ impl Run {
                     now.replicas != *target || snapshot.reassignments.contains_key(name)
                 })
             });
+
             for (name, target) in &self.moving {
                 if snapshot.reassignments.get(name).map(target_of).as_ref() == Some(target) {
                     unlisted_since.remove(name);
@@ -376,6 +397,7 @@ impl Run {
                     ));
                 }
             }
+
             if !self.moving.is_empty() && reported_at.elapsed() >= REPORT_INTERVAL {
                 self.report_progress(&snapshot).await;
                 reported_at = Instant::now();
@@ -393,9 +415,11 @@ impl Run {
         for line in format_obstacles(&blocked) {
             println!("Waiting for {line}");
         }
+
         if blocked.len() == self.moving.len() {
             return;
         }
+
         let names = format_names(self.moving.keys());
         match timeout(REPORT_TIMEOUT, self.measure_copies(snapshot)).await {
             Ok(Ok((copied, total))) if total > 0 => {
@@ -412,6 +436,7 @@ impl Run {
             let logs = fetch_logs(&mut self.cluster, *id).await?;
             sizes.extend(logs.sizes().map(|(name, bytes)| ((name, *id), bytes)));
         }
+
         let mut copied = 0;
         let mut total = 0;
         for (name, assignment) in &snapshot.reassignments {
@@ -436,6 +461,7 @@ impl Run {
             let Some(id) = self.needed_brokers.iter().copied().find(is_missing) else {
                 return Ok(());
             };
+
             self.failing_since = None;
             if reported.replace(id) != Some(id) {
                 println!(
@@ -454,6 +480,7 @@ impl Run {
             Some(throttle) => throttle.remove(&mut self.cluster, goal).await?,
             None => report_leftovers(&mut self.cluster, snapshot, goal).await,
         }
+
         self.throttle = None;
         if !plan.skipped.is_empty() {
             let lines = format_obstacles(&plan.skipped).join("\n");
@@ -461,6 +488,7 @@ impl Run {
                 "Some partitions stay as they are. Repeat the command when they can move.\n{lines}"
             ));
         }
+
         match goal.clone() {
             Goal::Balance => println!("The cluster is balanced."),
             Goal::Factor { topics, factor } => {
@@ -491,6 +519,7 @@ impl Run {
         if others.is_empty() {
             return Ok(());
         }
+
         let failed = elect_preferred(&mut self.cluster, &others).await?;
         let elected = others.len().saturating_sub(failed.len());
         println!("Elected the preferred leader of {}.", format_count(elected, "partition"));
@@ -508,6 +537,7 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(None);
         };
+
         let is_away = |id: &i32| !snapshot.brokers.contains_key(id);
         let Some(mut deletions) = list_deletions(&mut self.cluster).await? else {
             if drained.iter().any(is_away) {
@@ -518,6 +548,7 @@ impl Run {
             }
             return Ok(None);
         };
+
         deletions
             .retain(|_, ids| ids.iter().any(is_away) && ids.iter().any(|id| drained.contains(id)));
         let awaited: BTreeSet<i32> =
@@ -538,6 +569,7 @@ impl Run {
             println!("Broker {id} has no replicas, and is not registered.");
             return Ok(());
         }
+
         let logs = fetch_logs(&mut self.cluster, id).await?;
         let unknown = logs.sizes().filter(|(name, _)| !snapshot.partitions.contains_key(name));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_string()).collect();
@@ -548,6 +580,7 @@ impl Run {
                 format_first_names(unknown.into_iter())
             ));
         }
+
         println!(
             "Broker {id} has no replicas, and may be stopped. While it runs, it gets replicas of new topics."
         );
@@ -562,9 +595,11 @@ fn print_preview(layout: &Layout, plan: &Plan, running: &Replicas) {
             format_names(running.keys())
         );
     }
+
     for line in format_obstacles(&plan.skipped) {
         println!("The plan leaves out {line}");
     }
+
     if plan.changes.is_empty() {
         println!("The plan is empty: no replica moves.");
     } else {

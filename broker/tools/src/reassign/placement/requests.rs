@@ -83,6 +83,7 @@ impl Logs {
                 disks.push(disk);
             }
         }
+
         let spare = |disk: &Volume| disk.free_bytes.saturating_sub(disk.min_free_bytes(min_free));
         disks.iter().map(spare).reduce(u64::saturating_add)
     }
@@ -100,6 +101,7 @@ pub(super) async fn fetch_snapshot(
     if controller < 0 {
         return Err(ErrorCode::NOT_CONTROLLER.into());
     }
+
     let reassignments = list_reassignments(cluster).await?;
     let topic = |name: &&str| MetadataRequestTopic {
         name: Some(Str::from(*name)),
@@ -116,6 +118,7 @@ pub(super) async fn fetch_snapshot(
         .iter()
         .map(|one| (one.node_id, one.rack.as_deref().map(str::to_owned)))
         .collect();
+
     let mut partitions = BTreeMap::new();
     for topic in metadata.topics {
         let name = topic.name.unwrap_or_default();
@@ -146,6 +149,7 @@ pub(super) async fn list_deletions(
     };
     let response = cluster.connect_controller().await?.call(&request).await?;
     response.error_code.check(response.error_message)?;
+
     let parse = |line: &str| {
         let (topic, ids) = line.split_once(' ')?;
         Some((topic.to_owned(), ids.split(' ').filter_map(|id| id.parse().ok()).collect()))
@@ -171,6 +175,7 @@ pub(super) async fn fetch_configs(
     if names.is_empty() {
         return Ok(configs);
     }
+
     for result in cluster.describe_configs(resource, names, Keys::Only(keys)).await? {
         if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
             result.error_code.check(result.error_message)?;
@@ -208,6 +213,7 @@ pub(super) async fn elect_preferred(
     let request = election_request(PREFERRED, Some(partitions), TIMEOUT_MS);
     let response = cluster.connect_controller().await?.call(&request).await?;
     response.error_code.check(None)?;
+
     let mut failed = Vec::new();
     for topic in response.replica_election_results {
         for one in topic.partition_result {

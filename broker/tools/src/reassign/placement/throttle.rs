@@ -45,6 +45,7 @@ impl Throttle {
         if moves.is_empty() {
             return Ok(());
         }
+
         for id in snapshot.brokers.keys() {
             if !self.brokers.contains(id) {
                 let rates = RATES.map(|key| (key, Some(self.rate.to_string())));
@@ -52,6 +53,7 @@ impl Throttle {
                 self.brokers.insert(*id);
             }
         }
+
         let throttled = throttled_replicas(&moves);
         // Listed replicas that are in sync use up the rate too.
         for topic in self.topics.clone() {
@@ -60,6 +62,7 @@ impl Throttle {
                 self.topics.remove(&topic);
             }
         }
+
         for (topic, lists) in throttled {
             self.topics.insert(topic.clone());
             let changes = REPLICAS.into_iter().zip(lists.map(Some));
@@ -82,15 +85,18 @@ impl Throttle {
                 configure(cluster, Resource::Topic, &topic, unset(REPLICAS)).await?;
             }
         }
+
         if !moving.is_empty() {
             println!(
                 "The brokers keep their throttle, because reassignments still run. Repeat the command when they have ended."
             );
             return Ok(());
         }
+
         for id in snapshot.brokers.keys() {
             configure(cluster, Resource::Broker, &id.to_string(), unset(RATES)).await?;
         }
+
         println!("The throttle is removed.");
         Ok(())
     }

@@ -174,6 +174,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
     let mut plan = Plan::default();
     let mut choices = Vec::new();
     let mut is_open = Vec::new();
+
     for (name, partition) in &layout.partitions {
         let mut choice = replica_choice(goal, &name.topic, partition, &usable);
         let obstacle = choice.as_ref().and_then(|one| find_obstacle(goal, partition, one));
@@ -184,6 +185,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
         is_open.push(choice.is_some());
         choices.push(choice.unwrap_or_else(|| Choice::keep(&partition.replicas)));
     }
+
     let partitions = || layout.partitions.values();
     let replicas = partitions().zip(choose(layout, &choices, &usable, &racks));
     let replicas: Vec<Vec<i32>> = replicas.map(|(old, new)| in_order(&old.replicas, new)).collect();
@@ -197,6 +199,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
         let cost = |id| if first == [id] { 0 } else { MOVE_COST };
         Choice::fill(Vec::new(), 1, replicas, cost)
     });
+
     let leaders = choose(layout, &choices.collect::<Vec<_>>(), &usable, &vec![0; usable.len()]);
     for (((name, partition), mut to), leader) in layout.partitions.iter().zip(replicas).zip(leaders)
     {
@@ -210,6 +213,7 @@ pub(super) fn plan(layout: &Layout, goal: &Goal) -> Result<Plan, Refusal> {
             });
         }
     }
+
     check_disks(layout, &plan)?;
     Ok(plan)
 }
@@ -223,6 +227,7 @@ fn check_goal(layout: &Layout, goal: &Goal, brokers: usize) -> Result<(), Refusa
         if grows && factor > brokers {
             return Err(Refusal::Factor { factor, brokers });
         }
+
         let mut minimums = layout.min_in_sync.iter();
         let stricter = minimums.find(|(topic, min)| topics.contains(*topic) && **min > factor);
         if let Some((topic, min_in_sync)) = stricter {
@@ -233,6 +238,7 @@ fn check_goal(layout: &Layout, goal: &Goal, brokers: usize) -> Result<(), Refusa
             });
         }
     }
+
     let too_wide = layout.partitions.iter().find(|(_, one)| {
         one.replicas.len() > brokers && one.replicas.iter().any(|id| goal.drains(*id))
     });
@@ -338,6 +344,7 @@ fn choose(layout: &Layout, choices: &[Choice], usable: &[i32], racks: &[usize]) 
             count: choice.count,
         }
     });
+
     let chosen = spread(&demands.collect::<Vec<_>>(), racks);
     let all = choices.iter().zip(chosen).map(|(choice, chosen)| {
         let chosen = chosen.into_iter().map(|number| usable[number]);

@@ -200,6 +200,7 @@ impl Network {
 /// all brokers. Of such choices it has the lowest sum of the candidates' costs.
 pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
     const SINK: usize = 0;
+
     let mut network = Network { node_count: 1, arcs: Vec::new() };
     let broker_arcs = racks.iter().map(|_| network.add_source(SINK, BROKER_WEIGHT));
     let broker_arcs: Vec<usize> = broker_arcs.collect();
@@ -208,6 +209,7 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
     for arc in (0..topic_count).flat_map(|_| &broker_arcs) {
         topic_arcs.push(network.add_source(network.arcs[*arc].from, TOPIC_WEIGHT));
     }
+
     let mut order: Vec<usize> = (0..demands.len()).collect();
     order.sort_by_key(|index| demands[*index].bytes);
     let mut partitions: Vec<Vec<Path>> = Vec::new();
@@ -216,6 +218,7 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
         for broker in &demand.fixed {
             network.push(&[topic_arc(*broker), broker_arcs[*broker]], 1);
         }
+
         let partition = network.add_node();
         let mut rack_arcs = vec![None; racks.len()];
         let mut paths = Vec::new();
@@ -228,12 +231,14 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
                 }
                 arc
             });
+
             let from = network.arcs[rack_arc].to;
             let to = network.arcs[topic_arc(broker)].from;
             let own = network.add_arc(from, to, 0);
             (network.arcs[own].capacity, network.arcs[own].price) = (1, price);
             paths.push([own, rack_arc, topic_arc(broker), broker_arcs[broker]]);
         }
+
         let mut present = paths.clone();
         present.retain(|path| network.arcs[path[0]].price < MOVE_COST);
         present.sort_by_key(|path| network.arcs[path[0]].price);
@@ -242,6 +247,7 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
         }
         partitions.push(paths);
     }
+
     for (index, paths) in order.iter().zip(&partitions) {
         let present = paths.iter().filter(|path| network.is_chosen(path)).count();
         for _ in present..demands[*index].count {
@@ -250,6 +256,7 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
             }
         }
     }
+
     network.make_single_moves(&partitions);
     network.cancel_cycles();
     let mut chosen = vec![Vec::new(); demands.len()];

@@ -64,6 +64,7 @@ impl Cluster {
             },
             ..Default::default()
         });
+
         let request = DescribeConfigsRequest {
             resources: resources.collect(),
             include_synonyms: matches!(keys, Keys::WithSynonyms),
@@ -71,6 +72,7 @@ impl Cluster {
         };
         let owner = self.connect_owner(resource, names.first().map_or("", AsRef::as_ref)).await?;
         let mut results = owner.call(&request).await?.results;
+
         if let (Some(name), true) = (names.first(), results.is_empty()) {
             let resource_name = name.as_ref().into();
             results.push(DescribeConfigsResult {
@@ -105,10 +107,12 @@ impl Cluster {
             }],
             ..IncrementalAlterConfigsRequest::default()
         };
+
         let owner = self.connect_owner(resource, name).await?;
         if owner.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
             request.unknown_tags = tags;
         }
+
         let mut response = owner.call(&request).await?;
         if response.responses.is_empty() {
             response.responses.push(AlterConfigsResourceResponse {

@@ -66,6 +66,7 @@ impl Cluster {
         {
             return Ok(None);
         }
+
         let request = ConsumerGroupDescribeRequest {
             group_ids: vec![group.into()],
             ..ConsumerGroupDescribeRequest::default()
@@ -75,6 +76,7 @@ impl Cluster {
         let Some(found) = response.await?.groups.pop() else {
             return Ok(None);
         };
+
         match found.error_code {
             ErrorCode::NONE => Ok(Some(found)),
             // DescribeGroups knows these cases.
@@ -92,6 +94,7 @@ impl Cluster {
     ) -> Result<BTreeMap<TopicPartition, i32>, AdminError> {
         /// The last version that asks for one group.
         const VERSION: i16 = 7;
+
         let request = OffsetFetchRequest {
             group_id: group.into(),
             topics: None,
@@ -105,6 +108,7 @@ impl Cluster {
                 break response;
             }
         };
+
         let epochs = response.topics.iter().flat_map(|topic| {
             topic
                 .partitions
@@ -196,6 +200,7 @@ impl Cluster {
                     Err(error) => return Err(error.into()),
                 }
             }
+
             if !wanted.is_empty() {
                 patience.pause().await;
             }
@@ -207,6 +212,7 @@ impl Cluster {
         if let Err(refusal) = self.find_coordinator(group, self.retry_timeout).await? {
             return Ok(refusal.code);
         }
+
         let request = DeleteGroupsRequest {
             groups_names: vec![group.into()],
             ..DeleteGroupsRequest::default()

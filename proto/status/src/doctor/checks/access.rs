@@ -23,10 +23,12 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
             };
             found.push(Rule::Certificate.error(&fault.sentence, command).on_machine(machine));
         }
+
         for one in &machine.certificates {
             let Some(level) = certificate_level(one.days_left) else {
                 continue;
             };
+
             let name = format!("the certificate {} in {}", one.subject, one.store);
             let command = "replace it in that store, which the servers read again within 10 s: scripts/secure.sh renews \
                            the certificates that it made";
@@ -61,6 +63,7 @@ pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
     if !facts.tree().is_some_and(|tree| tree.is_root_open) {
         return Vec::new();
     }
+
     let files = facts.files(Kind::ZooKeeper);
     let open = files.filter(|(_, file)| serves_snapshots_to_all(file));
     open.map(|(machine, file)| {
@@ -82,6 +85,7 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
         if machine.is_unprivileged {
             return Some(unprivileged_finding(sentence).on_machine(machine));
         }
+
         let command = format!(
             "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
         );
@@ -92,6 +96,7 @@ command
 };
         Some(Rule::Rights.error(sentence, command).on_machine(machine))
     });
+
     let doubtful = findings_per_item(
         facts,
         |machine| machine.doubtful.iter().collect(),
@@ -118,6 +123,7 @@ pub(super) fn check_unreadable(facts: &Facts) -> Vec<Finding> {
                 "the service's user {user} cannot read {}, which its next start needs",
                 one.path
             );
+
             let command = if one.is_folder {
                 format!("sudo chmod a+x {path}")
             } else {

@@ -34,6 +34,7 @@ pub(super) fn check_differences(facts: &Facts) -> Vec<Finding> {
     let Some((reference, base)) = reference_clock(facts) else {
         return Vec::new();
     };
+
     let differ = facts.machines.iter().filter_map(|machine| {
         let apart = machine.clock_ahead_ms? - base;
         let error = machine.clock_error_ms + reference.clock_error_ms;
@@ -70,6 +71,7 @@ pub fn check_own_clock(facts: &Facts) -> Vec<Finding> {
         }
         None => (facts.machines.first(), facts.machines.first().and_then(future_change)),
     };
+
     let found = change.map(|(ms, what)| {
         let time = format_duration(ms.unsigned_abs());
         let sentence = format!("the clock of the doctor's machine is {time} behind {what}");

@@ -34,6 +34,7 @@ pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
             if members.servers.is_empty() {
                 continue;
             }
+
             let listed: Vec<String> = members.servers.iter().map(|s| s.id.to_string()).collect();
             for file in is_here(Kind::MyId) {
                 let known = id_of(file).is_some_and(|id| members.server(id).is_some());
@@ -51,12 +52,14 @@ pub(super) fn check_myid(facts: &Facts) -> Vec<Finding> {
                     found.push(Rule::MyId.error(sentence, command).at_key(machine, file, "myid"));
                 }
             }
+
             if machine.is_myid_private {
                 let sentence = "not checked: this user may not read myid and the data next to it";
                 let finding = Rule::MyId.warning(sentence, "run the doctor with sudo");
                 found.push(finding.at_key(machine, config, "dataDir"));
                 continue;
             }
+
             // files alone may be those of several machines
             if !machine.name.is_empty() && is_here(Kind::MyId).next().is_none() {
                 let folder = config.value("dataDir").unwrap_or("dataDir");
@@ -109,6 +112,7 @@ pub fn find_duplicates<'a>(
         let Some(number) = number(file) else {
             continue;
         };
+
         match known.get(&number) {
             Some(first) => found.push(finding(number, first, file).at_key(machine, file, key)),
             None => {
@@ -150,6 +154,7 @@ pub(super) fn check_wildcards(facts: &Facts) -> Vec<Finding> {
         let own =
             machine.server_id(file).or_else(|| ids.iter().copied().find(|id| !owners.contains(id)));
         owners.extend(own);
+
         for id in ids.into_iter().filter(|id| Some(*id) != own) {
             let sentence = format!(
                 "server.{id} has the address of all interfaces, and is not this server's own line"
@@ -177,6 +182,7 @@ pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
         let more = has.iter().find(|server| !wanted.iter().any(|one| is_same_server(one, server)));
         missing.or(more).map(|server| server.id)
     };
+
     let mut found = Vec::new();
     let mut agreeing = Vec::<(&ConfigFile, &[QuorumServer])>::new();
     for (machine, file, has) in &lists {
@@ -187,6 +193,7 @@ pub(super) fn check_members(facts: &Facts) -> Vec<Finding> {
             agreeing.push((*file, has.as_slice()));
             continue;
         };
+
         let sentence = format!("server.{id} is not the same as in {}", other.path);
         let command = "give all servers the same server.N lines, with 0.0.0.0 at most in a server's own, and restart one after \
                        the other";
@@ -205,6 +212,7 @@ pub(super) fn check_ticks(facts: &Facts) -> Vec<Finding> {
     let Some((_, first)) = files.next() else {
         return Vec::new();
     };
+
     let mut found = Vec::new();
     for (machine, file) in files {
         for key in ["tickTime", "initLimit", "syncLimit"] {
@@ -232,10 +240,12 @@ pub(super) fn check_even_voters(facts: &Facts) -> Vec<Finding> {
     let Some((machine, file, voters)) = first_ensemble(facts) else {
         return Vec::new();
     };
+
     let count = voters.len();
     if count % 2 == 1 {
         return Vec::new();
     }
+
     let sentence = format!(
         "{count} servers vote, and {} may fail: as many as with {}",
         (count - 1) / 2,
@@ -249,12 +259,14 @@ pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
     let Some((machine, file, voters)) = first_ensemble(facts) else {
         return Vec::new();
     };
+
     let hosts: BTreeSet<&String> = voters.iter().collect();
     let majority =
         |host: &&&String| voters.iter().filter(|one| one == *host).count() * 2 > voters.len();
     let Some(host) = hosts.iter().find(majority).filter(|_| voters.len() > 1) else {
         return Vec::new();
     };
+
     let sentence = format!("most servers run on {host}: its loss ends all writes");
     let command = "put each server on a machine of its own: server.N=HOST:2888:3888";
     vec![Rule::OneHost.warning(sentence, command).at_key(machine, file, "")]
@@ -276,6 +288,7 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let members = facts.members();
     let away: Vec<_> = members.iter().filter(|one| !facts.is_serving(one)).collect();
     let serving = members.len() - away.len();
+
     // A leader or a follower shows a quorum, also of members that cannot be asked.
     let is_in_quorum = |one: &Member| matches!(one.mode.as_deref(), Some("leader" | "follower"));
     let is_unasked = |one: &Member| one.is_electing && !one.is_open();
@@ -299,6 +312,7 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
         } else {
             ("does not answer", start_command(facts, Kind::ZooKeeper))
         };
+
         let (level, rest) = match (has_quorum, members.len()) {
             (_, 1) => (Level::Error, String::new()),
             (true, _) => (Level::Warning, format!("; {serving} others serve")),
@@ -336,6 +350,7 @@ pub(super) fn check_init_limit(facts: &Facts) -> Vec<Finding> {
         let tick_ms = u64::try_from(file.number("tickTime").unwrap_or(3000)).ok()?;
         let ticks = u64::try_from(file.number("initLimit")?).ok()?;
         let limit_ms = ticks.saturating_mul(tick_ms);
+
         (sending_ms > limit_ms / 2).then(|| {
             let sentence = format!(
                 "a snapshot of {} takes {} s at {mbits} Mbit/s, and initLimit allows {} s: a new member may fail to join",

@@ -68,6 +68,7 @@ pub(super) fn check_ports(facts: &Facts) -> Vec<Finding> {
         |_, taken| {
             let sentence = format!("{} has port {} of {}", taken.holder, taken.port, taken.file);
             let key = name_or(&taken.key, "KEY");
+
             // The end of process 1 is that of its container. A server may be this one, with another file.
             let must_stay = match &taken.holder {
                 Holder::Process { pid: 1, .. } | Holder::Unknown(_) => true,
@@ -103,6 +104,7 @@ pub(super) fn check_volatile_folders(facts: &Facts) -> Vec<Finding> {
             "stop the server, copy the folder to a disk, and set dataDir or log.dirs to the copy",
         )
     };
+
     let mut found =
         findings_per_folder(facts, |folder| folder.is_volatile.then(|| finding(&folder.path)));
     for kind in [Kind::ZooKeeper, Kind::Broker] {
@@ -209,6 +211,7 @@ pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
             Rule::Version.warning(sentence, command)
         });
     }
+
     for machine in facts.machines.iter().filter(|machine| machine.installed_ms_ago > DAY_MS) {
         for server in machine.servers.iter().filter(|server| server.is_replaced) {
             let sentence = format!("{} runs an older program than is installed", server.name);

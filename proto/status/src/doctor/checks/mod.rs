@@ -70,6 +70,7 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
     let checks = CHECKS.iter().chain(kafka.into_iter().flat_map(|kafka| kafka.checks()));
     let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
     findings.extend(settings::check_warnings(facts, &findings));
+
     if let Some(file) = &facts.command_config {
         let servers = format!("--bootstrap-server {} ", facts.broker_address());
         let with_file = format!("{servers}--command-config {} ", proto::escape::shell_word(file));
@@ -78,6 +79,7 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
             finding.command = command.replace(&servers, &with_file);
         }
     }
+
     // The exit code of `--restart` answers that question alone.
     findings.retain(|finding| facts.restart.is_none() || finding.rule == Rule::Restart);
     findings.sort_by_key(|finding| (Reverse(finding.level), finding.rule));

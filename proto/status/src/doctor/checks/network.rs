@@ -14,6 +14,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
     if addresses.all(IpAddr::is_loopback) {
         return Vec::new();
     }
+
     let mut found = Vec::new();
     for file in &machine.files {
         let (hosts, key, command) = match file.kind {
@@ -27,6 +28,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
             ),
             _ => continue,
         };
+
         for host in hosts {
             let first = machine.addresses.get(&host).and_then(|all| all.first());
             if let Some(address) = first.filter(|address| address.is_loopback()) {
@@ -47,6 +49,7 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
             if here.iter().all(IpAddr::is_loopback) {
                 continue;
             }
+
             let (first, there) = *known.entry(host).or_insert((machine, here));
             if !here.iter().any(|address| there.contains(address)) {
                 let here = here[0];

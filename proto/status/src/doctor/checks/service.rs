@@ -48,6 +48,7 @@ pub fn start_command(facts: &Facts, kind: Kind) -> String {
     let servers = facts.machines.iter().flat_map(|machine| &machine.servers);
     let running: Vec<_> = servers.map(|one| (one.service(), one.runner())).collect();
     let mut units = facts.machines.iter().flat_map(|machine| &machine.units);
+
     match Runner::infer(service, &running, units.any(|unit| unit == service.unit())) {
         Runner::Container => Runner::Container.start_command(service),
         // A client's machine does not show how the servers are run.

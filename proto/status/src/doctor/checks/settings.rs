@@ -50,6 +50,7 @@ pub(super) fn check_warnings(facts: &Facts, others: &[Finding]) -> Vec<Finding> 
             Finding { line: *line, ..rule.warning(sentence, command).at_key(machine, file, "") }
         };
         found.extend(file.typos.iter().map(|typo| finding(Rule::Typo, "key", typo)));
+
         for (at, warning) in file.warnings.iter().enumerate() {
             let kind = file.warning_kinds.get(at).copied().unwrap_or(ProblemKind::Setting);
             // One function describes a certificate's fault for the server and for the doctor.
@@ -86,6 +87,7 @@ fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> 
         .client
         .iter()
         .map(|(host, port)| (format!("server.{}", server.id), Some(host.as_str()), *port));
+
     let listens_on_all = file.has_value("quorumListenOnAllIPs", "true");
     let is_shared = |(_, host, port): &(String, Option<&str>, u16)| {
         server.addresses.iter().any(|(own, quorum, election)| {
@@ -106,6 +108,7 @@ fn check_ports_of(machine: &Machine, file: &ConfigFile) -> Vec<Finding> {
     if servers.len() < 2 || shared.iter().any(Vec::is_empty) {
         return Vec::new();
     }
+
     let findings = shared.into_iter().take(1).flatten().map(|(key, port)| {
         let sentence = format!("port {port} is also a port for the quorum or for elections: the server cannot open it twice");
         let command = "give each purpose a port of its own: clientPort=2181 and server.N=HOST:2888:3888";

@@ -118,6 +118,7 @@ pub fn low_space_finding(
             facts.broker_address()
         ),
     };
+
     if let Some(shortage) = shortage.filter(|_| total > 0) {
         let free = format_megabytes(free);
         let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
@@ -128,6 +129,7 @@ pub fn low_space_finding(
         };
         return Some(Rule::DiskFull.error(sentence, command));
     }
+
     let sentence = format!("{} of {} are free for {name}", format_size(free), format_size(total));
     is_disk_low(free, total).then(|| Rule::DiskLow.warning(sentence, command))
 }

@@ -45,6 +45,7 @@ impl Cluster {
         let folded: Vec<&Topic> = folded.into_iter().map(|(_, topic)| topic).collect();
         topics
             .sort_by_cached_key(|(name, topic)| (Reverse(topic.worst_health()), is_internal(name)));
+
         let columns = &["Topic", "State", "Partitions", "Replicas", "Size", "With replicas"];
         let row = |at: usize| match topics.get(at) {
             Some((name, topic)) => topic_row(Cell::topic(name), &[topic]),
@@ -72,6 +73,7 @@ pub(super) fn partition_table(
         let size = partition.sizes.iter().find(|(id, _)| Some(*id) == broker);
         size.map(|(_, bytes)| *bytes)
     };
+
     let row = |at: usize| match rated.get(at) {
         Some((topic, partition, health)) => vec![
             Cell::topic(topic),

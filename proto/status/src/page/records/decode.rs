@@ -99,6 +99,7 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
     let mut decoded = Decoded { bytes: bytes.len(), ..Decoded::default() };
     let mut aborts: Vec<_> = data.aborted_transactions.iter().flatten().collect();
     aborts.sort_by_key(|abort| std::cmp::Reverse(abort.first_offset));
+
     let mut aborting = HashSet::new();
     let mut scratch = Vec::new();
     for batch in Batches::new(bytes).map_while(Result::ok) {
@@ -108,12 +109,14 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
             aborting.insert(abort.producer_id);
             aborts.pop();
         }
+
         decoded.next = Some(header.next_offset());
         let transaction = match header.is_transactional() {
             false => None,
             true if aborting.contains(&header.producer_id) => Some("aborted"),
             true => (header.offset >= data.last_stable_offset).then_some("undecided"),
         };
+
         let mut is_complete = header.next_offset() >= filter.offsets.end;
         if header.is_control() {
             aborting.remove(&header.producer_id);
@@ -131,6 +134,7 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
             }
             decoded.bytes += scratch.len();
         }
+
         if is_complete || decoded.bytes > max_bytes + bytes.len() {
             break;
         }

@@ -105,16 +105,20 @@ fn indent_json(json: &str) -> String {
             is_escaped = !is_escaped && c == '\\';
             continue;
         }
+
         if c.is_ascii_whitespace() {
             continue;
         }
+
         let is_closing = matches!(c, '}' | ']');
         depth = depth.saturating_sub(is_closing.into());
+
         // An empty object or array stays on its line.
         if needs_line != is_closing {
             out.push('\n');
             out.push_str(&"  ".repeat(depth.min(MAX_INDENT_LEVELS)));
         }
+
         out.push(c);
         needs_line = matches!(c, '{' | '[' | ',');
         match c {

@@ -65,6 +65,7 @@ impl Reader {
             }],
             ..FetchRequest::default()
         };
+
         let version = self.connection.version_of::<FetchRequest>();
         let version = version.map_err(|error| error.to_string())?.min(FETCH_VERSION);
         let call = timeout(FETCH_TIMEOUT, self.connection.call_with_version(version, &request));
@@ -92,6 +93,7 @@ impl Reader {
                 data = self.fetch(offset, READ_UNCOMMITTED).await?;
                 data.last_stable_offset = stable;
             }
+
             let asked = filter.clone();
             let turn = self.turn.clone();
             let room = max_spent - self.spent;
@@ -103,9 +105,11 @@ impl Reader {
             self.spent += decoded.bytes;
             self.committed += decoded.committed;
             self.skipped = decoded.skipped.or(self.skipped.take());
+
             // Compaction may have removed all further records.
             let next = decoded.next.filter(|next| *next > offset);
             filter.offsets.start = next.unwrap_or(i64::MAX).min(filter.offsets.end);
+
             for record in decoded.records {
                 let next = record.offset.saturating_add(1);
                 if filter.keep(&mut kept, record) {
@@ -121,6 +125,7 @@ impl Reader {
         if !filter.keeps_last || filter.count == 0 {
             return self.scan(filter.clone(), self.budget).await;
         }
+
         // A log can only be read forwards, and its records have any size: the steps back begin small.
         let mut kept = VecDeque::new();
         let mut searched = filter.offsets.end..filter.offsets.end;
@@ -132,18 +137,21 @@ impl Reader {
                 count: filter.count - kept.len(),
                 ..filter.clone()
             };
+
             let spent = self.spent;
             let (records, read) = self.scan(part, self.budget + MAX_BATCH_BYTES).await?;
             // An incomplete step would leave a gap.
             if read.end < searched.start {
                 break;
             }
+
             kept = records.into_iter().chain(kept).collect();
             searched.start = start;
             if kept.len() >= filter.count {
                 searched.start = kept[0].offset;
                 break;
             }
+
             if self.spent - spent < MAX_STEP_BYTES {
                 step = step.saturating_mul(STEP_GROWTH);
             }

@@ -78,6 +78,7 @@ impl Records {
             notes: Vec::new(),
             facts: Vec::new(),
         };
+
         match query.records.parse(now_ms()) {
             Err(mistake) => reading.notes.push(mistake),
             Ok(wanted) => {
@@ -86,6 +87,7 @@ impl Records {
                 }
             }
         }
+
         let mut page = Page::titled(title);
         page.records = Some(reading.listing);
         page.notes = reading.notes;
@@ -126,6 +128,7 @@ impl<L: Leaders> Reading<'_, L> {
             let count = format_count(self.topic.partitions.len(), "partition");
             self.notes.push(format!("This topic has only {count}, counted from 0."));
         }
+
         let is_cut = all.len() > MAX_LOCATED_PARTITIONS;
         all.truncate(MAX_LOCATED_PARTITIONS);
         let indexes: Vec<i32> = all.iter().map(|one| one.index).collect();
@@ -136,11 +139,13 @@ impl<L: Leaders> Reading<'_, L> {
             Start::Time(ms) => fetch(ms).await,
             _ => Default::default(),
         };
+
         let log_of = |index: &i32| Some(*firsts.get(index)?..*ends.get(index)?);
         if !wanted.is_single && !indexes.is_empty() {
             self.facts
                 .push(max_count_fact(indexes.iter().map(log_of).chain(is_cut.then_some(None))));
         }
+
         let end_of = |index: i32, end: i64| match &wanted.cursor {
             Some(cursor) => cursor.0.get(&index).copied().unwrap_or(0),
             None => end,
@@ -161,6 +166,7 @@ impl<L: Leaders> Reading<'_, L> {
             };
             Some(Part { index, at, leader, log, offsets })
         };
+
         let mut parts = Vec::new();
         let mut unanswered = Vec::new();
         for known in all {
@@ -177,17 +183,21 @@ impl<L: Leaders> Reading<'_, L> {
                 }
             }
         }
+
         if !unanswered.is_empty() {
             let names = format_first_names(unanswered.into_iter());
             self.notes.push(format!("The records of {names} are missing: no leader has answered."));
         }
+
         if self.is_one_partition(wanted) {
             return parts;
         }
+
         // A cursor has only the partitions that its first page has read.
         let filled = parts.iter().filter(|part| !part.log.is_empty()).count();
         let was_cut = wanted.cursor.is_some() && filled > MAX_READ_PARTITIONS;
         parts.retain(|part| !part.offsets.is_empty());
+
         if is_cut || was_cut || parts.len() > MAX_READ_PARTITIONS {
             parts.truncate(MAX_READ_PARTITIONS);
             self.notes.push(
@@ -218,6 +228,7 @@ impl<L: Leaders> Reading<'_, L> {
         for leader in leaders {
             connections.insert(leader, self.leaders.connect(leader).await?);
         }
+
         let mut filter = Filter {
             offsets: 0..0,
             text,
@@ -225,10 +236,12 @@ impl<L: Leaders> Reading<'_, L> {
             keeps_last: matches!(wanted.start, Start::Before(_)),
             cut: if wanted.is_single { Cut::SINGLE } else { Cut::IN_LIST },
         };
+
         if wanted.is_count {
             filter.count = 0;
             filter.keeps_last = true;
         }
+
         let max_bytes = if wanted.is_live { MAX_LIVE_BYTES } else { MAX_READ_BYTES };
         let began = Instant::now();
         let budget = max_bytes / parts.len().max(1);
@@ -242,6 +255,7 @@ impl<L: Leaders> Reading<'_, L> {
                 failed.push((part.at, "its leader is too slow".to_owned()));
                 continue;
             };
+
             let mut reader = Reader {
                 connection,
                 partition: (self.name.into(), part.index),
@@ -251,6 +265,7 @@ impl<L: Leaders> Reading<'_, L> {
                 committed: 0,
                 skipped: None,
             };
+
             filter.offsets = part.offsets.clone();
             let (records, searched) = match reader.read(&filter).await {
                 Ok(found) => found,
@@ -259,21 +274,25 @@ impl<L: Leaders> Reading<'_, L> {
                     continue;
                 }
             };
+
             if let Some((offset, error)) = reader.skipped {
                 let offset = format_thousands(offset);
                 let at = &part.at;
                 self.notes
                     .push(format!("The batch up to offset {offset} of {at} is left out: {error}."));
             }
+
             if (wanted.is_count || records.len() < filter.count) && searched != part.offsets {
                 let first = format_thousands(searched.start);
                 let last = format_thousands(searched.end - 1);
                 stopped.push(format!("{} from offset {first} to {last}", part.at));
             }
+
             if wanted.is_count {
                 committed += reader.committed;
                 continue;
             }
+
             self.leave_for_next_page(wanted, part.index, part.log.start..searched.start);
             let is_one_partition = self.is_one_partition(wanted);
             let listing = &mut self.listing;
@@ -290,6 +309,7 @@ impl<L: Leaders> Reading<'_, L> {
                 listing.records.truncate(filter.count);
             }
         }
+
         if filter.keeps_last {
             self.listing.records.reverse();
         }
@@ -301,6 +321,7 @@ impl<L: Leaders> Reading<'_, L> {
             let parts = format_first_names(stopped.into_iter());
             self.notes.push(format!("One page reads a limited amount. This one has read {parts}."));
         }
+
         if wanted.is_count {
             // Each note is about records that were not read.
             if self.notes.is_empty() {

@@ -112,6 +112,7 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
     let format = query.records.format;
     let is_cut = record.value.as_ref().is_some_and(|value| value.cut_bytes() > 0);
     let more_headers = record.header_count - record.headers.len();
+
     html! {
         article {
             p.place {
@@ -159,6 +160,7 @@ pub(in crate::page) fn records_json(query: &Query, listing: &Listing) -> Value {
             json!({ "text": text, "format": format.name(), "size": field.size, "cut": field.cut_bytes() })
         })
     };
+
     let format = query.records.format;
     let record = |record: &Record| {
         let headers = record.headers.iter().map(|(name, value)| {

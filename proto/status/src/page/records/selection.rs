@@ -97,6 +97,7 @@ impl Selection {
             }
             _ => return Err("Give an offset or a time, not both.".to_owned()),
         };
+
         let partition = Some(self.partition.as_str()).filter(|text| !text.is_empty());
         let partition = partition.map(|text| parse_number(text, "the number of a partition"));
         let cursor = Some(self.cursor.as_str()).filter(|text| !text.is_empty()).map(|text| {
@@ -125,10 +126,12 @@ fn parse_time(text: &str, now_ms: i64, zone: &TimeZone) -> Option<i64> {
     if let Ok(moment) = text.parse::<Timestamp>() {
         return Some(moment.as_millisecond());
     }
+
     let to_ms = |local| Some(zone.to_timestamp(local).ok()?.as_millisecond());
     if let Ok(local) = text.parse::<civil::DateTime>() {
         return to_ms(local);
     }
+
     let padding = if text.find(':')? == 1 { "0" } else { "" };
     let clock: civil::Time = format!("{padding}{text}").parse().ok()?;
     let today = zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date();

@@ -88,7 +88,7 @@ pub enum PeerInput {
 
 #[derive(Debug)]
 pub enum PeerOutput {
-    /// `Send`, `Close`, `Pause`, `Resume`, `Choke`: for clients' connections.
+    /// `Send`, `Close`, `Pause`, `Resume`, `Backpressure`: for clients' connections.
     Client(Output),
     /// The newest notification for a server takes the place of an unsent older one.
     Notify {

@@ -223,7 +223,7 @@ fn find(
     match image.leader_on(kind.topic(), partition, &call.peer.listener) {
         Some((id, _))
             if id == call.broker.id
-                && !call.broker.lease.is_in_doubt()
+                && !call.broker.lease.is_renewal_late()
                 && !call.broker.may_coordinate(kind.topic()) =>
         {
             no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)

@@ -438,7 +438,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
 
     call.note_client();
     let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
-    if is_early || broker.lease.is_in_doubt() && !has_lease_for(broker, api.key) {
+    if is_early || broker.lease.is_renewal_late() && !has_lease_for(broker, api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);
         return Handled::barrier(handle_when_ready(api, call, body));
     }

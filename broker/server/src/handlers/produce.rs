@@ -78,7 +78,7 @@ fn is_idempotent(data: &PartitionProduceData) -> bool {
 
 fn begin(call: Call, request: ProduceRequest) -> Handled {
     // A record with acks=1 that is refused after its append is written twice, so it waits before the append too.
-    if request.acks != ACKS_LEADER || !call.broker.lease.is_in_doubt() {
+    if request.acks != ACKS_LEADER || !call.broker.lease.is_renewal_late() {
         return append(call, request);
     }
     Handled::barrier(async move {
@@ -313,7 +313,7 @@ impl Produce {
         let broker = &self.call.broker;
         // While the lease is in doubt, a refusal would leave a gap in the producer's sequence.
         if self.acks != 0
-            && !broker.lease.is_in_doubt()
+            && !broker.lease.is_renewal_late()
             && !broker.may_acknowledge(topic, data.index)
         {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());

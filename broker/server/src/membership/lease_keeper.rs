@@ -157,7 +157,7 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
 
             // A member must not time out while its heartbeat waits for the lease.
             let heartbeats_wait =
-                broker.lease.is_in_doubt() && !broker.may_coordinate(OFFSETS_TOPIC);
+                broker.lease.is_renewal_late() && !broker.may_coordinate(OFFSETS_TOPIC);
             if heartbeats_wait {
                 if let Some(groups) = broker.groups.get() {
                     groups.stop_clock_for(RETRY_BACKOFF);

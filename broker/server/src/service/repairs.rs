@@ -90,8 +90,8 @@ async fn run(broker: Arc<Broker>) {
         drop(sources);
 
         match retries.values().map(|retry| retry.due).min() {
-            Some(due) => drop(tokio::time::timeout_at(due, board.wait_for_news()).await),
-            None => board.wait_for_news().await,
+            Some(due) => drop(tokio::time::timeout_at(due, board.wait_for_change()).await),
+            None => board.wait_for_change().await,
         }
     }
 }

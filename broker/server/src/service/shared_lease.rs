@@ -49,7 +49,7 @@ impl SharedLease {
     }
 
     /// Whether the lease has ended, and a renewal may still come.
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_renewal_late(&self) -> bool {
         !self.is_valid() && self.with(|lease, now| lease.may_be_renewed(now))
     }
 

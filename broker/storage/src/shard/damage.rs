@@ -55,7 +55,7 @@ impl DamageBoard {
     }
 
     /// Waits until the damage of a partition changes.
-    pub async fn wait_for_news(&self) {
+    pub async fn wait_for_change(&self) {
         self.news.notified().await;
     }
 

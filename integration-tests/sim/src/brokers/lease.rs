@@ -155,7 +155,7 @@ impl World {
         !self.is_lease_lost(node) || self.may_lead(node, partition).unwrap_or(true)
     }
 
-    /// Whether a broker appends and lets the answer wait for its lease: `SharedLease::is_in_doubt`.
+    /// Whether a broker appends and lets the answer wait for its lease: `SharedLease::is_renewal_late`.
     pub(super) fn may_be_renewed(&self, node: usize) -> bool {
         let process = self.nodes[node].process.as_ref();
         process.is_some_and(|process| process.lease.machine.borrow().may_be_renewed(self.now / MS))

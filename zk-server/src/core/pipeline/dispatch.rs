@@ -44,6 +44,7 @@ fn client_op(op: i32) -> Option<OpCode> {
                 | OpCode::Auth
                 | OpCode::Sasl
                 | OpCode::CreateSession
+                | OpCode::DeleteContainer
                 | OpCode::Error
         )
     })

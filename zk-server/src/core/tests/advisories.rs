@@ -82,6 +82,22 @@ fn client_cannot_send_delete_container() {
 }
 
 #[test]
+fn delete_container_is_refused_before_the_session_exists() {
+    let (mut w, mut owner, mut stranger) = owner_and_stranger();
+    create_private(&mut w, &mut owner, "/private");
+    let path = "/private/empty";
+    create_private(&mut w, &mut owner, path);
+
+    // Requests that follow the connect request at once are queued without the checks of their arrival.
+    for body in [path.as_bytes().to_vec(), PathRequest { path }.to_vec()] {
+        let conn = w.open();
+        let connect = World::connect_frame(0, &[0; 16], 10_000, 0);
+        w.send(conn, &[connect, stranger.frame(OpCode::DeleteContainer, &body)]);
+        w.exists(&mut owner, path, false).unwrap();
+    }
+}
+
+#[test]
 fn uncommitted_acl_applies_to_later_writes() {
     let (mut w, mut owner, mut stranger) = owner_and_stranger();
     w.create(&mut owner, "/a", 0).unwrap();

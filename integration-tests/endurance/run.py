@@ -33,7 +33,7 @@ class PlanRun:
 
     def __init__(self, plan, python, orders):
         self.plan, self.started, self.trials = plan, time.monotonic(), {}
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix=f"plan-{plan.name}-", dir=programs.WORK))
+        self.folder = pathlib.Path(tempfile.mkdtemp(prefix=f"plan-{plan.name.split(',')[0]}-", dir=programs.WORK))
         for side, order in orders.items():
             folder = self.folder / side
             folder.mkdir()
@@ -129,12 +129,12 @@ def draw_seeds(minutes):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), or a plan's name")
+    parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), a plan's name, or a list of operations")
     parser.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
     is_short = minutes == SHORT_PLAN.name
-    is_named = is_short if options.operator else minutes in NAMED_PLANS
+    is_named = (is_short or schedule.is_list_of_kinds(minutes)) if options.operator else minutes in NAMED_PLANS
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named else "both")
     if side not in [*SIDE_NAMES, "both"] or not (is_named or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
         parser.error(f"the argument is a number, {', '.join(NAMED_PLANS)} or failover, and ENDURANCE_SIDE is ours, apache or both")

@@ -1,6 +1,7 @@
 """Derives an operator's plan from a seed. Each kind of operation is the name of a function in the module of its lane."""
 
 import dataclasses
+import math
 import random
 
 # The lanes run at the same time, and each does one operation after another.
@@ -42,10 +43,11 @@ class OperatorPlan:
     name: str
     cores: int
     lanes: dict
-    # Without a disaster the plan has one round, in which each lane does each of its kinds once.
-    disaster: str = ""
-    days: tuple = ()
-    wipe: str = ""
+    # The disasters and days that follow the first round. A second round follows them.
+    interlude: tuple = ()
+    wipes: tuple = ()
+    # Without a limit, each lane does each of its kinds once.
+    round_s: float = math.inf
 
     def draw(self, lane):
         """Yields the operations of a lane: the pause before it, its kind, and the source of its choices."""
@@ -53,18 +55,34 @@ class OperatorPlan:
         while True:
             for kind in rng.sample(kinds, len(kinds)):
                 yield rng.uniform(0, 2 * PAUSE_S[lane]), kind, random.Random(rng.random())
-            if not self.disaster:
+            if self.round_s == math.inf:
                 return
 
     def __str__(self):
-        between = ", ".join([self.disaster, *self.days])
-        rounds = f"two rounds of {ROUND_S} s with {between} between them, and {self.wipe}" if self.disaster else "one round"
+        rounds = "one round"
+        if self.round_s < math.inf:
+            rounds = f"two rounds of {self.round_s} s with {', '.join(self.interlude)} between them, and {', '.join(self.wipes)}"
         return f"operator's plan {self.name}: machines with {self.cores} cores, {rounds}"
 
 
+def is_list_of_kinds(name):
+    return set(name.split(",")).issubset(KINDS)
+
+
+def make_listed_plan(name):
+    def select(kinds):
+        return tuple(kind for kind in name.split(",") if kind in kinds)
+
+    lanes = {lane: select(kinds) for lane, kinds in LANES.items()}
+    return OperatorPlan(name, 2, lanes, select(DISASTERS + DAYS), select(WIPES))
+
+
 def make_plan(name):
-    """Returns the plan of a seed, or the short plan for the name "short"."""
+    """Returns the plan of a seed, the short plan, or a plan with only the kinds of a list."""
+    name = str(name)
+    if is_list_of_kinds(name):
+        return make_listed_plan(name)
     if name == "short":
         return OperatorPlan(name, 2, LANES | {"accidents": ["reconfig", "change_broker_id", "empty_disk"]})
     rng, disaster = random.Random(int(name)), DISASTERS[int(name) % len(DISASTERS)]
-    return OperatorPlan(str(name), rng.choice([2, 4]), LANES, disaster, tuple(rng.sample(DAYS, 2)), rng.choice(WIPES))
+    return OperatorPlan(name, rng.choice([2, 4]), LANES, (disaster, *rng.sample(DAYS, 2)), (rng.choice(WIPES),), ROUND_S)

@@ -165,16 +165,19 @@ def run_plan(folder, order):
     site, rng = Site(folder, order, plan.cores, journal), random.Random(plan.name)
     set_up(site, rng, order["java_clients"])
     lanes = {lane: plan.draw(lane) for lane in plan.lanes}
-    run_round(site, lanes, schedule.ROUND_S if plan.disaster else math.inf)
-    if plan.disaster:
+    run_round(site, lanes, plan.round_s)
+    if plan.interlude:
         await_equal_replicas(site, topics.ask_offsets(site, ".*", "latest"))
-        operate(site, disasters, plan.disaster, rng)
-        for day in plan.days:
-            operate(site, days, day, rng)
+        for kind in plan.interlude:
+            if kind in schedule.DAYS:
+                site.clients.stop_all()
+                operate(site, days, kind, rng)
+            else:
+                operate(site, disasters, kind, rng)
         inspect(site)
         site.clients.start_all()
         site.clients.await_service()
-        run_round(site, lanes, schedule.ROUND_S)
+        run_round(site, lanes, plan.round_s)
     # The doctor reports a drained broker.
     site.kafka("reassign-partitions", "--balance", "--execute")
     site.clients.finish()
@@ -186,8 +189,8 @@ def run_plan(folder, order):
     for machine in MACHINES:
         wait_for(lambda machine=machine: ask_doctor(site, machine), SETTLE_WAIT_S)
     site.clients.kill()
-    if plan.wipe:
-        operate(site, days, plan.wipe, rng)
+    for wipe in plan.wipes:
+        operate(site, days, wipe, rng)
     events = list(journal.events)
     site.stop(*site.brokers.values(), *site.members(), ending=signal.SIGKILL)
     operations = collections.Counter(event["kind"] for event in ledger.select(events, "operated"))

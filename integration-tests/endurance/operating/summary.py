@@ -20,8 +20,8 @@ class Outcome:
 
 
 def repeat_command(plan):
-    if plan.name == "short":
-        return f"{report.format_variables()}python3 integration-tests/endurance/run.py --operator short"
+    if not plan.name.isdigit():
+        return f"{report.format_variables()}python3 integration-tests/endurance/run.py --operator {plan.name}"
     return f"{report.format_variables()}TEST_SEED={plan.name} scripts/soak.sh operator 0"
 
 

@@ -52,6 +52,8 @@ class Users(Clients):
         wait_for(lambda: next(filter(None, (self.programs[name].find_problem("finished") for name in names)), None))
 
     def stop_all(self):
+        if not self.programs:
+            return
         self.finish()
         self.kill()
         self.programs.clear()

@@ -115,6 +115,11 @@ class Plans(unittest.TestCase):
         self.assertNotEqual(draw(1), draw(2))
         self.assertCountEqual(draw(1), schedule.LANES["accidents"])
 
+    def test_list_of_kinds_gives_a_plan_with_only_these(self):
+        plan = schedule.make_plan("drain,move_folders,wipe_brokers")
+        self.assertEqual([kind for lane in plan.lanes for _, kind, _ in plan.draw(lane)], ["drain"])
+        self.assertEqual(plan.interlude + plan.wipes, ("move_folders", "wipe_brokers"))
+
     def test_plan_fails_with_an_unfinished_operation_or_any_fault(self):
         def passes(result):
             with contextlib.redirect_stdout(io.StringIO()):

@@ -250,15 +250,23 @@ def replace_zookeeper_card(site, rng):
 
 
 def start_zookeeper_without_disk(site, rng):
+    """A member refuses to start without its dataDir. Without its dataLogDir it gets the leader's data, and again when that disk is back."""
     machine = rng.choice(NUMBERS)
-    messages = ["myid file is missing", "Transactions that this server has logged are missing"]
-    disk, message = rng.choice(list(zip(site.zookeeper_disks_of(machine), messages)))
-    stop_somehow(site, rng, site.zookeepers[machine])
+    server = site.zookeepers[machine]
+    data, log = site.zookeeper_disks_of(machine)
+    disk = rng.choice([data, log])
+    stop_somehow(site, rng, server)
     image = site.move_away(disk)
     disk.mkdir()
-    require_refusal(site, site.zookeepers[machine], message)
+
+    if disk == data:
+        require_refusal(site, server, "myid file is missing")
+    else:
+        site.start_members([machine])
+        site.stop(server)
+
     put_back(site, {disk: image})
-    site.start(site.zookeepers[machine])
+    site.start(server)
 
 
 def forget_boot(disks):

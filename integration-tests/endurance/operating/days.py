@@ -90,7 +90,8 @@ def back_up_at_the_limit(site, _rng):
 
     # The limit may still be deleting, and a backup that has missed records says so.
     site.kafka("backup", "--to", folder, "--topic", topic, refusal="deleted")
-    left = len(audit.names_of(site.read(topic)))
+    left = audit.names_of(site.read(topic))
+    require(not left and f"the limit has left no record of {topic}")
     plan = site.kafka("backup", "--from", folder, "--restore", topic, "--as", copy)
     require("log.dir.limit" not in plan and f"the plan of the restore does not warn of the limit: {plan}")
 
@@ -98,7 +99,7 @@ def back_up_at_the_limit(site, _rng):
     backups.restore_as(site, folder, topic, copy)
     site.partition_counts[copy] = 1
     restored = audit.names_of(site.read(copy))
-    require(len(restored) < left and f"the backup has {len(restored)} of the {left} records that the limit has left")
+    require(find_difference("records that the limit has left, and the backup has missed", sorted(set(left) - set(restored)), []))
     fill_to_the_limit()
     check_records(site, copy, restored)
 

@@ -8,7 +8,7 @@ from .site import wait_for
 def accept_loss(site, topic, number):
     """Returns whether the partition no longer waits. The command refuses if the partition has changed since its look."""
     output = site.kafka_once("recover", "--topic", topic, "--partition", number, "--accept-loss", "--execute", statuses=(0, 1))
-    return bool(re.search("Done.|there is nothing to do|no such topic", output))
+    return bool(re.search(r"Done\.|there is nothing to do|no such topic", output))
 
 
 def restore(site, topic, topic_id):

@@ -48,7 +48,8 @@ def fill(site, topic, record_bytes):
     """Writes some batches to each partition, and returns the names of their records."""
     producer = Producer(cluster.CLIENT_SETTINGS | {"enable.idempotence": True, "batch.num.messages": 1, "reconnect.backoff.max.ms": 1000})
     names, errors = [], []
-    for number in range(FILL_RECORDS):
+    first = next(site.numbers) * FILL_RECORDS
+    for number in range(first, first + FILL_RECORDS):
         for _, partition in site.partitions_of(topic):
             names.append(f"{topic}/{number}/{partition}")
             headers = {"name": names[-1]}

@@ -11,7 +11,7 @@ from machines import CLIENT_HOST, NUMBERS
 THROTTLE_PERIOD_S = 0.2
 # A rolling restart waits this long for a healthy service before it continues with the next machine.
 ROLL_WAIT_S = 180
-LINK_FIELDS = {"narrow": "mbit", "delay": "delay_ms", "loss": "loss_percent"}
+LINK_FIELDS = {"narrow": "mbit", "delay": "delay_ms", "move": "delay_ms", "loss": "loss_percent"}
 
 
 class Round:
@@ -30,7 +30,10 @@ class Round:
         elif step.kind == "roll":
             self.roll(step.service)
         elif step.kind == "move":
+            # On a busy host, a delay of a fixed length would end before the producer has started.
+            self.switch(step, True)
             self.clients.move_leader(step.seconds)
+            self.switch(step, False)
         elif step.kind == "rot":
             self.rot.run(step.seconds)
         elif step.kind == "bulk":

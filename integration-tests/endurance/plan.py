@@ -32,7 +32,7 @@ DESCRIPTIONS = {
     "rot": "old segments of two brokers are damaged",
     "power": "the broker loses power on {machine}",
     "roll": "restart {service} on one machine after another",
-    "move": "move a partition's leader again and again under a busy Java producer",
+    "move": "move a partition's leader again and again under a busy Java producer, while packets take {amount:g} ms longer on {machine}",
 }
 
 
@@ -87,7 +87,7 @@ SHORT_PLAN = Plan(
 )
 
 # The slow machine holds the answers back, so the producer has requests in flight when the leader moves.
-MOVES = [Step("delay", 0, 30, "broker", 100), Step("move", 0, 30, service="broker")]
+MOVES = [Step("move", 0, 30, "broker", 100, service="broker")]
 MOVES_PLAN = Plan("moves", cores=2, tick_ms=2000, rounds=[MOVES])
 
 # The cluster begins with a former version, and each server that starts again has the current one.

@@ -23,6 +23,8 @@ public class BusyProducer {
     static final String NAME = "java-busy";
     static final int RECORD_INTERVAL_MS = 2;
     static final int MOVE_INTERVAL_MS = 500;
+    // A busy host makes the run longer, and not weaker.
+    static final int MIN_MOVES = 20;
     // A move takes about a second. A stalled partition takes no record until its oldest one expires.
     static final int STALL_MS = 30_000;
 
@@ -36,7 +38,7 @@ public class BusyProducer {
     static int moveLeader(Admin admin, TopicPartition partition, List<Integer> replicas, int seconds) throws InterruptedException {
         int moves = 0;
         long end = System.nanoTime() + seconds * 1_000_000_000L;
-        while (System.nanoTime() < end) {
+        while (System.nanoTime() < end || moves < MIN_MOVES) {
             Thread.sleep(MOVE_INTERVAL_MS);
             Collections.rotate(replicas, -1);
             try {
@@ -87,7 +89,6 @@ public class BusyProducer {
             int moves = moveLeader(admin, partition, replicas, Integer.parseInt(arguments[2]));
             isStopping = true;
             producer.join();
-            if (moves == 0) throw new IllegalStateException("the leader has never moved");
 
             // After a stall it is unknown which records the log has.
             long end = admin.listOffsets(Map.of(partition, OffsetSpec.latest())).partitionResult(partition).get().offset();

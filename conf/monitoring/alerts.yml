@@ -102,7 +102,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have no leader: they can be neither written nor read"
-          action: "Start the brokers that `kafka-topics.sh --describe --unavailable-partitions` lists as their replicas."
+          action: "Start the brokers that `kafka-topics.sh --describe --unavailable-partitions` lists as their replicas. `kafka-recover.sh --bootstrap-server HOST:9092` shows the other choices."
 
       - alert: KafkaUnderMinInSync
         expr: kafka_server_replicamanager_underminisrpartitioncount > 0

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use broker_common::clock::Clock;
 use broker_common::names::OFFSETS_TOPIC;
+use broker_common::recovery::COMMAND;
 use proto::kafka::Str;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
@@ -104,7 +105,7 @@ pub(crate) async fn list_coordinators(
         HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
         eprintln!(
             "Error: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
-             have their replicas."
+             have their replicas. {COMMAND} shows the other choices."
         );
     }
     Ok(metadata.brokers.iter().map(|broker| broker.node_id).collect())

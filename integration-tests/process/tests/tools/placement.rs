@@ -249,7 +249,7 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
     let shrink = format!("topics --alter --topic stuck --replication-factor 2 --throttle {FAST}");
     tools.prints(&shrink, 0, &["Topic stuck has the replication factor 2."]);
     tools.wait_for_counts("stuck", [1, 1, 0]);
-    tools.prints(&drain, 1, &["1 partition without a leader: alone-0."]);
+    tools.prints(&drain, 1, &["1 partition without a leader: alone-0.", "kafka-recover.sh"]);
     tools.wait_for_counts("t", [2, 2, 0]);
     tools.wait_for_counts("alone", [0, 0, 1]);
     tools.wait_for_no_throttle();

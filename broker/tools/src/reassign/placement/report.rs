@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_common::names::TopicPartition;
+use broker_common::recovery::COMMAND;
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 
 use crate::reassign::plan::join_commas;
@@ -63,9 +64,10 @@ pub(super) fn format_obstacles(partitions: &[(TopicPartition, Obstacle)]) -> Vec
     let lines = groups.into_iter().map(|(obstacle, names)| {
         let (count, names) = (format_count(names.len(), "partition"), join_commas(names));
         match obstacle {
-            Obstacle::NoLeader => {
-                format!("{count} without a leader: {names}. Start the brokers that have the replicas.")
-            }
+            Obstacle::NoLeader => format!(
+                "{count} without a leader: {names}. Start the brokers that have the replicas. {COMMAND} shows the other \
+                 choices."
+            ),
             Obstacle::Offline(id) => format!(
                 "{count} with an offline replica on broker {id}: {names}. Start or repair that broker. If it is lost for \
                  good, name it in kafka-reassign-partitions.sh --drain."

@@ -162,6 +162,9 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         }
     }
     print_lines(&text::describe_plan(&plan, &obstacles));
+    if choice == Choice::RemoveCopies {
+        print_lines(&text::describe_unknown_copies(&facts));
+    }
 
     if plan.steps.is_empty() {
         println!(
@@ -211,6 +214,10 @@ fn plan_each(
             // A cut goes before the folder that has it.
             copies.sort_by_key(|one| std::cmp::Reverse(one.copy.kind));
             all.extend(copies.iter().map(|one| (one.copy.path.clone(), plan::remove(facts, one))));
+
+            if copies.is_empty() {
+                all.extend(options.path.clone().map(|path| (path, Err(Obstacle::UnknownPath))));
+            }
         }
     }
     all

@@ -39,6 +39,8 @@ pub(super) enum Obstacle {
     Elsewhere(PartitionName, i32),
     #[error("the partition waits, and may need this copy")]
     Waiting,
+    #[error("no running broker lists this path as a copy of the named partitions")]
+    UnknownPath,
     #[error(
         "a restore has not ended, so the replicas may have different topics' records: run --restore again"
     )]

@@ -158,6 +158,14 @@ fn describe_copies(facts: &Facts, topic: &str, copies: &[&Located]) -> Vec<Strin
     lines
 }
 
+/// Names the brokers that have replicas, and have not reported their copies.
+pub(super) fn describe_unknown_copies(facts: &Facts) -> Vec<String> {
+    let replicas = facts.partitions.values().flat_map(|partition| &partition.replicas);
+    let unasked: BTreeSet<i32> =
+        replicas.map(|(id, _)| *id).filter(|id| !facts.reporting.contains(id)).collect();
+    unasked.iter().map(|id| format!("The copies on broker {id} are unknown.")).collect()
+}
+
 /// Lists what waits and what is set aside, with the choices.
 pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<String> {
     let waits =
@@ -176,10 +184,7 @@ pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<Stri
         lines.extend(describe_copies(facts, topic, copies));
     }
 
-    let replicas = facts.partitions.values().flat_map(|partition| &partition.replicas);
-    let unasked: BTreeSet<i32> =
-        replicas.map(|(id, _)| *id).filter(|id| !facts.reporting.contains(id)).collect();
-    lines.extend(unasked.iter().map(|id| format!("The copies on broker {id} are unknown.")));
+    lines.extend(describe_unknown_copies(facts));
     if has_waits || !by_topic.is_empty() {
         lines.push(
             "Each choice needs --topic or --all-topics, and acts only with --execute.".to_owned(),

@@ -288,6 +288,18 @@ fn choices_need_their_permissions() {
 }
 
 #[test]
+fn removal_of_a_copy_that_no_running_broker_lists_fails() {
+    let mut machines = Machines::with_replicas(&[1, 2]);
+    machines.stop(&[2]);
+    machines.await_listed("The copies on broker 2 are unknown.");
+
+    let ended = machines.tool("kafka-recover --topic orders --remove-copies --path copy --execute");
+    assert!(!ended.status.success(), "{}", ended.stdout);
+    assert!(ended.stdout.contains("no running broker lists this path"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("The copies on broker 2 are unknown."), "{}", ended.stdout);
+}
+
+#[test]
 fn broker_removes_only_its_copies() {
     let machines = Machines::with_replicas(&[1]);
     let log = machines.disk(1).join("orders-0");

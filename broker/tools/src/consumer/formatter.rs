@@ -239,7 +239,7 @@ impl Formatter {
             Shape::Nothing => return Ok(()),
             Shape::Internal(internal) => return internal.write(record.key, record.value, out),
             Shape::Checksum { before, old } => {
-                let sum = if old { checksum(record.key, record.value)? } else { 0 };
+                let sum = if *old { checksum(record.key, record.value)? } else { 0 };
                 out.extend_from_slice(format!("{before}checksum:{sum}\n").as_bytes());
                 return Ok(());
             }

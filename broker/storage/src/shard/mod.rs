@@ -33,6 +33,7 @@ mod boot;
 mod checkpoints;
 mod cleaner;
 mod clock_watch;
+mod closing;
 mod command;
 mod commit_wait;
 mod context;

@@ -13,6 +13,7 @@ use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
 use super::append::StagedAppends;
+use super::closing::close_each;
 use super::command::{
     Command, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
@@ -435,15 +436,14 @@ impl Worker {
         let now = now_ms();
         self.waiting_appends.answer_all();
         self.dismiss_reads();
-        let mut all = Vec::with_capacity(self.partitions.len());
-        for hosted in self.partitions.values_mut() {
+
+        close_each(self.partitions.values_mut(), |hosted| {
             let closed = hosted.log.close(now);
             if let Err(e) = &closed {
                 tracing::error!("[{}] could not be closed cleanly: {e}", hosted.name);
             }
-            all.push(checkpoint_of(hosted, closed.is_ok()));
-        }
-        all
+            checkpoint_of(hosted, closed.is_ok())
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use proto_client::zk_client::{Error, ZkClient};
 use tracing::{error, info, warn};
 
 use super::configs::purge;
+use super::session::Inbox;
 use crate::service::{AccessControl, Broker};
 use crate::start_error::{StartError, to_start_error};
 
@@ -83,12 +84,15 @@ impl AclChanges {
         client: &ZkClient,
         control: &AccessControl,
         path: &str,
+        inbox: &Inbox,
     ) -> Result<(), Error> {
         let Some(folder) = CHANGE_FOLDERS.into_iter().find(|folder| *folder == path) else {
             return Ok(());
         };
 
         let mut names = access::children(client, folder, true).await?;
+        inbox.on_listed(folder, names.len());
+
         names.sort_unstable();
         let last = control.last_applied(folder);
         let changed = read_changes(client, folder, &names, last.as_deref()).await?;

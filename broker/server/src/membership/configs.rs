@@ -17,6 +17,7 @@ use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
 use tracing::{info, warn};
 
 use super::groups;
+use super::session::Inbox;
 use super::users::{set_user, set_users};
 use crate::quota::CONNECTION_RATE;
 use crate::service::Broker;
@@ -74,8 +75,9 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     let reading = broker.clone();
     tokio::spawn(async move {
         loop {
-            let topics = updating.stored_settings.take_outdated().await;
-            update_logs(&updating, |topic| topics.contains(topic));
+            for topic in updating.stored_settings.take_outdated().await {
+                update_logs(&updating, updating.replicas.hosted_partitions_of(&topic));
+            }
         }
     });
     tokio::spawn(async move {
@@ -156,7 +158,7 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
     }
 
     resize_shards(broker);
-    update_logs(broker, |_| true);
+    update_logs(broker, broker.replicas.hosted_partitions());
     Ok(())
 }
 
@@ -224,12 +226,15 @@ impl Changes {
         &mut self,
         client: &ZkClient,
         broker: &Arc<Broker>,
+        inbox: &Inbox,
     ) -> Result<(), Error> {
         let listed = access::retry(|| client.get_children(paths::CONFIG_CHANGES, true)).await;
         let (mut names, stat) = match listed {
             Err(e) if e.code() == Some(ErrorCode::NoNode) => return Ok(()),
             listed => listed?,
         };
+        inbox.on_listed(paths::CONFIG_CHANGES, names.len());
+
         // `cversion` counts creations and deletions
         let created = (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
         let mut missed = self.created.map_or(0, |before| created - before);
@@ -360,9 +365,8 @@ fn resize_shards(broker: &Arc<Broker>) {
 
 /// Logs use the new values at once. In a task for each: a controller waits for no disk, not even this broker's, and no log for
 /// another one's disk.
-fn update_logs(broker: &Arc<Broker>, is_wanted: impl Fn(&str) -> bool) {
-    let of_topic = |partition: &TopicPartition| is_wanted(&partition.topic);
-    for partition in broker.replicas.hosted_partitions().into_iter().filter(of_topic) {
+fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
+    for partition in partitions {
         let broker = broker.clone();
         tokio::spawn(async move {
             let latest = broker.clone();

@@ -5,6 +5,7 @@
     reason = "starts the task that takes events, keeps a small file"
 )]
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -23,6 +24,10 @@ use tracing::{info, warn};
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";
 
+/// The pause between two listings of a folder of notifications, for each of its children.
+const PAUSE_PER_CHILD: Duration = Duration::from_micros(20);
+const MAX_LISTING_PAUSE: Duration = Duration::from_millis(500);
+
 /// Paths whose watches have fired, each once however often it did.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
@@ -36,16 +41,26 @@ pub(crate) struct Inbox {
 struct State {
     /// with the time of the first event
     paths: IndexMap<String, Instant>,
+    /// folders whose events wait until these times
+    paused: BTreeMap<&'static str, Instant>,
     /// since when there is no connection
     lost: Option<Instant>,
     ended: bool,
 }
 
 impl State {
+    fn on_listed(&mut self, folder: &'static str, children: usize, now: Instant) {
+        let pause = PAUSE_PER_CHILD * u32::try_from(children).unwrap_or(u32::MAX);
+        self.paused.insert(folder, now + pause.min(MAX_LISTING_PAUSE));
+    }
+
     /// Takes the oldest event. That of a topic takes those of all other topics with it, so that a broker's death does not wait
     /// for thousands of reads in a row.
-    fn take_first(&mut self) -> Option<SessionEvent> {
-        let (path, since) = self.paths.shift_remove_index(0)?;
+    fn take_first(&mut self, now: Instant) -> Option<SessionEvent> {
+        self.paused.retain(|_, until| now < *until);
+        let oldest = self.paths.keys().position(|path| !self.paused.contains_key(path.as_str()))?;
+
+        let (path, since) = self.paths.shift_remove_index(oldest)?;
         let Some(first) = paths::topic_of(&path) else {
             return Some(SessionEvent::Changed(path, since.elapsed()));
         };
@@ -151,19 +166,31 @@ impl Inbox {
         self.registration_changed.notified().await;
     }
 
+    /// Holds back the next event of a folder of notifications. They stay for 15 minutes, and ZooKeeper lists only all of them.
+    /// So a long list has to serve many changes at once.
+    pub(super) fn on_listed(&self, folder: &'static str, children: usize) {
+        self.lock().on_listed(folder, children, Instant::now());
+    }
+
     /// The next event; the end comes before everything else.
     pub(crate) async fn next_event(&self) -> SessionEvent {
         loop {
-            {
+            let end_of_pause = {
                 let mut state = self.lock();
                 if state.ended {
                     return SessionEvent::Ended;
                 }
-                if let Some(event) = state.take_first() {
+                if let Some(event) = state.take_first(Instant::now()) {
                     return event;
                 }
+                state.paused.values().min().copied()
+            };
+
+            let changed = self.changed.notified();
+            match end_of_pause {
+                Some(end) => drop(tokio::time::timeout_at(end.into(), changed).await),
+                None => changed.await,
             }
-            self.changed.notified().await;
         }
     }
 }
@@ -235,11 +262,44 @@ mod tests {
             state.paths.insert(path.to_owned(), Instant::now());
         }
 
-        let first = state.take_first();
+        let first = state.take_first(Instant::now());
         assert!(
             matches!(first, Some(SessionEvent::TopicsChanged(topics, _)) if topics == ["a", "b"])
         );
         assert_eq!(Vec::from_iter(state.paths.keys()), [paths::BROKER_IDS, paths::TOPICS]);
+    }
+
+    #[test]
+    fn stream_of_notifications_lists_names_in_proportion() {
+        for total in [400, 4_000] {
+            let mut state = State::default();
+            let mut now = Instant::now();
+            let mut listed_names = 0;
+            for children in 1..=total {
+                state.paths.insert(paths::CONFIG_CHANGES.to_owned(), now);
+                if state.take_first(now).is_some() {
+                    state.on_listed(paths::CONFIG_CHANGES, children, now);
+                    listed_names += children;
+                }
+                now += Duration::from_micros(100);
+            }
+            assert!(listed_names <= 6 * total, "{listed_names} names for {total} changes");
+        }
+    }
+
+    #[test]
+    fn paused_folder_keeps_its_event_and_delays_no_other() {
+        let mut state = State::default();
+        let now = Instant::now();
+        state.on_listed(paths::CONFIG_CHANGES, 1_000_000, now);
+        for path in [paths::CONFIG_CHANGES, paths::BROKER_IDS] {
+            state.paths.insert(path.to_owned(), now);
+        }
+
+        assert!(state.take_first(now).is_some());
+        assert!(state.take_first(now).is_none());
+        assert_eq!(Vec::from_iter(state.paths.keys()), [paths::CONFIG_CHANGES]);
+        assert!(state.take_first(now + MAX_LISTING_PAUSE).is_some());
     }
 
     #[test]

@@ -391,7 +391,7 @@ impl ClusterMembership {
         }
 
         let mut changes = Changes::default();
-        if let Err(e) = changes.handle(client, &self.broker).await {
+        if let Err(e) = changes.handle(client, &self.broker, inbox).await {
             error!("changes of configuration cannot be followed: {e}");
         }
 
@@ -424,7 +424,7 @@ impl ClusterMembership {
                 event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
                     SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
-                        self.on_acls_changed(client, &path, &mut acls).await;
+                        self.on_acls_changed(client, inbox, &path, &mut acls).await;
                         Ok(())
                     }
                     SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
@@ -442,7 +442,7 @@ impl ClusterMembership {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);
                         }
-                        let done = self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await;
+                        let done = self.on_watch_fired(client, inbox, &path, &mut changes, &mut controllership, &events).await;
                         // after the controller's work, which elects leaders
                         if path == paths::BROKER_IDS {
                             read_protocols(client, &self.broker).await;
@@ -498,7 +498,13 @@ impl ClusterMembership {
         followed.map_err(complain).ok()
     }
 
-    async fn on_acls_changed(&self, client: &ZkClient, path: &str, acls: &mut Option<AclChanges>) {
+    async fn on_acls_changed(
+        &self,
+        client: &ZkClient,
+        inbox: &Inbox,
+        path: &str,
+        acls: &mut Option<AclChanges>,
+    ) {
         let Some(control) = &self.broker.access else {
             return;
         };
@@ -506,7 +512,7 @@ impl ClusterMembership {
             *acls = self.load_and_watch_acls(client).await;
             return;
         };
-        if let Err(e) = changes.handle(client, control, path).await {
+        if let Err(e) = changes.handle(client, control, path, inbox).await {
             error!("{path}: changed ACLs cannot be read, and those from before stay in force: {e}");
         }
     }
@@ -538,6 +544,7 @@ impl ClusterMembership {
     async fn on_watch_fired(
         &self,
         client: &ZkClient,
+        inbox: &Inbox,
         path: &str,
         changes: &mut Changes,
         controllership: &mut Controllership,
@@ -545,7 +552,7 @@ impl ClusterMembership {
     ) -> Result<(), ControlLoss> {
         match path {
             paths::CONFIG_CHANGES => {
-                changes.handle(client, &self.broker).await?;
+                changes.handle(client, &self.broker, inbox).await?;
                 match controllership.active() {
                     Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),

@@ -1,7 +1,7 @@
 //! Checks the controllers' requests, partition by partition. They may arrive late, twice, or from a former controller.
 //! Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
@@ -149,7 +149,7 @@ pub type Reassigned = HashMap<TopicPartition, Vec<BrokerId>>;
 pub struct Fence {
     /// of this broker
     id: BrokerId,
-    hosted: HashMap<TopicPartition, HostedReplica>,
+    hosted: BTreeMap<TopicPartition, HostedReplica>,
     reassigned: Arc<Reassigned>,
     /// assigned, and without a role until their logs are ready
     waiting: HashMap<TopicPartition, AssignedRole>,
@@ -168,7 +168,7 @@ impl Fence {
     pub fn new(id: BrokerId) -> Self {
         Self {
             id,
-            hosted: HashMap::new(),
+            hosted: BTreeMap::new(),
             reassigned: Arc::default(),
             waiting: HashMap::new(),
             refused_logs: HashMap::new(),
@@ -195,6 +195,12 @@ impl Fence {
     /// Partitions that this broker hosts.
     pub fn hosted(&self) -> impl Iterator<Item = (&TopicPartition, &HostedReplica)> {
         self.hosted.iter()
+    }
+
+    /// Partitions of one topic that this broker hosts.
+    pub fn hosted_of(&self, topic: &str) -> impl Iterator<Item = &TopicPartition> {
+        let all = TopicPartition::new(topic, i32::MIN)..=TopicPartition::new(topic, i32::MAX);
+        self.hosted.range(all).map(|(partition, _)| partition)
     }
 
     /// Returns the action that an assignment asks for, or the reason why it is refused.

@@ -177,6 +177,10 @@ impl ReplicaManager {
         self.lock().hosted().map(|(name, _)| name.clone()).collect()
     }
 
+    pub(crate) fn hosted_partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
+        self.lock().hosted_of(topic).cloned().collect()
+    }
+
     /// Partitions here that are being reassigned, led here or not.
     pub(crate) fn reassigning_partitions(&self) -> Arc<Reassigned> {
         self.lock().reassigned().clone()

@@ -176,16 +176,23 @@ impl IsrSender {
     ) -> Vec<RequestedIsrChange> {
         let metrics = self.broker.metrics.clone();
         let meters = &metrics.isr;
-        let mut again = Vec::new();
-        for (one, answer) in wanted.into_iter().zip(answers) {
-            let RequestedIsrChange { partition, proposal } = one;
-            let isr = proposal.isr.clone();
-            let answered = self.broker.shards().run_on(partition.clone(), move |hosted| {
+
+        let items = wanted
+            .iter()
+            .zip(answers)
+            .map(|(one, answer)| (one.partition.clone(), (one.proposal.clone(), answer)));
+        let outcomes =
+            self.broker.shards().run_on_each(items.collect(), |hosted, (proposal, answer)| {
                 Ok(hosted.on_isr_answer(&proposal, answer))
             });
+        let outcomes = outcomes.await.unwrap_or_default();
 
+        let mut again = Vec::new();
+        for (RequestedIsrChange { partition, proposal }, outcome) in
+            wanted.into_iter().zip(outcomes)
+        {
             // a partition that is gone wants nothing
-            let Ok(Ok(outcome)) = answered.await else {
+            let Ok(outcome) = outcome else {
                 continue;
             };
 
@@ -201,7 +208,7 @@ impl IsrSender {
                             self.report.record_removed(&partition, &gone);
                         }
                     }
-                    debug!(target: LOGGER, "[{partition}] ISR updated to {isr:?}");
+                    debug!(target: LOGGER, "[{partition}] ISR updated to {:?}", proposal.isr);
                 }
                 IsrChangeResult::Late => {}
                 IsrChangeResult::Refused | IsrChangeResult::Unknown => meters.failed_updates.add(1),

@@ -30,6 +30,9 @@ use crate::controller::znodes::read_states;
 /// The shortest time between two looks at the states.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The pause after a look in a large cluster, for each topic and each suspect log.
+const PAUSE_PER_ITEM: Duration = Duration::from_micros(50);
+
 /// Time between two looks while a wait may end by itself, and while none can.
 const SHORT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LONG_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -132,7 +135,10 @@ impl LogElections {
                 }
             }
 
-            pause(LOOK_INTERVAL).await;
+            // A look visits all topics, and reads the state of each suspect log. So it has to serve many changes at once.
+            let items = logs.image().topics.size() + self.suspects.len();
+            let items = u32::try_from(items).unwrap_or(u32::MAX);
+            pause(LOOK_INTERVAL.max(PAUSE_PER_ITEM * items)).await;
             match wait {
                 None => logs.changed().await,
                 Some(wait) => tokio::select! {

@@ -23,6 +23,9 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(15);
 /// A partition whose damage remains may use one part in this many of the time for further attempts.
 const RETRY_TIME_PARTS: u32 = 4;
 
+/// The pause after a round, for each partition that waits for a retry.
+const PAUSE_PER_RETRY: Duration = Duration::from_micros(20);
+
 /// Steps of one partition before the others get their turn.
 const MAX_STEPS_PER_ROUND: usize = 64;
 
@@ -88,6 +91,10 @@ async fn run(broker: Arc<Broker>) {
             retries.insert(partition, Retry::after(last, begun));
         }
         drop(sources);
+
+        // Each round visits all damaged partitions. With thousands of them, it has to serve more than one.
+        let waiting = u32::try_from(retries.len()).unwrap_or(u32::MAX);
+        tokio::time::sleep(PAUSE_PER_RETRY * waiting).await;
 
         match retries.values().map(|retry| retry.due).min() {
             Some(due) => drop(tokio::time::timeout_at(due, board.wait_for_news()).await),

@@ -83,7 +83,7 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
 /// By rising number, as in Java.
 fn served_versions(broker: &Broker) -> Vec<ApiVersion> {
     // Under a controller before 2.8 a topic has no id, and a client could not fetch its offsets by id.
-    let has_ids = broker.metadata.load().topics.values().all(|topic| !topic.id.is_zero());
+    let has_ids = broker.metadata.load().has_all_topic_ids();
     let served = served_apis(broker).map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,

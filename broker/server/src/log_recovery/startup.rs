@@ -119,9 +119,9 @@ impl LogElections {
             self.assess_logs(survey, &replicas, accepts_loss);
 
         // A topic whose znode cannot be read may still be assigned to this broker.
-        let is_unread = |tp: &&TopicPartition| {
-            !topics.contains_key(&*tp.topic) && names.iter().any(|name| **name == *tp.topic)
-        };
+        let unread: BTreeSet<&str> =
+            names.iter().map(String::as_str).filter(|name| !topics.contains_key(*name)).collect();
+        let is_unread = |tp: &&TopicPartition| unread.contains(&*tp.topic);
         missing.extend(survey.listed_without_folder().filter(is_unread).cloned());
 
         let at_ms = logs.now_ms();

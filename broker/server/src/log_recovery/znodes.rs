@@ -1,6 +1,6 @@
 //! Reads topics, brokers and run numbers for the elections by logs, and writes the run numbers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::ids::BrokerId;
 use broker_common::zk::access::{children, create_all, get_all, retry};
@@ -45,7 +45,7 @@ pub(super) async fn read_topics(
     client: &ZkClient,
     mut names: Vec<String>,
 ) -> Result<Topics, Error> {
-    let deleting = children(client, paths::DELETE_TOPICS, false).await?;
+    let deleting = BTreeSet::from_iter(children(client, paths::DELETE_TOPICS, false).await?);
     names.retain(|name| !deleting.contains(name));
     let nodes =
         get_all(client, names.iter().map(|name| paths::topic(name)).collect(), false).await?;

@@ -101,7 +101,7 @@ async fn describe_logs(
 ) -> Result<Vec<ReplicaLog>, FolderError> {
     // A log that becomes ready after this is found in its shard.
     let recovering = broker.shards().recovery().partitions();
-    let has_failed_dir = broker.replicas.describe_log_dirs().await.iter().any(|dir| dir.has_failed);
+    let has_failed_dir = broker.replicas.log_dirs().await.iter().any(|(_, has_failed)| *has_failed);
 
     let items = assigned.iter().map(|one| (one.partition.clone(), ())).collect();
     let extents = broker.shards().run_on_each(items, |partition, ()| {

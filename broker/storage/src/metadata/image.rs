@@ -101,6 +101,11 @@ impl ClusterImage {
         self.names.get(id)
     }
 
+    /// Whether each topic has an id of its own.
+    pub fn has_all_topic_ids(&self) -> bool {
+        self.names.size() == self.topics.size()
+    }
+
     /// Id of a topic; zero where it has none or is unknown.
     pub fn topic_id(&self, name: &str) -> Uuid {
         self.topic(name).map_or(Uuid::ZERO, |topic| topic.id)
@@ -336,6 +341,22 @@ mod tests {
         assert_eq!(update("a.b_c", 2, LEADER_DURING_DELETE).unwrap(), "a_b.c");
         assert_eq!(update("a_b.c", 3, LEADER_DURING_DELETE), None);
         assert_eq!(update("a_b_c", 4, 1).unwrap(), "a_b_c");
+    }
+
+    #[test]
+    fn topic_without_an_id_counts_until_it_gets_one_or_is_deleted() {
+        let mut image = ClusterImage::default();
+        let mut update = |topic, id, leader| {
+            image = image.with_update(&request(topic, id, 0, leader)).0;
+            image.has_all_topic_ids()
+        };
+        assert!(update("a", 1, 1));
+        assert!(!update("b", 0, 1));
+        assert!(update("b", 2, 1));
+        assert!(update("b", 3, 1));
+        assert!(!update("c", 0, 1));
+        assert!(!update("a", 1, LEADER_DURING_DELETE));
+        assert!(update("c", 0, LEADER_DURING_DELETE));
     }
 
     #[test]

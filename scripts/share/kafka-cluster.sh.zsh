@@ -19,9 +19,10 @@ _kafka-cluster.sh() {
 '*--bootstrap-controller=[KRaft controllers to connect to. A cluster on ZooKeeper has none]:CONTROLLERS:' \
 '*--config=[Property file for the connection]:FILE:_files' \
 '*--id=[Broker to unregister. A cluster on ZooKeeper does that by itself]:ID:' \
+'*--include-fenced-brokers[With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \
-':COMMAND -- Print the id of the cluster, or unregister a broker:(cluster-id unregister)' \
+':COMMAND -- Print the id of the cluster, unregister a broker, or list the brokers:(cluster-id unregister list-endpoints)' \
 && ret=0
 }
 

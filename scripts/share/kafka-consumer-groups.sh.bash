@@ -23,7 +23,7 @@ _kafka__consumer__groups.sh() {
 
     case "${cmd}" in
         kafka__consumer__groups.sh)
-            opts="--bootstrap-server --command-config --zookeeper --group --all-groups --topic --all-topics --list --describe --delete --reset-offsets --delete-offsets --timeout --dry-run --execute --export --to-offset --from-file --to-datetime --by-duration --to-earliest --to-latest --to-current --shift-by --members --verbose --offsets --state --type --help --version"
+            opts="--bootstrap-server --command-config --zookeeper --group --all-groups --topic --all-topics --list --describe --delete --reset-offsets --delete-offsets --validate-regex --timeout --dry-run --execute --export --to-offset --from-file --to-datetime --by-duration --to-earliest --to-latest --to-current --shift-by --members --verbose --offsets --state --type --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -66,6 +66,13 @@ _kafka__consumer__groups.sh() {
                     return 0
                     ;;
                 --topic)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --validate-regex)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

@@ -20,6 +20,7 @@ _kafka-consumer-groups.sh() {
 '*--zookeeper=[ZooKeeper servers with the groups of the old consumers, as in Kafka 0.9 to 1.1\: host\:port\[/chroot\]]:SERVERS:' \
 '*--group=[Consumer group. May be repeated]:GROUP:' \
 '*--topic=[Topic, or some of its partitions as topic\:0,1,2. May be repeated]:TOPIC:' \
+'*--validate-regex=[Check the pattern of a subscription with group.protocol=consumer]:REGEX:' \
 '*--timeout=[Time that a request may take]:MS:' \
 '*--to-offset=[Reset to this offset]:OFFSET:' \
 '*--from-file=[Reset to the offsets of a CSV file]:FILE:_files' \

@@ -23,7 +23,7 @@ _kafka__dump__log.sh() {
 
     case "${cmd}" in
         kafka__dump__log.sh)
-            opts="--files --deep-iteration --print-data-log --skip-record-metadata --max-bytes --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --verify-index-only --index-sanity-check --help --version"
+            opts="--files --deep-iteration --print-data-log --skip-record-metadata --max-bytes --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --share-group-state-decoder --verify-index-only --index-sanity-check --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -24,6 +24,7 @@ _kafka-dump-log.sh() {
 '*--skip-record-metadata[Print only the key and value of a record]' \
 '*--offsets-decoder[Decode the records of __consumer_offsets]' \
 '*--transaction-log-decoder[Decode the records of __transaction_state]' \
+'*--share-group-state-decoder[Decode the states of share groups, which this broker keeps in __consumer_offsets]' \
 '*--verify-index-only[Compare indexes with their segments, and print no entries]' \
 '*--index-sanity-check[Check indexes as a broker does at its start, and print no entries]' \
 '*--help[Print usage information]' \

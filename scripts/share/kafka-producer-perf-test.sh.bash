@@ -23,7 +23,7 @@ _kafka__producer__perf__test.sh() {
 
     case "${cmd}" in
         kafka__producer__perf__test.sh)
-            opts="--topic --num-records --record-size --payload-file --payload-delimiter --payload-monotonic --throughput --bootstrap-server --producer-props --producer.config --reporting-interval --print-metrics --transactional-id --transaction-duration-ms --help --version"
+            opts="--topic --num-records --warmup-records --record-size --payload-file --payload-delimiter --payload-monotonic --throughput --bootstrap-server --producer-props --producer.config --reporting-interval --print-metrics --transactional-id --transaction-duration-ms --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -37,6 +37,13 @@ _kafka__producer__perf__test.sh() {
                     return 0
                     ;;
                 --num-records)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --warmup-records)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

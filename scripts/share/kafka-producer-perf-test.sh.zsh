@@ -17,6 +17,7 @@ _kafka-producer-perf-test.sh() {
     _arguments "${_arguments_options[@]}" : \
 '*--topic=[Topic to produce to]:TOPIC:' \
 '*--num-records=[Number of records to send]:COUNT:' \
+'*--warmup-records=[Print a second summary, without this number of records from the beginning]:COUNT:' \
 '*--record-size=[Size of a record]:BYTES:' \
 '*--payload-file=[File with payloads. Each record gets one at random]:FILE:_files' \
 '*--payload-delimiter=[Separator of the payloads in --payload-file (default\: a line end)]:DELIMITER:' \

@@ -23,7 +23,7 @@ _kafka__reassign__partitions.sh() {
 
     case "${cmd}" in
         kafka__reassign__partitions.sh)
-            opts="--bootstrap-server --command-config --zookeeper --generate --balance --drain --execute --verify --cancel --list --reassignment-json-file --topics-to-move-json-file --broker-list --disable-rack-aware --throttle --replica-alter-log-dirs-throttle --timeout --additional --preserve-throttles --help --version"
+            opts="--bootstrap-server --command-config --zookeeper --generate --balance --drain --execute --verify --cancel --list --reassignment-json-file --topics-to-move-json-file --broker-list --disable-rack-aware --throttle --replica-alter-log-dirs-throttle --timeout --additional --disallow-replication-factor-change --preserve-throttles --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -33,6 +33,7 @@ _kafka-reassign-partitions.sh() {
 '*--list[List the active reassignments]' \
 '*--disable-rack-aware[Assign replicas without regard to racks]' \
 '*--additional[Add to the active reassignments, or change their throttle]' \
+'*--disallow-replication-factor-change[Begin no reassignment if the file changes a partition'\''s number of replicas]' \
 '*--preserve-throttles[Keep the throttles]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \

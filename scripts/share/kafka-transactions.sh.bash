@@ -23,7 +23,7 @@ _kafka__transactions.sh() {
 
     case "${cmd}" in
         kafka__transactions.sh)
-            opts="--bootstrap-server --command-config --duration-filter --transactional-id --topic --partition --broker-id --start-offset --producer-id --producer-epoch --coordinator-epoch --max-transaction-timeout --help --version list describe describe-producers abort find-hanging"
+            opts="--bootstrap-server --command-config --duration-filter --transactional-id --transactional-id-pattern --topic --partition --broker-id --start-offset --producer-id --producer-epoch --coordinator-epoch --max-transaction-timeout --help --version list describe describe-producers abort find-hanging forceTerminateTransaction"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -59,6 +59,13 @@ _kafka__transactions.sh() {
                     return 0
                     ;;
                 --transactional-id)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --transactional-id-pattern)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

@@ -18,7 +18,8 @@ _kafka-transactions.sh() {
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
 '*--duration-filter=[With list, print only transactions that have run longer than this]:MS:' \
-'*--transactional-id=[Transactional id for describe]:ID:' \
+'*--transactional-id=[Transactional id for describe and forceTerminateTransaction. Also named --transactionalId]:ID:' \
+'*--transactional-id-pattern=[With list, print only transactions whose whole id matches this pattern]:REGEX:' \
 '*--topic=[Topic for describe-producers, abort and find-hanging]:TOPIC:' \
 '*--partition=[Partition of --topic]:NUMBER:' \
 '*--broker-id=[Broker to ask for describe-producers and find-hanging]:ID:' \
@@ -29,7 +30,7 @@ _kafka-transactions.sh() {
 '*--max-transaction-timeout=[With find-hanging, check transactions that have run longer than this (default\: 15)]:MINUTES:' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \
-':COMMAND -- Action on the transactions or their producers:(list describe describe-producers abort find-hanging)' \
+':COMMAND -- Action on the transactions or their producers:(list describe describe-producers abort find-hanging forceTerminateTransaction)' \
 && ret=0
 }
 

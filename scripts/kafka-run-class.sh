@@ -51,6 +51,10 @@ case $class in
   org.apache.zookeeper.server.PurgeTxnLog) zookeeper_tool=zk-cleanup ;;
   org.apache.zookeeper.server.persistence.TxnLogToolkit) zookeeper_tool=zk-txnlog ;;
   org.apache.zookeeper.server.SnapshotFormatter) zookeeper_tool=zk-snapshot ;;
+  org.apache.zookeeper.server.SnapshotComparer)
+    zookeeper_tool=zk-snapshot
+    set -- comparer "$@"
+    ;;
   org.apache.zookeeper.version.VersionInfoMain)
     program=$(kafka_binary zk-server) || exit 1
     set -- --version

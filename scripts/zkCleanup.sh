@@ -18,8 +18,9 @@ esac
 program=$(zoo_binary zk-cleanup) || exit 1
 data_dir=$(zoo_value dataDir)
 log_dir=$(zoo_value dataLogDir)
-if [ -z "$data_dir" ]; then
+# Without a configuration, the arguments may name the folders.
+if [ -z "$data_dir" ] && [ ! -d "${1:-}" ]; then
   echo "Unable to determine dataDir from $ZOOCFG" >&2
   exit 1
 fi
-exec "$program" ${log_dir:+"$log_dir"} "$data_dir" "$@"
+exec "$program" ${log_dir:+"$log_dir"} ${data_dir:+"$data_dir"} "$@"

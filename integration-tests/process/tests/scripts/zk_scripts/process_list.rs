@@ -10,26 +10,31 @@ use super::installed::Installed;
 /// Runs shell code in an installation. It has its own processes and ports, so a search by name finds no server of another test.
 fn run_isolated(code: &str) {
     let at = Installed::new("");
-    run_isolated_in(at.dir.path(), &format!("ZK={}\n{code}", at.port.addr()));
+    if let Some(shell) = isolated_shell(at.dir.path(), &format!("ZK={}\n{code}", at.port.addr())) {
+        run(shell, b"").success();
+    }
 }
 
-pub(super) fn run_isolated_in(prefix: &Path, code: &str) {
+/// Returns the command that runs `code` in its own namespaces, or notes the test as skipped.
+pub(super) fn isolated_shell(prefix: &Path, code: &str) -> Option<Command> {
     let unshare = |words: &[&str]| {
         let mut command = Command::new("unshare");
         command.args(["--pid", "--net", "--fork", "--mount-proc", "--kill-child"]).args(words);
         command
     };
     if !run(unshare(&["true"]), b"").status.success() {
-        return skipped("this user cannot create namespaces");
+        skipped("this user cannot create namespaces");
+        return None;
     }
-    let mut shell = unshare(&["bash", "-eux"]);
+    let mut shell = unshare(&["bash", "-eux", "isolated.sh"]);
     shell.current_dir(prefix);
     // `Installed` ends the process of the usual file, whose number would be another process's outside the namespace.
     shell.env("ZOOPIDFILE", prefix.join("isolated.pid"));
     let code = format!(
         "ip link set lo up\nawait() {{ until \"$@\"; do sleep 0.05; done; }}\n{{ {code} }} < /dev/null"
     );
-    run(shell, code.as_bytes()).success();
+    std::fs::write(prefix.join("isolated.sh"), code).unwrap();
+    Some(shell)
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A broker's page probes the other servers as they are now, and with the TLS that the broker has.
+//! Pages and doctor probe the servers as they are now, and with the TLS that the cluster has.
 
 use std::fs;
 use std::process::Command;
@@ -7,10 +7,11 @@ use harness::broker::BrokerConfig;
 use harness::certificates::Authority;
 use harness::netns::{self, Net};
 use harness::proc::{Port, Process, binary, run, skipped, wait_until};
-use harness::zk::{ZkConfig, http_get};
+use harness::zk::{Ensemble, Kind, ZkConfig, http_get};
+use nix::sys::signal::Signal;
 
 use super::cluster::Broker;
-use super::{column, commit, findings, status, wait_finding};
+use super::{admin_lines, column, commit, findings, status, wait_finding};
 
 #[test]
 fn zookeeper_server_with_tls_that_is_down_is_a_finding() {
@@ -36,6 +37,59 @@ fn zookeeper_server_with_tls_that_is_down_is_a_finding() {
     wait_until("the roles", || {
         column(&status(broker.page(), ""), "servers", "role") == ["standalone", "down"]
     });
+}
+
+#[test]
+fn follower_notices_a_secured_member_that_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(&dir.path().join("keys"));
+    let names = "DNS:localhost,IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3";
+    let key = authority.certify("server", "/CN=server", names, 400);
+
+    // The members know only each other's port with TLS.
+    let (ensemble, secure_port) = Ensemble::apart(dir.path(), 3, 0);
+    let mut ensemble = ensemble
+        .line(&format!("secureClientPort={secure_port}"))
+        .line(&format!("ssl.keyStore.location={}", key.display()))
+        .line(&format!("ssl.trustStore.location={}", authority.path("ca.pem").display()));
+    for id in ensemble.ids() {
+        ensemble.own_line(id, &format!("secureClientPortAddress=127.0.0.{id}"));
+    }
+    let page = Port::reserve();
+    for line in admin_lines(&page) {
+        ensemble.own_line(1, &line);
+    }
+    ensemble.start_all_led_by_highest(&[Kind::Ours; 3]);
+    wait_until("the roles", || {
+        column(&status(page.addr(), ""), "servers", "role") == ["follower", "follower", "leader"]
+    });
+
+    ensemble.pause(2);
+    wait_finding(page.addr(), "server-down", |one| one["about"] == "2");
+    ensemble.unpause(2);
+}
+
+#[test]
+fn page_and_doctor_both_report_a_broker_that_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper =
+        ZkConfig::new(&dir.path().join("zk")).line("maxSessionTimeout=600000").start_ours();
+
+    // Broker 2 stays registered and in sync.
+    let lines = ["zookeeper.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
+    let first = Broker::start(dir.path(), 1, &zookeeper.connect_string(), &lines);
+    let second = Broker::start(dir.path(), 2, &zookeeper.connect_string(), &lines);
+    first.create("orders", &[&[1, 2]]);
+    second.process.signal(Signal::SIGSTOP);
+
+    wait_finding(first.page(), "broker-silent", |one| one["about"] == "2");
+    for (line, finding) in [
+        ("kafka-doctor", "broker 2 is registered, but does not answer"),
+        ("kafka-doctor --restart 1", "stopping broker 1 now stops acks=all on orders-0"),
+    ] {
+        wait_until(finding, || run(first.tool(line), b"").stdout.contains(finding));
+    }
+    second.process.signal(Signal::SIGCONT);
 }
 
 #[test]

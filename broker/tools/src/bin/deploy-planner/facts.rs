@@ -6,7 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::health::Cluster;
-use crate::settings::Settings;
+use crate::saved::SavedCluster;
+use crate::settings::{Changes, Settings};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
@@ -138,6 +139,17 @@ impl ApacheBroker {
     }
 }
 
+/// The record of a restore that has not ended.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RestoreMark {
+    /// The checksum of the backup.
+    pub id: String,
+    /// True if the machine has all of its files.
+    pub is_copied: bool,
+    /// True if `deploy.sh` has started a server with these files.
+    pub has_started: bool,
+}
+
 /// The report of one machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -164,6 +176,7 @@ pub(crate) struct Facts {
     /// Only a machine without data in the known places searches for one.
     pub stopped_server: Option<StoppedServer>,
     pub apache_broker: Option<ApacheBroker>,
+    pub restore: Option<RestoreMark>,
     pub is_serving: bool,
     pub is_leader: bool,
     pub cluster_id: Option<String>,
@@ -214,6 +227,7 @@ pub(crate) struct Machine {
 pub(crate) enum Goal {
     #[default]
     Run,
+    Backup,
     BackToApache,
     Uninstall,
 }
@@ -228,6 +242,15 @@ pub(crate) struct Wish {
     pub adds_authority: bool,
     pub drops_authority: bool,
     pub removed_client: Option<String>,
+    pub resets_clones: bool,
+    /// The keys of `--set` and `--unset`, as the user has written them.
+    pub changes: Changes,
+    /// The checksum of the backup to restore.
+    pub restored_id: Option<String>,
+    /// The cluster in the folder of `--backup` or `--restore`.
+    pub saved: Option<SavedCluster>,
+    /// False for a script of the first protocol, which does not know the lines of the short output.
+    pub wants_summary: bool,
     /// True after a step `PlanAgain`.
     pub is_second_plan: bool,
     pub keys: String,

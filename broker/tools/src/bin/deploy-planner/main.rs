@@ -7,6 +7,7 @@ mod facts;
 mod health;
 mod machine;
 mod plan;
+mod saved;
 mod script;
 mod settings;
 
@@ -17,7 +18,9 @@ use facts::Service;
 use machine::Host;
 
 /// The version of the commands and lines between the script and this program. `scripts/deploy/packages.sh` has it too.
-const PROTOCOL: &str = "1";
+const PROTOCOL: &str = "2";
+/// The version of a script that names none. This program serves it too.
+const FIRST_PROTOCOL: &str = "1";
 
 #[derive(Debug, thiserror::Error)]
 enum Failure {
@@ -27,6 +30,10 @@ enum Failure {
     Unreadable(String, io::Error),
     #[error("ZooKeeper does not give access to the ACLs")]
     NoAcls,
+    #[error("ZooKeeper does not list the partitions")]
+    NoPartitions,
+    #[error("a newer release has written this backup. Run git pull")]
+    BackupVersion,
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -59,7 +66,8 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
     let changes = || serde_json::from_reader(io::stdin());
     let write = |text: Vec<u8>| io::stdout().write_all(&text).map(|()| Vec::new());
     Ok(match *args {
-        ["protocol"] => vec![PROTOCOL.into()],
+        ["protocol"] => vec![FIRST_PROTOCOL.into()],
+        ["protocol", PROTOCOL] => vec![PROTOCOL.into()],
         ["plan"] => request().map(|(machines, wish)| script::answer(&machines, &wish))?,
         ["addresses"] => {
             request().map(|(machines, wish)| plan::report::describe_addresses(&machines, &wish))?
@@ -76,6 +84,7 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
             Vec::from_iter(machine::find_foreign_znodes(config, own_id)?)
         }
         ["variables"] => Host::read()?.shell_variables()?,
+        ["replicas"] => Host::read()?.list_replicas()?,
         ["client-file"] => Host::read()?.client_lines(),
         ["missing", condition, seconds] => Vec::from_iter(machine::wait_for(
             serde_json::from_str(condition)?,

@@ -5,9 +5,10 @@
 
 use serde_json::json;
 
-use crate::Failure;
 use crate::facts::{Goal, Machine, Part, WayBack, Wish};
-use crate::plan::{self, Edit, Step, report};
+use crate::plan::{self, Edit, Step, report, summary};
+use crate::saved::SavedCluster;
+use crate::{Failure, PROTOCOL};
 
 pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Wish), Failure> {
     let (mut machines, mut wish) = (Vec::<Machine>::new(), Wish::default());
@@ -23,6 +24,18 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Wish), Failure> 
             ("--remove-client", _) => wish.removed_client = optional,
             ("--back-to-apache", _) => wish.goal = Goal::BackToApache,
             ("--uninstall", _) => wish.goal = Goal::Uninstall,
+            ("--reset-clones", _) => wish.resets_clones = true,
+            ("--set", _) => {
+                let (name, text) = value.split_once('=').ok_or(Failure::Request(key.into()))?;
+                wish.changes.insert(name.into(), Some(text.trim().into()));
+            }
+            ("--unset", _) => {
+                wish.changes.insert(value.into(), None);
+            }
+            ("--backup", _) => wish.goal = Goal::Backup,
+            ("--restore", _) => wish.restored_id = Some(value.into()),
+            ("saved", _) => wish.saved = Some(SavedCluster::parse(value)?),
+            ("protocol", _) => wish.wants_summary = value == PROTOCOL,
             ("again", _) => wish.is_second_plan = true,
             ("keys", _) => wish.keys = value.into(),
             ("authority", _) => wish.authority = value.into(),
@@ -60,16 +73,47 @@ pub(crate) fn answer(machines: &[Machine], wish: &Wish) -> Vec<String> {
     let plan = match plan::plan(machines, wish) {
         Ok(plan) => plan,
         Err(problems) => {
+            let problems = summary::merge_machines(&problems, machines);
             return problems.iter().map(|problem| format!("problem 0 {problem}")).collect();
         }
     };
-    let mut lines = vec!["heading 0 Plan".to_owned()];
+
+    let mut lines =
+        Vec::from_iter(plan.checks.iter().flat_map(|(n, step)| encode_step(*n, step, machines)));
+    lines.push("heading 0 Plan".into());
     lines.extend(
         report::describe_plan(&plan, machines, wish).iter().map(|line| format!("say 0 {line}")),
     );
+    if wish.wants_summary {
+        lines.extend(
+            summary::summarize(&plan, machines).iter().map(|line| format!("summary 0 {line}")),
+        );
+        if machines.iter().any(summary::runs_apache) {
+            lines.push("takeover 0".into());
+        }
+    }
+
     lines.push("begin 0".into());
-    lines.extend(plan.steps.iter().flat_map(|(n, step)| encode_step(*n, step, machines)));
+    let ends = Vec::from_iter((0..machines.len()).map(|n| find_end(&plan.steps, n, &machines[n])));
+    for (at, (n, step)) in plan.steps.iter().enumerate() {
+        lines.extend(encode_step(*n, step, machines));
+        if wish.wants_summary {
+            let finished = (0..machines.len()).filter(|m| ends[*m] == Some(at));
+            lines.extend(finished.map(|m| format!("finished {m}")));
+        }
+    }
     lines
+}
+
+/// Returns the index of the step after which a machine is finished: the wait that follows its last action.
+fn find_end(steps: &[(usize, Step)], n: usize, machine: &Machine) -> Option<usize> {
+    let last_action = steps
+        .iter()
+        .rposition(|(m, step)| *m == n && summary::name_action(step, machine).is_some());
+    let Some(last_action) = last_action else { return steps.len().checked_sub(1) };
+
+    let wait = (last_action..steps.len()).find(|at| matches!(steps[*at].1, Step::Wait(..)));
+    Some(wait.unwrap_or(last_action))
 }
 
 fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
@@ -127,6 +171,31 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         Step::Balance => tool("moving replicas", "balance_replicas"),
         Step::Drain(id) => tool("moving replicas", &format!("drain_broker {id}")),
         Step::RemoveAcls(user) => tool("removing ACLs", &format!("remove_acls {user}")),
+        Step::CheckSettings(edit) => [give(edit), vec![format!("check-settings {n}")]].concat(),
+        Step::SetAside => change("moving the cloned files aside", "set_clone_aside"),
+        Step::BeginBackup(saved) => {
+            let mut lines = vec![format!("begin-backup {n} {}", json!(saved))];
+            if !saved.authority.is_empty() {
+                lines.push(format!("save-keys {n}"));
+            }
+            lines
+        }
+        Step::SaveFiles => vec![format!("save-files {n}")],
+        Step::SaveRecords { addresses, has_tls } => {
+            vec![format!("save-records {n} {} {has_tls}", addresses.join(","))]
+        }
+        Step::SaveZnodes => vec![format!("save-znodes {n}")],
+        Step::EndBackup(topics) => vec![format!("end-backup {n} {}", topics.join(" "))],
+        Step::VerifyBackup => vec![format!("verify-backup {n}")],
+        Step::CheckFolders { broker_id, folders } => {
+            vec![format!("check-folders {n} {broker_id} {}", folders.join(" "))]
+        }
+        Step::RestoreKeys => vec![format!("restore-keys {n}")],
+        Step::RestoreFiles { edit, folders } => {
+            [give(edit), vec![format!("restore-files {n} {}", folders.join(" "))]].concat()
+        }
+        Step::RestoreRecords(id) => vec![format!("restore-records {n} {id}")],
+        Step::EndRestore => change("ending the restore", "end_restore"),
         Step::Uninstall => change("removing the package", "remove_package"),
         Step::StartApache(service, way) => {
             let unit = if let WayBack::Unit(unit) = way { unit } else { "" };

@@ -22,7 +22,7 @@ use proto::java::properties::escape_value;
 
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Facts, Listener, Runs, SERVICES};
+use crate::facts::{Facts, Listener, RestoreMark, Runs, SERVICES};
 use crate::health::Condition;
 use crate::settings::{is_loopback, join_address};
 
@@ -191,6 +191,14 @@ impl Host {
     }
 }
 
+fn read_restore_mark() -> Result<Option<RestoreMark>, Failure> {
+    let Some(id) = read_text(&format!("{STATE}/restore"))? else { return Ok(None) };
+
+    let is_copied = read_text(&format!("{STATE}/restore.copied"))?.as_ref() == Some(&id);
+    let has_started = read_text(&format!("{STATE}/zookeeper.started"))?.is_some();
+    Ok(Some(RestoreMark { id, is_copied, has_started }))
+}
+
 pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
     let mut host = Host::read()?;
     if host.zookeeper.process.is_some() {
@@ -214,6 +222,7 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         resolved: resolved.collect(),
         managed_hosts: hosts::read_managed_hosts(names)?,
         apache_broker: host.kafka.find_apache_broker()?,
+        restore: read_restore_mark()?,
         taken_ports: host.find_taken_ports()?,
         free_mb: host.measure_free_space(),
         obstacles: [host.zookeeper.find_obstacles(&host)?, host.kafka.find_obstacles(&host)?]

@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::{Host, MAX_FILE_BYTES};
+use crate::Failure;
 use crate::health::{Cluster, Partition};
 use crate::settings::is_wildcard;
 
@@ -67,6 +68,17 @@ impl Host {
             let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
             result.ok()?
         })
+    }
+
+    /// Returns a line `BROKER TOPIC-PARTITION` for each replica.
+    pub(crate) fn list_replicas(&self) -> Result<Vec<String>, Failure> {
+        let cluster = self.read_cluster(true).ok_or(Failure::NoPartitions)?;
+
+        let mut lines = Vec::new();
+        for Partition { topic, index, replicas, .. } in &cluster.partitions {
+            lines.extend(replicas.iter().map(|id| format!("{id} {topic}-{index}")));
+        }
+        Ok(lines)
     }
 
     pub(super) fn read_cluster(&self, with_partitions: bool) -> Option<Cluster> {

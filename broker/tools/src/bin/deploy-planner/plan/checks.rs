@@ -19,6 +19,10 @@ impl Layout<'_> {
         if self.wish.goal == Goal::Uninstall {
             return self.check_uninstall();
         }
+        if self.wish.goal == Goal::Backup {
+            return self.check_backup();
+        }
+
         self.reachable().into_iter().for_each(|n| self.check_machine(n));
         let identities =
             self.machines.iter().map(|one| (!one.is_unreachable).then_some(&one.facts.identity));
@@ -29,7 +33,8 @@ impl Layout<'_> {
             None => self.check_new_cluster(),
         }
         self.check_security();
-        if self.uses_keys() || self.has_new_server() {
+        self.check_changes();
+        if self.uses_keys() || self.has_new_server() || self.wish.restored_id.is_some() {
             self.remaining().into_iter().for_each(|n| self.check_name(n));
         }
         self.check_firewalls();
@@ -66,7 +71,8 @@ impl Layout<'_> {
         if let Some((written, stored)) =
             facts.broker_id().zip(kafka.stored_id).filter(|(one, other)| one != other)
         {
-            self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. Correct that line", kafka.config));
+            self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. \
+                 If that data is this machine's own, write broker.id={stored}. If you have swapped two disks, swap them back", kafka.config));
         }
         if kafka.settings.get("process.roles").is_some() {
             self.refuse(
@@ -149,7 +155,7 @@ impl Layout<'_> {
                         self.refuse(m, format!("{name} has the address {address} there. {remedy}"));
                     } else if self.machines.len() > 1 {
                         self.notes.push(format!(
-                            "{name} calls itself {address}, so its servers listen on all addresses."
+                            "{name}: its own name is {address} there, so its servers listen on all addresses."
                         ));
                     }
                 }
@@ -253,10 +259,9 @@ impl Layout<'_> {
         }
     }
 
-    fn check_existing_cluster(&mut self, founder: usize) {
+    pub(super) fn check_identities(&mut self) {
         let mut first_cluster = None;
         for n in self.reachable() {
-            self.check_files(n);
             let Some(id) = &self.machines[n].facts.cluster_id else { continue };
             let (m, first) = *first_cluster.get_or_insert((n, id));
             if first != id {
@@ -266,9 +271,14 @@ impl Layout<'_> {
                 ));
             }
         }
-        self.check_votes(founder);
         self.check_distinct(self.server_ids.clone(), "have the same myid");
         self.check_distinct(self.broker_ids.clone(), "have the same broker.id");
+    }
+
+    fn check_existing_cluster(&mut self, founder: usize) {
+        self.reachable().into_iter().for_each(|n| self.check_files(n));
+        self.check_identities();
+        self.check_votes(founder);
         self.check_new_settings();
         if self.is_resized() {
             self.all().for_each(|n| self.check_resize(n));

@@ -35,7 +35,7 @@ impl Layout<'_> {
     fn find_new_ports(&self, from: usize, to: usize) -> Vec<&str> {
         let is_new =
             |n| self.part(n) == Part::Joins || self.is_new(n, ZooKeeper) || self.is_new(n, Kafka);
-        let is_new_path = is_new(from) || is_new(to);
+        let is_new_path = is_new(from) || is_new(to) || self.wish.restored_id.is_some();
         let stage = self.first_stage();
         let begins_plain = is_new_path && stage < Stage::Closed;
         let begins_tls =

@@ -7,20 +7,27 @@
 //! - A ZooKeeper server that has lost its znodes starts only next to a quorum that has them.
 //! - A broker without data gets no setting that would delete records which the others keep.
 //! - The stages of TLS on the machines differ by at most one.
+//! - A restore writes only to machines without data, and a backup changes no machine.
 
+mod backup;
+mod changes;
 mod checks;
+mod clones;
 mod firewall;
 mod layout;
 mod members;
 mod new_files;
 pub(crate) mod report;
+mod restore;
 mod rollout;
 mod security;
+pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
 use crate::facts::{Goal, Machine, Service, WayBack, Wish};
 use crate::health::Condition;
+use crate::saved::SavedCluster;
 use crate::settings::Changes;
 
 use layout::Layout;
@@ -30,6 +37,8 @@ pub(crate) type Problems = Vec<String>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
+    /// Steps that change nothing, and can refuse the run. A dry run takes them too.
+    pub checks: Vec<(usize, Step)>,
     /// Each step, with the index of its machine.
     pub steps: Vec<(usize, Step)>,
     pub notes: Vec<String>,
@@ -66,6 +75,36 @@ pub(crate) enum Step {
     RemoveAcls(String),
     Uninstall,
     StartApache(Service, WayBack),
+    /// Lets the servers' programs check the files as they would be after the edit.
+    CheckSettings(Edit),
+    /// Stops both servers, and moves their data, settings and keys aside.
+    SetAside,
+    BeginBackup(SavedCluster),
+    /// Copies the machine's configuration folders into the backup.
+    SaveFiles,
+    SaveRecords {
+        addresses: Vec<String>,
+        has_tls: bool,
+    },
+    SaveZnodes,
+    /// Makes the new files a part of the backup, which must have these topics unless they were deleted.
+    EndBackup(Vec<String>),
+    VerifyBackup,
+    /// Checks that the data folders of the backup's settings are empty, and that the first has room for the records.
+    CheckFolders {
+        broker_id: i64,
+        folders: Vec<String>,
+    },
+    RestoreKeys,
+    /// Marks the machine, and restores its configuration folders and the znodes.
+    RestoreFiles {
+        edit: Edit,
+        folders: Vec<String>,
+    },
+    /// Copies the partitions of this broker.
+    RestoreRecords(i64),
+    /// Removes the machine's mark.
+    EndRestore,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -97,9 +136,37 @@ pub(crate) enum Patience {
     Optional,
 }
 
+/// The steps that precede a rollout, and the state that they leave.
+#[derive(Default)]
+struct Preparation {
+    machines: Vec<Machine>,
+    wish: Wish,
+    checks: Vec<(usize, Step)>,
+    steps: Vec<(usize, Step)>,
+    notes: Vec<String>,
+}
+
+fn prepare(machines: &[Machine], wish: &Wish) -> Result<Preparation, Problems> {
+    let mut preparation =
+        Preparation { machines: machines.to_vec(), wish: wish.clone(), ..Preparation::default() };
+    if let Some(id) = &wish.restored_id {
+        let saved =
+            wish.saved.as_ref().ok_or_else(|| vec!["the folder has no backup".to_owned()])?;
+        preparation.restore(id, saved)?;
+    } else if wish.goal != Goal::Uninstall {
+        restore::refuse_unfinished(machines)?;
+        if wish.goal == Goal::Run {
+            preparation.reset_clones()?;
+        }
+    }
+    Ok(preparation)
+}
+
 /// Returns the steps from the facts to the wish. The first machine must be one that stays.
 pub(crate) fn plan(machines: &[Machine], wish: &Wish) -> Result<Plan, Problems> {
-    let mut layout = Layout::read(machines, wish);
+    let Preparation { machines, wish, mut checks, mut steps, mut notes } = prepare(machines, wish)?;
+
+    let mut layout = Layout::read(&machines, &wish);
     if wish.goal == Goal::Uninstall {
         // The state of the data and the disks does not matter for a removal.
         layout.problems.clear();
@@ -108,5 +175,9 @@ pub(crate) fn plan(machines: &[Machine], wish: &Wish) -> Result<Plan, Problems> 
     if !layout.problems.is_empty() {
         return Err(layout.problems);
     }
-    Ok(Plan { steps: rollout::order_steps(&layout), notes: layout.notes })
+
+    checks.extend(layout.order_settings_checks());
+    steps.extend(rollout::order_steps(&layout));
+    notes.extend(layout.notes);
+    Ok(Plan { checks, steps, notes })
 }

@@ -23,7 +23,7 @@ const OWN_KEYS: [&str; 6] =
     ["server.", "peerType", "broker.id", "broker.rack", "advertised.", START_EMPTY_KEY];
 
 /// Keys whose value is an address of the machine.
-const ADDRESS_KEYS: [&str; 6] = [
+pub(super) const ADDRESS_KEYS: [&str; 6] = [
     "clientPortAddress",
     "secureClientPortAddress",
     "admin.serverAddress",
@@ -33,7 +33,7 @@ const ADDRESS_KEYS: [&str; 6] = [
 ];
 
 /// Keys that decide which records a broker deletes. Followers adopt the deletions of their leader.
-const DELETING_KEYS: [&str; 10] = [
+pub(super) const DELETING_KEYS: [&str; 10] = [
     "log.dir.limit.exempt.topics",
     "log.dir.limit.min.age.ms",
     "log.retention.ms",
@@ -51,7 +51,7 @@ const DISK_LIMIT_KEY: &str = "log.dir.limit";
 
 const ADVERTISED_KEY: &str = "advertised.listeners";
 
-fn is_own(key: &str) -> bool {
+pub(super) fn is_own(key: &str) -> bool {
     OWN_KEYS.iter().any(|start| key.starts_with(start))
 }
 

@@ -2,6 +2,7 @@
 
 use super::layout::Layout;
 use super::security::{Stage, read_stage};
+use super::summary::{merge_machines, name_action, name_common_action};
 use super::{Edit, Keys, Plan, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Machine, Runs, Server, Service, Wish};
@@ -26,7 +27,7 @@ pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], wish: &Wish) -> V
             _ => "Working servers restart on one machine at a time, and only while all replicas are in sync.",
         }));
     }
-    lines.extend(plan.notes.iter().map(|note| format!("Note: {note}")));
+    lines.extend(merge_machines(&plan.notes, &machines).iter().map(|note| format!("Note: {note}")));
     lines
 }
 
@@ -38,11 +39,7 @@ fn describe_common_step(step: &Step, wish: &Wish) -> Option<String> {
         }
         Step::PlanAgain => "check the brokers again, which may change the next steps".into(),
         Step::CheckClients => "stop here if the next stage would cut clients off".into(),
-        Step::Replicate => "give three replicas to each topic".into(),
-        Step::Balance => "spread the replicas evenly over all brokers".into(),
-        Step::Drain(id) => format!("move all replicas away from broker {id}"),
-        Step::RemoveAcls(user) => format!("remove all ACLs of {user}"),
-        _ => return None,
+        _ => return name_common_action(step),
     })
 }
 
@@ -79,7 +76,7 @@ fn describe_step(step: &Step, machine: &mut Machine) -> Vec<String> {
         Step::Stop(service) => format!("stop {service}"),
         Step::Uninstall => "remove the package, and keep the data and your files".into(),
         Step::StartApache(service, _) => format!("start Apache's {service}"),
-        _ => return Vec::new(),
+        _ => return Vec::from_iter(name_action(step, machine)),
     }]
 }
 

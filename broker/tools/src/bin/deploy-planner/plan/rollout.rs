@@ -36,6 +36,7 @@ pub(super) fn order_steps(layout: &Layout) -> Vec<(usize, Step)> {
     };
     match layout.wish.goal {
         Goal::Run => rollout.run(),
+        Goal::Backup => return layout.order_backup(),
         Goal::BackToApache => rollout.go_back(),
         Goal::Uninstall => rollout.uninstall(),
     }
@@ -67,7 +68,9 @@ impl Rollout<'_> {
             self.settle();
             self.push(0, Step::PlanAgain);
         }
-        self.roll("Updating one machine at a time", |_, _, _| {});
+        self.roll("Updating one machine at a time", |_, service, settings| {
+            layout.apply_changes(service, settings)
+        });
         if layout.is_resized() {
             self.resize();
         }
@@ -82,6 +85,14 @@ impl Rollout<'_> {
         }
         self.heading = None;
         self.settle();
+        for n in self.restored() {
+            self.push(n, Step::EndRestore);
+        }
+    }
+
+    /// Returns the machines that have the mark of a restore.
+    fn restored(&self) -> Vec<usize> {
+        self.layout.select(|n| self.machines[n].facts.restore.is_some())
     }
 
     fn begin(&mut self, heading: &str) {
@@ -172,12 +183,17 @@ impl Rollout<'_> {
         }
     }
 
+    /// Gives a machine the programs, the keys and the settings for its next start.
     fn install(&mut self, n: usize) {
         if self.machines[n].offered.take().is_some() {
             self.push(n, Step::Install);
             SERVICES.into_iter().for_each(|service| self.server(n, service).is_stale = true);
         }
         self.copy_keys(n);
+
+        let layout = self.layout;
+        let edit = self.edit(n, |service, settings| layout.apply_changes(service, settings));
+        self.configure(n, edit);
     }
 
     fn edit(&mut self, n: usize, change: impl Fn(Service, &mut Settings)) -> Edit {
@@ -258,7 +274,10 @@ impl Rollout<'_> {
         let is_renewed =
             self.layout.wish.is_secure && self.layout.stage(n, service) != Stage::Plain;
         server.runs == Some(Runs::Unit)
-            && (server.is_edited || server.is_stale || is_renewed || machine.offered.is_some())
+            && (self.layout.is_edited(n, service)
+                || server.is_stale
+                || is_renewed
+                || machine.offered.is_some())
     }
 
     /// Brings the ensemble to a quorum with all of its members.
@@ -307,6 +326,11 @@ impl Rollout<'_> {
 
     fn start_brokers(&mut self, broken: Vec<usize>) {
         let layout = self.layout;
+
+        // Restored znodes have the sessions of the former brokers, which must expire first.
+        let stopped = self.restored().into_iter().filter(|n| !self.runs(*n, Kafka));
+        self.wait(Patience::Full, stopped.map(|n| (n, Condition::Unregistered)).collect());
+
         for n in self.present() {
             let has_replicas = match layout.cluster.zip(layout.broker_ids[n]) {
                 Some((cluster, id)) => cluster.partitions_on(id).next().is_some(),
@@ -343,7 +367,7 @@ impl Rollout<'_> {
             return false;
         };
         let Some(addresses) = cluster.brokers.get(&id) else { return true };
-        let Server { settings, is_edited, .. } = self.layout.server(n, Kafka);
+        let settings = self.layout.settings(n, Kafka);
         let own = cluster.partitions_on(id);
         let mut shared = own.clone().filter(|one| one.replicas.len() > 1).peekable();
         let is_useless =
@@ -356,7 +380,7 @@ impl Rollout<'_> {
         });
         let starts_empty =
             settings.has(START_EMPTY_KEY, "true") && own.clone().any(|one| one.leader.is_none());
-        *is_edited && (is_useless || (is_cut_off && has_moved) || starts_empty)
+        self.layout.is_edited(n, Kafka) && (is_useless || (is_cut_off && has_moved) || starts_empty)
     }
 
     /// Brings one machine after the other to the package and to changed settings.

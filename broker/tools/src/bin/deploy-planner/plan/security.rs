@@ -127,11 +127,11 @@ impl Layout<'_> {
         read_stage(service, self.settings(n, service)).unwrap_or(Stage::Plain)
     }
 
-    fn servers(&self) -> impl Iterator<Item = (usize, Service)> {
+    pub(super) fn servers(&self) -> impl Iterator<Item = (usize, Service)> {
         self.remaining().into_iter().flat_map(|n| SERVICES.map(|service| (n, service)))
     }
 
-    fn has_tls(&self) -> bool {
+    pub(super) fn has_tls(&self) -> bool {
         self.servers().any(|(n, service)| self.stage(n, service) != Stage::Plain)
     }
 

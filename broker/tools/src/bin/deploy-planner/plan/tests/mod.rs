@@ -1,6 +1,7 @@
 //! Tables of states, each with its refusal or its steps.
 
 mod model;
+mod one_command;
 mod random;
 
 use super::{Step, plan};

@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Facts, Goal, Machine, Part, Runs, SERVICES, Service, WayBack, Wish};
+use crate::facts::{
+    Facts, Goal, Machine, Part, RestoreMark, Runs, SERVICES, Service, WayBack, Wish,
+};
 use crate::health::{Cluster, Partition};
 use crate::plan::security::{Stage, principal, read_stage};
 use crate::plan::{Edit, Keys, Patience, Problems, Step, members, plan};
 use crate::settings::Settings;
 
 pub(super) const MACHINE_COUNT: usize = 7;
+const BACKUP_ID: &str = "backup";
 pub(super) const RETENTION: &str = "log.retention.hours";
 
 #[derive(Clone, Default)]
@@ -73,6 +76,8 @@ pub(super) struct World {
     pub cluster: Cluster,
     pub version: u32,
     pub authority: String,
+    /// The machines as they were when a backup copied their files.
+    saved: Vec<Pi>,
     pub done: Vec<(usize, Step)>,
 }
 
@@ -84,6 +89,7 @@ impl World {
             cluster: Cluster::default(),
             version: 1,
             authority: "<first>".into(),
+            saved: (0..MACHINE_COUNT).map(Pi::new).collect(),
             done: Vec::new(),
         }
     }
@@ -133,7 +139,71 @@ impl World {
         self.pis[n] = Pi::new(n);
     }
 
+    pub(super) fn lose_all_cards(&mut self) {
+        (0..MACHINE_COUNT).for_each(|n| self.replace_card(n));
+    }
+
+    /// Gives a machine a copy of another one's card. Its servers do not run.
+    pub(super) fn clone_card(&mut self, from: usize, to: usize) {
+        self.replace_card(to);
+        let original = self.pis[from].machine.clone();
+        self.pis[to].machine.installed = original.installed;
+        for service in SERVICES {
+            let server = self.facts(to).server_mut(service);
+            server.clone_from(original.facts.server(service));
+            server.runs = None;
+        }
+    }
+
+    /// Makes a backup, and returns the command that restores it.
+    pub(super) fn back_up(&mut self) -> Wish {
+        let before = self.machines();
+        self.done.clear();
+        self.run(&Wish { goal: Goal::Backup, ..Wish::default() }, usize::MAX).unwrap();
+        assert_eq!(self.machines(), before);
+
+        let saved = self.done.drain(..).find_map(|(_, step)| match step {
+            Step::BeginBackup(saved) => Some(saved),
+            _ => None,
+        });
+        Wish { restored_id: Some(BACKUP_ID.into()), saved, ..Wish::default() }
+    }
+
+    fn restore_files(&mut self, n: usize, edit: Edit) {
+        for (m, _) in self.named.clone() {
+            let facts = self.facts(m);
+            let is_blank = facts.zookeeper.data.is_none() && facts.kafka.data.is_none();
+            assert!(
+                facts.restore.as_ref().map_or(is_blank, |mark| !mark.has_started),
+                "pi{m} has data"
+            );
+        }
+
+        let saved = self.saved[n].clone();
+        self.pis[n].issuer = saved.issuer;
+        let facts = self.facts(n);
+        facts.restore =
+            Some(RestoreMark { id: BACKUP_ID.into(), is_copied: false, has_started: false });
+        for service in SERVICES {
+            let former = saved.machine.facts.server(service);
+            let server = facts.server_mut(service);
+            server.settings = former.settings.clone();
+            server.trusts.clone_from(&former.trusts);
+            server.has_file = true;
+        }
+        facts.zookeeper.data = Some("log.1".into());
+        self.configure(n, edit);
+    }
+
     pub(super) fn start(&mut self, n: usize, service: Service, runs: Runs) {
+        let mut marks = self.pis.iter().filter_map(|pi| pi.machine.facts.restore.as_ref());
+        let is_first = !marks.any(|mark| mark.has_started);
+        if let Some(mark) = &mut self.facts(n).restore {
+            mark.has_started = true;
+            let is_whole = self.machines().iter().all(|one| one.facts.kafka.data.is_some());
+            assert!(is_whole || !is_first, "pi{n} starts before all machines have their records");
+        }
+
         let pi = &mut self.pis[n];
         assert_eq!(pi.machine.installed.is_some(), runs == Runs::Unit, "pi{n} has other programs");
         let server = pi.machine.facts.server_mut(service);
@@ -262,6 +332,18 @@ impl World {
                 });
                 return missing.next().map_or(Ok(()), |reason| Err(vec![reason]));
             }
+            Step::SaveFiles => self.saved[n] = self.pis[n].clone(),
+            Step::RestoreFiles { edit, .. } => self.restore_files(n, edit),
+            Step::RestoreRecords(id) => {
+                assert_eq!(self.saved[n].machine.facts.kafka.stored_id, Some(id));
+                self.facts(n).kafka.data = Some("orders-0".into());
+                self.facts(n).restore.as_mut().unwrap().is_copied = true;
+            }
+            Step::EndRestore => self.facts(n).restore = None,
+            Step::SetAside => {
+                assert_eq!(self.pis[n].started, <[Settings; 2]>::default(), "pi{n} is not a clone");
+                *self.facts(n) = Pi::new(n).machine.facts;
+            }
             Step::Replicate | Step::Balance => self.spread(None),
             Step::Drain(id) => self.spread(Some(id)),
             _ => {}
@@ -312,7 +394,10 @@ impl World {
             }
         }
         let server = &mut self.facts(n).zookeeper;
-        assert!(edit.myid.is_none() || server.stored_id.is_none(), "pi{n} changes its id");
+        assert!(
+            edit.myid.is_none() || server.stored_id.is_none() || server.stored_id == edit.myid,
+            "pi{n} changes its id"
+        );
         server.stored_id = edit.myid.or(server.stored_id);
     }
 

@@ -38,7 +38,7 @@ fn begin_day(world: &mut World, dice: &mut Dice) -> Wish {
             .filter(|m| !world.named.contains(&(*m, Part::Stays)))
             .map(|m| (m, Part::Joins)),
     );
-    match dice.below(12) {
+    match dice.below(16) {
         0 if count > 1 => world.replace_card(n),
         1 | 2 if count < 6 => world.named.extend(spare.into_iter().take(if count == 1 {
             2
@@ -72,6 +72,21 @@ fn begin_day(world: &mut World, dice: &mut Dice) -> Wish {
             world.write(n, Kafka, "advertised.listeners", &right);
         }
         9 => wish.goal = [Goal::Uninstall, Goal::BackToApache][dice.below(2)],
+        10 => {
+            wish = world.back_up();
+            world.lose_all_cards();
+            world.named.rotate_left(at);
+        }
+        11 | 12 => {
+            for key in ["num.partitions", "maxClientCnxns"] {
+                let value = dice.below(3);
+                wish.changes.insert(key.into(), (value > 0).then(|| value.to_string()));
+            }
+        }
+        13 if count > 1 => {
+            world.clone_card(world.named[(at + 1) % count].0, n);
+            wish.resets_clones = true;
+        }
         _ => world.version += 1,
     }
     world.catch_up();
@@ -108,6 +123,10 @@ fn assert_fulfilled(world: &mut World, wish: &Wish) {
     for (n, part) in &mut world.named {
         *part = Part::Stays;
         let pi = &world.pis[*n];
+        for (key, value) in &wish.changes {
+            let found = Vec::from_iter(pi.started.iter().filter_map(|settings| settings.get(key)));
+            assert_eq!(found, value.as_deref().as_slice());
+        }
         assert_eq!(pi.voters().len(), (count - 1) | 1);
         assert_eq!(pi.machine.installed, Some(world.version.to_string()));
         assert_eq!(pi.started[1].get("zookeeper.connect").unwrap().split(',').count(), count);

@@ -1,0 +1,153 @@
+//! Plans `--backup`, which changes no machine. It refuses a cluster that `--restore` could not bring back.
+
+use std::collections::BTreeSet;
+
+use broker_common::names::TRANSACTIONS_TOPIC;
+
+use super::Step;
+use super::layout::Layout;
+use super::security::{Stage, Trust, principal, read_stage};
+use crate::facts::SERVICES;
+use crate::facts::Service::Kafka;
+use crate::saved::{self, SavedCluster, SavedMachine, SavedServer};
+use crate::settings::join_address;
+
+const BY_HAND: &str = "Follow \"Back up by hand\" in docs/reference/backup.md";
+
+impl Layout<'_> {
+    pub(super) fn check_backup(&mut self) {
+        for n in self.all() {
+            self.check_saved_machine(n);
+        }
+        self.check_identities();
+        if !self.problems.is_empty() {
+            return;
+        }
+
+        let Some(cluster) = self.cluster else {
+            let problem =
+                "ZooKeeper does not serve. To start the cluster, run this without --backup";
+            return self.problems.push(problem.into());
+        };
+        let mut owners = cluster.partitions.iter().flat_map(|partition| &partition.replicas);
+        if let Some(id) = owners.find(|id| !self.broker_ids.contains(&Some(**id))) {
+            self.problems.push(format!(
+                "broker {id} has replicas, and is on none of these machines. {BY_HAND}"
+            ));
+        }
+
+        if self.wish.saved.as_ref().is_some_and(|saved| saved.cluster_id != self.cluster_id()) {
+            self.problems.push(
+                "the folder has the backup of another cluster. Keep it, and name a new folder"
+                    .into(),
+            );
+        }
+        if self.least_trust() == Trust::Missing {
+            self.problems.push(format!(
+                "{} does not have the keys of this cluster. Name their folder with --keys",
+                self.wish.keys
+            ));
+        }
+        if self.wish.is_secure && self.first_stage() != Stage::Closed {
+            self.problems.push(
+                "a backup does not secure the cluster. Give --secure a run of its own".into(),
+            );
+        }
+    }
+
+    fn check_saved_machine(&mut self, n: usize) {
+        let machine = &self.machines[n];
+        if SERVICES.iter().any(|service| self.is_new(n, *service)) || self.broker_ids[n].is_none() {
+            return self.refuse(n, "its servers are not set up. First run this without --backup");
+        }
+        if machine.installed.is_none() {
+            return self.refuse(n, format!("it does not have our package. {BY_HAND}"));
+        }
+        for obstacle in &machine.facts.obstacles {
+            self.refuse(n, obstacle);
+        }
+
+        // The brokers hide topics and groups from a user without rights, and report no error.
+        let settings = self.settings(n, Kafka);
+        let admin = principal("client");
+        match read_stage(Kafka, settings) {
+            Err(key) => self.refuse(
+                n,
+                format!(
+                    "its broker has {key}, so deploy.sh does not know how to log in. {BY_HAND}"
+                ),
+            ),
+            Ok(Stage::Closed) if !settings.super_users().any(|user| user == admin) => {
+                self.refuse(
+                    n,
+                    format!("a backup must read all topics. Add {admin} to super.users"),
+                );
+            }
+            Ok(_) => {}
+        }
+    }
+
+    fn cluster_id(&self) -> Option<String> {
+        self.machines.iter().find_map(|machine| machine.facts.cluster_id.clone())
+    }
+
+    pub(super) fn order_backup(&self) -> Vec<(usize, Step)> {
+        let mut steps = vec![(0, Step::Heading("Backing up".into()))];
+        steps.push((0, Step::BeginBackup(self.describe_cluster())));
+        steps.extend(self.all().map(|n| (n, Step::SaveFiles)));
+
+        let has_tls = self.first_stage() > Stage::Plain;
+        let addresses = self.all().map(|n| {
+            let settings = self.settings(n, Kafka);
+            let name = self.name(n);
+            join_address(if has_tls {
+                settings.tls_address(name)
+            } else {
+                settings.plain_address(name)
+            })
+        });
+        steps.push((0, Step::SaveRecords { addresses: addresses.collect(), has_tls }));
+
+        // The znodes are last, so that they know each topic of the records. A follower's log may be behind.
+        let leader = self.all().max_by_key(|n| {
+            let facts = &self.machines[*n].facts;
+            (facts.is_leader, facts.is_serving)
+        });
+        steps.push((leader.unwrap_or_default(), Step::SaveZnodes));
+
+        let partitions = self.cluster.iter().flat_map(|cluster| &cluster.partitions);
+        let mut topics = BTreeSet::from_iter(partitions.map(|partition| partition.topic.clone()));
+        topics.remove(TRANSACTIONS_TOPIC);
+        steps.push((0, Step::EndBackup(topics.into_iter().collect())));
+        steps
+    }
+
+    fn describe_cluster(&self) -> SavedCluster {
+        let machines = self.machines.iter().map(|machine| {
+            let [zookeeper, kafka] = SERVICES.map(|service| {
+                let server = machine.facts.server(service);
+                SavedServer { settings: server.settings.clone(), trusts: server.trusts.clone() }
+            });
+            SavedMachine {
+                name: machine.name.clone(),
+                myid: machine.facts.zookeeper.stored_id,
+                broker_id: machine.facts.broker_id().unwrap_or_default(),
+                zookeeper,
+                kafka,
+            }
+        });
+
+        let mut saved = SavedCluster {
+            version: saved::VERSION,
+            cluster_id: self.cluster_id(),
+            authority: String::new(),
+            users_authority: String::new(),
+            machines: machines.collect(),
+        };
+        if self.has_tls() {
+            saved.authority.clone_from(&self.wish.authority);
+            saved.users_authority.clone_from(&self.wish.users_authority);
+        }
+        saved
+    }
+}

@@ -1,0 +1,179 @@
+//! Plans `--restore`. Its steps turn blank machines into a stopped cluster, which the usual plan then starts.
+//!
+//! Each machine has a mark from before its first restored file until the cluster serves. Files are copied only while no
+//! server of the cluster has started, and no server starts before all machines have their files.
+
+use std::collections::BTreeSet;
+
+use super::{Edit, Preparation, Problems, Step};
+use crate::facts::Service::Kafka;
+use crate::facts::{Facts, Machine, SERVICES};
+use crate::saved::{SavedCluster, SavedMachine};
+use crate::settings::Settings;
+
+const MAKE_BLANK: &str = "see \"Restore over a cluster\" in docs/reference/deploy.md";
+
+fn has_started(facts: &Facts) -> bool {
+    let is_running = SERVICES.iter().any(|service| facts.server(*service).runs.is_some());
+    facts
+        .restore
+        .as_ref()
+        .is_some_and(|mark| mark.has_started || is_running || facts.kafka.stored_id.is_some())
+}
+
+/// Whether no machine still waits for files of a restore.
+fn is_copy_complete(machines: &[Machine]) -> bool {
+    let mut marks = machines.iter().filter_map(|machine| machine.facts.restore.as_ref());
+    marks.all(|mark| mark.is_copied) && machines.iter().any(|machine| has_started(&machine.facts))
+}
+
+/// Keeps any other command from starting half of a restore.
+pub(super) fn refuse_unfinished(machines: &[Machine]) -> Result<(), Problems> {
+    match machines.iter().find(|machine| machine.facts.restore.is_some()) {
+        Some(machine) if !is_copy_complete(machines) => Err(vec![format!(
+            "{} has a part of a backup. Repeat the command with --restore. To give that restore up, {MAKE_BLANK}",
+            machine.name
+        )]),
+        _ => Ok(()),
+    }
+}
+
+impl Preparation {
+    pub(super) fn restore(&mut self, id: &str, saved: &SavedCluster) -> Result<(), Problems> {
+        let names = BTreeSet::from_iter(saved.machines.iter().map(|one| one.name.as_str()));
+        if names != self.machines.iter().map(|one| one.name.as_str()).collect() {
+            return Err(vec![format!(
+                "the backup is of the machines {}. Give your machines these names, and name all of them or none",
+                Vec::from_iter(names).join(" ")
+            )]);
+        }
+
+        let is_starting = self.is_starting(id, saved);
+        if !is_starting {
+            self.check_blank(id)?;
+        }
+        if !self.wish.is_second_plan {
+            self.checks.push((0, Step::VerifyBackup));
+            self.steps.push((0, Step::Heading("Restoring".into())));
+            self.restore_keys(saved)?;
+            if is_starting {
+                self.notes.push("An earlier run has copied the backup. The servers keep what they have written since.".into());
+            }
+        }
+        if is_starting {
+            return Ok(());
+        }
+
+        for n in 0..self.machines.len() {
+            if let Some(own) = saved.machine(&self.machines[n].name) {
+                self.restore_machine(n, own);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether an earlier run has copied this backup to all machines, and has begun to start them.
+    fn is_starting(&self, id: &str, saved: &SavedCluster) -> bool {
+        let is_restored = |machine: &Machine| {
+            let facts = &machine.facts;
+            let is_of_backup = match &facts.restore {
+                Some(mark) => mark.id == id,
+                // The last steps remove one mark after the other.
+                None => facts.kafka.stored_id.is_some() && facts.cluster_id == saved.cluster_id,
+            };
+            is_of_backup && facts.zookeeper.data.is_some()
+        };
+        is_copy_complete(&self.machines) && self.machines.iter().all(is_restored)
+    }
+
+    fn check_blank(&self, id: &str) -> Result<(), Problems> {
+        let mut problems = Vec::new();
+        for Machine { name, facts, .. } in &self.machines {
+            if facts.restore.as_ref().is_some_and(|mark| mark.id == id) && !has_started(facts) {
+                continue;
+            }
+
+            let servers = [&facts.kafka, &facts.zookeeper];
+            let data =
+                servers.iter().find_map(|one| one.data.as_ref().or(one.default_data.as_ref()));
+            if let Some(data) = data {
+                problems.push(format!("{name}: it has data, such as {data}"));
+            } else if servers.iter().any(|server| server.runs.is_some()) {
+                problems.push(format!("{name}: a server runs there"));
+            }
+        }
+        if problems.is_empty() {
+            return Ok(());
+        }
+
+        problems.push(format!(
+            "A restore overwrites no data. To start these machines or to replace a card, run this without --restore. \
+             To go back to the backup, {MAKE_BLANK}"
+        ));
+        Err(problems)
+    }
+
+    fn restore_keys(&mut self, saved: &SavedCluster) -> Result<(), Problems> {
+        if saved.authority.is_empty() {
+            return Ok(());
+        }
+        if !self.wish.authority.is_empty() && self.wish.authority != saved.authority {
+            return Err(vec![format!(
+                "{} has another authority than the backup. Rename that folder, or name a new one with --keys",
+                self.wish.keys
+            )]);
+        }
+
+        self.wish.authority.clone_from(&saved.authority);
+        self.wish.users_authority.clone_from(&saved.users_authority);
+        self.steps.push((0, Step::RestoreKeys));
+        Ok(())
+    }
+
+    fn restore_machine(&mut self, n: usize, saved: &SavedMachine) {
+        let broker = complete_broker_settings(saved);
+        let zookeeper = &saved.zookeeper.settings;
+        let log_dirs = broker.get("log.dirs").or(broker.get("log.dir")).unwrap_or_default();
+        let mut folders = Vec::from_iter(log_dirs.split(',').map(|one| one.trim().to_owned()));
+        folders.extend(
+            ["dataDir", "dataLogDir"].iter().filter_map(|key| zookeeper.get(key)).map(Into::into),
+        );
+        self.checks
+            .push((n, Step::CheckFolders { broker_id: saved.broker_id, folders: folders.clone() }));
+
+        let machine = &mut self.machines[n];
+        if let Some(version) = machine.offered.take() {
+            machine.installed = Some(version);
+            self.steps.extend([(n, Step::Send), (n, Step::Install)]);
+        }
+
+        let files = vec![(Kafka, saved.kafka.settings.changes_to(&broker))];
+        let edit = Edit { files, new_files: Vec::new(), myid: saved.myid };
+        self.steps.push((n, Step::RestoreFiles { edit, folders }));
+        self.steps.push((n, Step::RestoreRecords(saved.broker_id)));
+
+        for service in SERVICES {
+            let server = machine.facts.server_mut(service);
+            server.settings = service.pick(zookeeper, &broker).clone();
+            server.trusts.clone_from(&saved.server(service).trusts);
+            server.has_file = true;
+            server.data = Some("the backup".into());
+        }
+        machine.facts.zookeeper.stored_id = saved.myid;
+    }
+}
+
+/// Adds what the broker had only in its data folder, or by default.
+fn complete_broker_settings(saved: &SavedMachine) -> Settings {
+    let mut settings = saved.kafka.settings.clone();
+    let id = saved.broker_id.to_string();
+    if !settings.has("broker.id", &id) {
+        // A broker that generates ids refuses a written one of their range.
+        settings.set("broker.id", id);
+        settings.set("broker.id.generation.enable", "false");
+    }
+    if settings.get("log.dirs").or(settings.get("log.dir")).is_none() {
+        settings.set("log.dirs", "/opt/kafka_data");
+    }
+    settings
+}

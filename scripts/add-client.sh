@@ -6,10 +6,10 @@ unset CDPATH
 
 usage() {
   cat <<'TEXT'
-usage: add-client.sh [USER@]HOST NAME TOPIC [--read | --write] [--group GROUP]
+usage: add-client.sh [[USER@]HOST] NAME TOPIC [--read | --write] [--group GROUP]
 Makes a certificate for User:CN=NAME, which may then create, write and read TOPIC. Another run adds a topic, and renews a
 certificate that ends within 30 days. The client's folder also gets settings for Java and librdkafka, and a Python example.
-  HOST               any machine of the cluster
+  HOST               any machine of the cluster (default: the first that deploy.sh has recorded)
   --read, --write    grants only that
   --group GROUP      the consumer group that it may join (default: NAME)
   --keys DIR         the folder of the certificates (default: keys of this checkout)
@@ -50,10 +50,13 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ ${#words[@]} = 3 ] || { usage >&2; exit 2; }
+case ${#words[@]} in
+  2) recall_machines ;;
+  3) add_machine "${words[0]}" stays ;;
+esac
+[ ${#names[@]} != 0 ] || { usage >&2; exit 2; }
 [ $reads$writes != nono ] || reads=yes writes=yes
-add_machine "${words[0]}" stays
-name=${words[1]} topic=${words[2]} group=${group:-${words[1]}}
+name=${words[-2]} topic=${words[-1]} group=${group:-${words[-2]}}
 check_client_name "$name"
 [[ $topic =~ ^[A-Za-z0-9._-]{1,249}$ ]] || fail "a topic's name has at most 249 letters, digits and . _ -" 2
 

@@ -8,12 +8,17 @@ unset CDPATH
 
 usage() {
   cat <<'TEXT'
-usage: deploy.sh [USER@]HOST... [OPTION]...
+usage: deploy.sh [[USER@]HOST]... [OPTION]...
 Installs both services on these machines and starts them. In a running cluster it upgrades one machine at a time, or
 replaces Apache's servers. It keeps data and your lines in the configuration, and continues an interrupted run.
   HOST                  a machine with Debian or Raspberry Pi OS, by the name that the others and the clients use.
-                        Always name all machines of the cluster
+                        Name all machines of the cluster, or none for those of the previous run
   --dry-run             builds the package if it is missing, checks the machines and prints the plan
+  --verbose             prints each step, as logs/deploy.log has it
+  --set KEY=VALUE       checks a setting of ZooKeeper or the brokers, and applies it on one machine at a time. May be repeated
+  --unset KEY           removes a setting in the same way
+  --backup DIR          adds ids, settings, keys, znodes, ACLs, offsets and the new records to a backup on this computer
+  --restore DIR         restores such a backup onto machines without data, which have their former names
   --secure              turns TLS and ACLs on, or renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
   --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
@@ -21,6 +26,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
   --remove HOST         moves all replicas away from a machine, and takes it out of the cluster
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
+  --reset-clones        gives each machine with a copy of another one's card its own ids and data
   --back-to-apache      removes the package and starts Apache's servers again, one machine at a time
   --uninstall           stops the cluster and removes the package. Data and configuration stay
   --new-cluster         founds a cluster on empty machines that were a part of another one
@@ -33,28 +39,49 @@ TEXT
 }
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
-for part in setup deploy/{ssh,packages,keys,steps}; do
+for part in deploy/{ssh,output,packages,keys,client_files,machine/backup,backup,restore,steps,verdict} setup; do
   # shellcheck disable=SC1090 # each is checked by itself
   . "$root/scripts/$part.sh"
 done
 
 dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
 # The options for the planner, and those that add-client.sh needs too.
-wishes=() repeated_options=
+wishes=() changes=() repeated_options=
+backup='' backup_option='' changed_keys=' '
+
+add_change() { # --set|--unset, its value
+  local key=${2%%=*}
+  [[ $key =~ ^(zookeeper:)?[A-Za-z0-9][A-Za-z0-9._-]*$ ]] || fail "$1 needs a key of letters, digits and . _ -" 2
+  [[ $1 = --unset || $2 == *=* ]] || fail "write --set $key=VALUE" 2
+  [[ $1 = --set || $2 != *=* ]] || fail "write --unset $key, without a value" 2
+  [[ $2 != *[[:cntrl:]]* ]] || fail "the value of $key has a line break or another control character" 2
+  [[ $changed_keys != *" $key "* ]] || fail "$key is named twice" 2
+  changes+=("$1 $2") changed_keys+="$key "
+}
+
 while [ $# -gt 0 ]; do
   case $1 in
-    --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove=* | --remove-client=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+    --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove=* | --remove-client=* | --set=* | --unset=* | --backup=* | --restore=*)
+      set -- "${1%%=*}" "${1#*=}" "${@:2}"
+      ;;
   esac
   case $1 in
     --dry-run) dry_run=yes ;;
-    --secure | --close-plaintext | --new-authority | --drop-old-authority | --back-to-apache | --uninstall | --new-cluster) wishes+=("$1") ;;
-    --keys | --packages | --ssh-config | --wait | --add | --remove | --remove-client)
+    --verbose) is_verbose=yes ;;
+    --secure | --close-plaintext | --new-authority | --drop-old-authority | --back-to-apache | --uninstall | --new-cluster | --reset-clones) wishes+=("$1") ;;
+    --keys | --packages | --ssh-config | --wait | --add | --remove | --remove-client | --set | --unset | --backup | --restore)
       [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
       case $1 in
         --keys) keys=$(realpath -m -- "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
         --packages) packages=$(realpath -m -- "$2") ;;
         --ssh-config) ssh_options=(-F "$2") repeated_options+=" $1 $(printf %q "$2")" ;;
         --wait) wait_seconds=$2 ;;
+        --set | --unset) add_change "$1" "$2" ;;
+        --backup | --restore)
+          [ -z "$backup" ] || fail "--backup and --restore need a run of their own" 2
+          [[ ! $2 =~ ^(~|[^/]*:) ]] || fail "$1 needs a folder of this computer, without a host or a ~ that the shell has not expanded" 2
+          backup=$(realpath -m -- "$2") backup_option=$1
+          ;;
         --add) joining+=("$2") ;;
         --remove) leaving+=("$2") ;;
         --remove-client)
@@ -71,6 +98,23 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+
+other_options=${joining[*]}${leaving[*]}${wishes[*]}
+[ ${#changes[@]} = 0 ] || [ -z "$other_options$backup" ] || fail "--set and --unset need a run of their own" 2
+[ -z "$backup" ] || [ -z "${other_options#--secure}" ] || fail "--backup and --restore need a run of their own" 2
+[ -z "$backup" ] || find_last_run
+case $backup_option in
+  --backup) check_backup_folder; wishes+=(--backup) ;;
+  --restore) open_backup; wishes+=("--restore $restored_id") ;;
+esac
+
+if [ ${#names[@]} = 0 ] && [ "$backup_option" = --restore ]; then
+  while IFS= read -r target; do add_machine "$target" stays; done < "$last_run/targets"
+elif [ ${#names[@]} = 0 ]; then
+  recall_machines "${joining[@]}" "${leaving[@]}"
+  for n in "${!leaving[@]}"; do leaving[n]=$(recall_target "${leaving[n]}"); done
+fi
+[ ${#names[@]} != 0 ] || [ -z "$other_options$backup${changes[*]}" ] || fail "$keys knows no cluster yet, so name its machines" 2
 [ ${#names[@]} != 0 ] || { usage >&2; exit 2; }
 for target in "${joining[@]}"; do add_machine "$target" joins; done
 remaining=("${names[@]}")
@@ -90,10 +134,11 @@ done
 [ -z "$removed_client" ] || is_known_client "$removed_client" || fail "$keys has no client $removed_client. See its folder users, or name the cluster's folder with --keys"
 
 prepare_ssh
-step "Checking ${names[*]}"
+open_log
+heading "Checking ${names[*]} (log: $(realpath --relative-base=. "$log"))"
 for n in "${!names[@]}"; do
   if [ "${parts[n]}" = leaves ] && ! run_ssh "$n" true < /dev/null; then
-    progress "$n" "it does not answer, so it leaves without any change to it"
+    report "${names[n]}" "it does not answer, so it leaves without any change to it"
   else
     connect "$n"
     inspect_system "$n"
@@ -111,13 +156,28 @@ send_planners
 run_plan
 
 if is_removal; then
-  step "The package is removed. The data and your configuration files are still on the machines"
-  is_wished --uninstall || echo "Apache's servers run on all machines, and all replicas are in sync."
+  heading "The package is removed. The data and your configuration files are still on the machines"
+  is_wished --uninstall || say "Apache's servers run on all machines, and all replicas are in sync."
   exit 0
 fi
+if is_wished --backup; then
+  heading "The backup in $backup is complete"
+  exit 0
+fi
+
 status=0
 print_verdict || status=1
-step Addresses
-ask_planner addresses
+print_addresses
+if is_wished --restore; then
+  [ $has_missed_records = no ] || fail "the cluster serves the backup of $(< "$last_run/time"), but that backup has missed records"
+  heading "The backup of $(< "$last_run/time") is restored"
+fi
 [ ! -s "$work/clients" ] || { print_clients; exit 3; }
-[ $status = 0 ] || fail "the servers run, and the doctor has found an error"
+
+if [ $is_takeover = yes ]; then
+  # The servers have kept the user's settings, so an error in these is not a failure of the takeover.
+  heading "Apache's servers are replaced, and all replicas are in sync"
+  [ $status = 0 ] || say "Correct the errors that the doctor has found."
+elif [ $status != 0 ]; then
+  fail "the servers run, and the doctor has found an error"
+fi

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Handles the folder of the keys, whose authorities never leave the user's computer. Sourced by deploy.sh and add-client.sh, never run.
-# Its file .clusters has one line for each cluster. users/.issued and users/.revoked have one file of serial numbers for each client.
+# Its file .clusters has one line for each cluster, and .targets has USER@NAME of each machine that was named with a user.
+# users/.issued and users/.revoked have one file of serial numbers for each client.
 
 has_revocations=no
 
@@ -20,8 +21,32 @@ describe_keys() {
 
 record_cluster() {
   { grep -svF "$(printf ' %s \n' "${names[@]}")" "$keys/.clusters" || true; echo " ${remaining[*]} "; } > "$work/clusters"
-  (umask 077; mkdir -p "$keys" && cp "$work/clusters" "$keys/.clusters") ||
+  {
+    [ ! -e "$keys/.targets" ] || awk -F@ -v names=" ${names[*]} " '!index(names, " " $2 " ")' "$keys/.targets"
+    printf '%s\n' "${targets[@]}" | sed -n /@/p
+  } > "$work/targets"
+  (umask 077; mkdir -p "$keys" && cp "$work/clusters" "$keys/.clusters" && cp "$work/targets" "$keys/.targets") ||
     echo "$keys cannot record the machines of this cluster. Take care to name all of them in each later run." >&2
+}
+
+# Prints a machine as it was last named, unless it has a user already.
+recall_target() { # [user@]name
+  local target=
+  [ ! -e "$keys/.targets" ] || target=$(awk -F@ -v name="$1" '$2 == name { print; exit }' "$keys/.targets")
+  printf '%s\n' "${target:-$1}"
+}
+
+# Adds the machines of the recorded cluster, if there is one.
+recall_machines() { # machines to leave out...
+  local clusters recorded name
+  [ -e "$keys/.clusters" ] || return 0
+  mapfile -t clusters < <(grep '[^ ]' "$keys/.clusters")
+  [ ${#clusters[@]} -le 1 ] || fail "$keys knows several clusters, so name the machines:$(printf '\n %s' "${clusters[@]}")" 2
+
+  read -ra recorded <<< "${clusters[0]:-}"
+  for name in "${recorded[@]}"; do
+    [[ " ${*##*@} " == *" $name "* ]] || add_machine "$(recall_target "$name")" stays
+  done
 }
 
 make_keys() { # the names of a machine, separated by commas...

@@ -2,7 +2,7 @@
 # Finds or builds the package of each architecture. Sourced by deploy.sh, never run.
 
 # The version of the lines between these scripts and the planner.
-planner_protocol=1
+planner_protocol=2
 
 problem() { problems+=("$*"); }
 
@@ -67,29 +67,38 @@ missing_packages() {
 build_packages() {
   local architecture
   for architecture in $(missing_packages); do
-    step "Building the package for $architecture (the first time takes many minutes)"
+    heading "Building the package for $architecture (the first time takes many minutes)"
     PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
     read_package "$architecture" || fail "package.sh has not written ${package_file[$architecture]}"
   done
 }
 
+give_package() { ln -s "$(realpath "${package_file[${fact[$1.architecture]}]}")" "$work/given/package.deb"; }
+
 send_package() { # number
   local file=${package_file[${fact[$1.architecture]}]}
   progress "$1" "copying ${file##*/}"
-  ln -s "$(realpath "$file")" "$work/given/package.deb"
+  give_package "$1"
   change "$1" receive_package
 }
 
 # Prints the path of the planner on the machine.
-send_planner() { # number, a package or "installed"
+send_planner() { # number, a package or "installed", [protocol]
   local copy
   [ "$2" != installed ] || { call "$1" receive_planner $planner_protocol installed; return; }
   copy=$work/planner.$(md5sum <<< "$2" | cut -c1-32)
   [ -s "$copy" ] || { dpkg-deb --fsys-tarfile "$2" | tar -xO --occurrence ./opt/kafka/libs/deploy-planner; } > "$copy" 2> /dev/null || true
-  [ -s "$copy" ] && call_with_input "$1" receive_planner $planner_protocol sent < "$copy"
+  [ -s "$copy" ] && call_with_input "$1" receive_planner "${3:-$planner_protocol}" sent < "$copy"
 }
 
-# An older package has no planner. Then the installed one serves, or that of this checkout's package.
+# Whether a machine's package has no planner, or one of the first protocol. A build would not help a planner that does not run.
+has_old_planner() { # number
+  local file=${package_file[${fact[$1.architecture]}]} path
+  dpkg-deb --contents "$file" | grep /deploy-planner > /dev/null || return 0
+  path=$(send_planner "$1" "$file" 1) && call "$1" remove_planner "$path"
+}
+
+# An older package has no planner for this script. Then the installed one serves, or that of this checkout's package.
 send_planners() {
   local n architecture source sources path
   for n in "${!names[@]}"; do
@@ -100,12 +109,36 @@ send_planners() {
     for source in "${sources[@]}"; do
       if path=$(send_planner "$n" "$source"); then planners[n]=$path; continue 2; fi
     done
-    if [ -n "$packages" ] && ! dpkg-deb --contents "${package_file[$architecture]}" | grep /deploy-planner > /dev/null; then
-      step "The given package has no deploy-planner. Building one for $architecture (the first time takes many minutes)"
+    if [ -n "$packages" ] && has_old_planner "$n"; then
+      heading "The given package has no deploy-planner for this script. Building one for $architecture (the first time takes many minutes)"
       PACKAGE_DIR=$work "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
       if path=$(send_planner "$n" "$work/zookeeper-kafka_$architecture.deb"); then planners[n]=$path; continue; fi
     fi
     problem "${names[n]}: no package has a deploy-planner that runs there and fits this script. Build one with: scripts/package.sh $architecture"
   done
   stop_for_problems
+}
+
+# Older tools report success for a backup that has missed records.
+use_tools_in() { # folder of Kafka's scripts, folder of ZooKeeper's
+  tools_of_kafka=$1 tools_of_zookeeper=$2
+  [[ $("$1/kafka-backup.sh" --help 2>&1) == *--accept-missed* ]] && "$2/zkBackup.sh" --version > /dev/null 2>&1
+}
+
+use_tools_of() { # package
+  [ -e "$1" ] && dpkg-deb --fsys-tarfile "$1" | tar -C "$work" -x --exclude={broker,deploy-planner} ./opt &&
+    use_tools_in "$work"/opt/{kafka,zookeeper}/bin
+}
+
+# Finds the backup tools for this computer, whose architecture may not be that of the machines.
+find_local_tools() {
+  local architecture
+  architecture=$(dpkg --print-architecture)
+  ! use_tools_of "${packages:-$root/target/packages}/zookeeper-kafka_$architecture.deb" || return 0
+  ! use_tools_in "$root/scripts" "$root/scripts" || return 0
+
+  heading "Building the backup tools for this computer (the first time takes many minutes)"
+  PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
+  use_tools_of "$root/target/packages/zookeeper-kafka_$architecture.deb" || use_tools_in "$root/scripts" "$root/scripts" ||
+    fail "the backup tools do not run on this computer"
 }

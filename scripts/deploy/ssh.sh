@@ -13,7 +13,16 @@ targets=() names=() parts=() planners=() sudo_commands=() passwords=() ssh_optio
 declare -A fact
 problems=()
 
+# The log of deploy.sh, the tool that runs on this computer, and the temporary folder of a restore.
+log=/dev/null local_tool='' staging=''
+
+# A full disk must not end a rollout.
+write_log() { printf '%s\n' "$@" 2> /dev/null >> "$log" || true; }
+erase_status() { [ ! -t 2 ] || printf '\033[K' >&2; }
+
 fail() { # sentence [status]
+  erase_status
+  write_log "$1"
   printf '%s: %s\n' "${0##*/}" "$1" >&2
   exit "${2:-1}"
 }
@@ -42,6 +51,8 @@ prepare_ssh() {
 
 disconnect() {
   local n
+  [ -z "$local_tool" ] || { kill "$local_tool" && wait "$local_tool"; } 2> /dev/null || true
+  [ -z "$staging" ] || rm -rf "$staging"
   for n in "${!planners[@]}"; do call "$n" remove_planner 2> /dev/null || true; done
   for n in "${!targets[@]}"; do [ ! -S "$work/$n.ssh" ] || run_ssh "$n" -O exit 2> /dev/null || true; done
   rm -rf "$work"
@@ -77,6 +88,7 @@ connect() { # number
   [ -t 0 ] || question+=' elif sudo -n true 2> /dev/null; then echo sudo;'
   question+=' else command -v sudo || echo none; fi'
 
+  erase_status
   answer=$(run_ssh "$1" "$question" < /dev/null 2> "$work/ssh.errors") || status=$?
   cat "$work/ssh.errors" >&2
   [ $status = 0 ] || fail_for_ssh "$1" "$work/ssh.errors"

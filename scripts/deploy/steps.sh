@@ -2,18 +2,25 @@
 # Asks the planner, and carries out its steps. Sourced by deploy.sh, never run.
 # broker/tools/src/bin/deploy-planner/script.rs describes the lines of both directions.
 
-has_begun=no
+has_begun=no has_set_up=no is_takeover=no
+# By the number of a machine.
+is_touched=() is_finished=()
+# The seconds after which the reason for a wait is more than progress.
+long_wait_seconds=45
 # The plan comes from one machine, which must not run any other command on the others.
 step_functions='(install|remove)_package|configure|set_members|(start|retire)_service|restart_services|start_apache'
-step_functions+='|replicate_topics|balance_replicas|drain_broker|remove_acls'
+step_functions+='|replicate_topics|balance_replicas|drain_broker|remove_acls|set_clone_aside|end_restore'
 
-step() { printf '\n== %s\n' "$*"; }
-progress() { printf '%3d:%02d  %s: %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "${names[$1]}" "$2"; }
-
-stop_rollout() { fail "$1. No further machine was changed. The same command continues from here"; }
+stop_rollout() {
+  [ $has_begun = yes ] || fail "$1. Nothing was changed"
+  ! is_wished --backup || fail "$1. This backup has not ended. The same command continues it"
+  fail "$1. No further machine was changed. The same command continues from here"
+}
 
 stop_for_problems() {
   [ ${#problems[@]} != 0 ] || return 0
+  erase_status
+  write_log "${problems[@]}"
   printf '%s\n' "${problems[@]}" >&2
   [ $has_begun = no ] || stop_rollout "the plan cannot continue"
   fail "nothing was changed"
@@ -42,7 +49,8 @@ ask_planner() { # plan|addresses
   for n in "${!jobs[@]}"; do wait "${jobs[n]}" || problems+=("${names[n]} could not be inspected"); done
   stop_for_problems
   {
-    printf '%s\n' "${wishes[@]}" "target ${targets[0]}" "options $repeated_options"
+    printf '%s\n' "protocol $planner_protocol" "${wishes[@]}" "${changes[@]}" "target ${targets[0]}" "options $repeated_options"
+    [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
     for n in "${!names[@]}"; do
       printf '%s\n' "machine ${names[n]}" "${parts[n]}"
@@ -63,24 +71,42 @@ run_plan() {
     mkdir -p "$work/given"
     case $verb in
       problem) problems+=("$rest") ;;
-      heading) step "$rest" ;;
-      say) printf '%s\n' "$rest" ;;
+      heading) if [ $has_begun = no ]; then heading "$rest"; else detail '' "== $rest"; fi ;;
+      say) if [ "$dry_run" = yes ]; then say "$rest"; else detail "$rest"; fi ;;
+      summary) summarize "$rest" ;;
+      finished) finish_machine "$n" ;;
+      takeover) is_takeover=yes ;;
       progress) progress "$n" "$rest" ;;
       begin)
         [ "$dry_run" = no ] || exit 0
         has_begun=yes
         is_removal || record_cluster
         ;;
-      make-keys) make_keys "${words[@]}" ;;
+      make-keys) has_set_up=yes; make_keys "${words[@]}" ;;
       make-revocations) make_revocations ;;
       copy-keys) progress "$n" "copying the certificates"; give_keys "$n" "$rest"; change "$n" install_keys "$rest" ;;
-      send) send_package "$n" ;;
+      send) has_set_up=yes; send_package "$n" ;;
       give) printf '%s\n' "${rest#* }" > "$work/given/${words[0]##*/}" ;;
       change) change "$n" "${words[@]}" ;;
-      call) call "$n" "${words[@]}" || stop_rollout "${names[n]}: this step failed" ;;
+      call) run_logged "${names[n]}" call "$n" "${words[@]}" || stop_rollout "${names[n]}: this step failed" ;;
       wait) wait_for "${words[@]}" ;;
       list-clients) call "$n" list_clients "$rest" >> "$work/clients" || stop_rollout "${names[n]} does not list its clients" ;;
       stop-for-clients) [ ! -s "$work/clients" ] || return 0 ;;
+      check-settings)
+        ! needs_package "$n" || give_package "$n"
+        check "$n" check_settings
+        ;;
+      begin-backup) begin_backup "$rest" ;;
+      save-keys) save_keys ;;
+      save-files) save_files "$n" ;;
+      save-records) save_records "${words[@]}" ;;
+      save-znodes) save_znodes "$n" ;;
+      end-backup) end_backup "${words[@]}" ;;
+      verify-backup) verify_backup ;;
+      check-folders) check_folders "$n" "${words[@]}" ;;
+      restore-keys) restore_keys ;;
+      restore-files) restore_files "$n" "${words[@]}" ;;
+      restore-records) restore_records "$n" "${words[@]}" ;;
       plan-again)
         for n in "${!planners[@]}"; do inspect_system "$n"; done
         wishes+=(again)
@@ -93,15 +119,38 @@ run_plan() {
   stop_for_problems
 }
 
+# A second plan adds only its new notes.
+summarize() { # line
+  [ $is_verbose = no ] && [ "$dry_run" = no ] || return 0
+  [[ $has_begun = no || $1 == Note:* ]] && ! grep -qsxF -- "$1" "$work/summary" || return 0
+  printf '%s\n' "$1" >> "$work/summary"
+  say "$1"
+}
+
+finish_machine() { # number
+  [ -z "${is_finished[$1]:-}" ] || return 0
+  is_finished[$1]=yes
+  if [ -n "${is_touched[$1]:-}" ]; then report "${names[$1]}" 'done'; else report "${names[$1]}" unchanged; fi
+}
+
+# Runs a check of machine/ with the files of $work/given, and empties that folder.
+check() { # number function argument...
+  local output
+  output=$(tar -C "$work/given" -ch . | call_with_input "$1" check "${@:2}" 2>&1) || problems+=("${names[$1]}: ${output:-a check has failed}")
+  stop_for_problems
+  rm -r "$work/given"
+}
+
 # Runs a step of machine/ with the files of $work/given, and empties that folder.
 change() { # number function argument...
-  tar -C "$work/given" -ch . | call_with_input "$1" change "${@:2}" || stop_rollout "${names[$1]}: this step failed"
+  is_touched[$1]=yes
+  tar -C "$work/given" -ch . | run_logged "${names[$1]}" call_with_input "$1" change "${@:2}" || stop_rollout "${names[$1]}: this step failed"
   rm -r "$work/given"
 }
 
 # Waits until all conditions hold in one pass.
 wait_for() { # Full|Short|Optional NUMBER:CONDITION...
-  local end item n missing status printed=
+  local end item n missing status printed='' due=$((SECONDS + long_wait_seconds))
   case $1 in Full) end=$wait_seconds ;; Short) end=$((wait_seconds < 30 ? wait_seconds : 30)) ;; *) end=0 ;; esac
   end=$((SECONDS + end))
   while :; do
@@ -117,37 +166,16 @@ wait_for() { # Full|Short|Optional NUMBER:CONDITION...
       ! is_wished --secure || missing+=". If the machines have firewalls, these must allow the ports 2281 and 9093"
       # A condition with an argument is about the cluster, and not about the machine that was asked.
       [[ $item != *\{* ]] || stop_rollout "$missing"
-      call "$n" print_logs >&2 || true
+      erase_status
+      call "$n" print_logs | tee -a "$log" >&2 || true
       stop_rollout "${names[n]}: $missing"
     fi
     [ "$item$missing" = "$printed" ] || progress "$n" "waiting: $missing"
     printed=$item$missing
+    if [ $SECONDS -ge $due ]; then
+      report "${names[n]}" "still waiting: $missing"
+      due=$end
+    fi
     [ $status = 1 ] || sleep 2
   done
-}
-
-# Prints the findings of each machine's doctor. Fails if one is an error.
-print_verdict() {
-  local n status findings worst=0
-  local -A machines=()
-  local verdicts=()
-  step "The doctor's verdict"
-  for n in "${!remaining[@]}"; do
-    status=0
-    findings=$(call "$n" run_doctor 2>&1) || status=$?
-    worst=$((status > worst ? status : worst))
-    findings=${findings:-The doctor does not answer.} findings=${findings//" ${names[n]}: "/ }
-    [ -n "${machines[$findings]:-}" ] || verdicts+=("$findings")
-    machines[$findings]+=${machines[$findings]:+, }${names[n]}
-  done
-  for findings in "${verdicts[@]}"; do printf '%s:\n  %s\n' "${machines[$findings]}" "${findings//$'\n'/$'\n'  }"; done
-  [ $worst -le 1 ]
-}
-
-print_clients() {
-  step "The ports without TLS are still open"
-  echo "The last stage would cut these clients off:"
-  sort -u "$work/clients" | sed 's/^/  /'
-  echo "Give each its certificate, topics and group with add-client.sh, and the address with TLS. Then run the same command again."
-  echo "--close-plaintext closes the ports and enforces the ACLs without waiting for them."
 }

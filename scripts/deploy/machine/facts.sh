@@ -27,12 +27,12 @@ print_system() {
 receive_planner() { # protocol, sent|installed
   planner=$(mktemp /var/lib/deploy-planner.XXXXXX)
   if [ "$2" = sent ]; then cat; else find /opt/kafka/libs/deploy-planner -type f -user root -exec cat {} + 2> /dev/null; fi > "$planner" &&
-    chmod 700 "$planner" && [ "$("$planner" protocol)" = "$1" ] && echo "$planner" && return
-  remove_planner
+    chmod 700 "$planner" && [ "$("$planner" protocol "$1" 2> /dev/null || "$planner" protocol)" = "$1" ] && echo "$planner" && return
+  remove_planner "$planner"
   return 1
 }
 
-remove_planner() { rm "$planner"; }
+remove_planner() { rm "${1:-$planner}"; }
 
 print_facts() { # the names of all machines
   local service path why

@@ -1,12 +1,24 @@
 # shellcheck shell=bash
 # Changes a machine's programs and files. No function here stops or starts a server.
 
+make_given_folder() {
+  given=$(mktemp -d /var/tmp/zookeeper-kafka.XXXXXX)
+  trap 'rm -rf "$given"' EXIT
+}
+
+# Runs a function that changes nothing, with the files of the tar on standard input in $given.
+check() { # function, arguments
+  make_given_folder
+  tar -C "$given" -x --no-same-owner --no-overwrite-dir
+  find_servers
+  "$@"
+}
+
 # Runs a step under the machine's lock, with the files of the tar on standard input in $given. The step writes nothing to the
 # connection, so it also ends if that is lost.
 change() { # function, arguments
   local status
-  given=$(mktemp -d /var/tmp/zookeeper-kafka.XXXXXX)
-  trap 'rm -rf "$given"' EXIT
+  make_given_folder
   hold_planner
   tar -C "$given" -x --no-same-owner --no-overwrite-dir
   exec 9> $lock
@@ -20,13 +32,42 @@ change() { # function, arguments
 }
 
 # Reads a configuration as a start does, with the options of the running server.
-check_config() { # service, folder with zookeeper/ and kafka/, file
-  local output command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
+run_config_check() { # service, folder with zookeeper/ and kafka/, file
+  local command=("$2/kafka/bin/kafka-server-start.sh") folder=$2/zookeeper/conf
   # The script runs the java.env of its --config folder as root, so no other user may own it.
   [ -z "$(find -H "$folder"{,/java.env,/zookeeper-env.sh} -maxdepth 0 ! -user root 2> /dev/null)" ] || folder=$given
   [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$folder")
-  output=$(with_options_of "$1" "${command[@]}" --check "$3" 2>&1) ||
-    fail "$1 would not start with ${server[$1.config]}: $(tail -n 3 <<< "$output")"
+  with_options_of "$1" "${command[@]}" --check "$3" 2>&1
+}
+
+check_config() { # as run_config_check
+  local output
+  output=$(run_config_check "$@") || fail "$1 would not start with ${server[$1.config]}: $(tail -n 3 <<< "$output")"
+}
+
+# Reads the output of a check, and prints its sentences about unknown keys.
+list_unknown_keys() { sed -nE 's/.*line [0-9]+: (.* (is not a key|has no key) of .*)/\1/p' | sort; }
+
+# Checks the planner's changes with the programs that will read them. A server only warns of an unknown key.
+check_settings() {
+  local service output former unknown programs=/opt
+  if [ -e "$given/package.deb" ]; then
+    dpkg-deb --extract "$given/package.deb" "$given/tree"
+    programs=$given/tree/opt
+  fi
+
+  for service in zookeeper kafka; do
+    [ -e "$given/$service" ] || continue
+    read_file "${server[$service.config]}" > "$given/now"
+    "$planner" edit "$given/now" < "$given/$service" > "$given/next"
+    output=$(run_config_check $service "$programs" "$given/next") ||
+      fail "$service would not start: $(tail -n 3 <<< "${output//"$given/next"/"${server[$service.config]}"}")"
+
+    # The change may repair a file that the server refuses. Such a check lists no unknown keys.
+    former=$(run_config_check $service "$programs" "$given/now") || continue
+    unknown=$(comm -23 <(list_unknown_keys <<< "$output") <(list_unknown_keys <<< "$former"))
+    [ -z "$unknown" ] || fail "neither server knows a key of --set: ${unknown%%;*}"
+  done
 }
 
 # Keeps the package for install_package, if its programs accept the files of the running cluster.

@@ -58,7 +58,9 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
     "broker/tools/src/bin/deploy-planner/machine/peers.rs",
+    "scripts/deploy/machine/backup.sh",
     "scripts/deploy/machine/health.sh",
+    "scripts/deploy/restore.sh",
     "scripts/deploy/machine/units.sh",
     "scripts/deploy/machine/facts.sh",
     "scripts/deploy/keys.sh",

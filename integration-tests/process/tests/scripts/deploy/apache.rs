@@ -61,7 +61,8 @@ fn exporters_ports_outlast_the_replacement() {
     let set_up = SET_UP
         .replace(" server.", " \\#server.")
         .replace(", pi-node14:2181, pi-node15:2181", "")
-        .replace("factor=3 min.insync.replicas=2", "factor=1 offsets.topic.replication.factor=1")
+        // The doctor reports the default of three replicas as an error, which must not fail the takeover.
+        .replace("min.insync.replicas=2", "offsets.topic.replication.factor=1")
         .replace("-Xmx256m", &format!("-Xmx256m {}", agent(9404)))
         .replace("--uid pi", &format!("--uid pi -E SERVER_JVMFLAGS={}", agent(9405)));
     pis.on(0, &format!("id=1{set_up}systemctl enable --now kafka"));
@@ -72,7 +73,8 @@ fn exporters_ports_outlast_the_replacement() {
         }
     };
     wait_for_metrics();
-    pis.deploy_line("pi-node13 --packages 1", 0);
+    let log = pis.deploy_line("pi-node13 --packages 1", 0);
+    assert!(log.contains("Correct the errors that the doctor has found"));
     pis.on(0, "! pgrep -x java");
     wait_for_metrics();
 }

@@ -13,20 +13,24 @@ use super::{BROKER_FILE, PIDS};
 const OWN_LINE: &str = "log.retention.hours=-1";
 const CLIENT: &str = "keys/users/importer/client.properties";
 
-struct Life {
+pub(super) struct Life {
     producer: Option<Producer>,
-    pis: Pis,
-    members: Vec<usize>,
+    pub pis: Pis,
+    pub members: Vec<usize>,
     version: u8,
-    is_secure: bool,
-    producer_count: u8,
-    acknowledged: Vec<String>,
+    pub is_secure: bool,
+    pub producer_count: u8,
+    pub acknowledged: Vec<String>,
     /// The source of interruptions, if there are any.
     rng: Option<Rng>,
 }
 
 impl Life {
-    fn begin(machine_count: usize, member_count: usize, is_secure: bool) -> Option<Self> {
+    pub(super) fn begin(
+        machine_count: usize,
+        member_count: usize,
+        is_secure: bool,
+    ) -> Option<Self> {
         Self::begin_with(machine_count, member_count, is_secure, None)
     }
 
@@ -58,33 +62,38 @@ impl Life {
         Some(life)
     }
 
-    fn admin(&self) -> Option<&'static str> {
+    pub(super) fn admin(&self) -> Option<&'static str> {
         self.is_secure.then_some(ADMIN)
     }
 
-    fn line(&self, options: &str) -> String {
+    pub(super) fn line(&self, options: &str) -> String {
         let names = Vec::from_iter(self.members.iter().map(|n| ALL_NAMES[*n])).join(" ");
         format!("{names} --wait 200 --packages {} {options}", self.version)
     }
 
     /// Runs a command as a dry run or with an interruption, and then to its end.
     #[track_caller]
-    fn deploy(&mut self, options: &str) -> String {
+    pub(super) fn deploy(&mut self, options: &str) -> String {
         let (line, pis) = (self.line(options), &self.pis);
         if let Some(rng) = &mut self.rng {
-            let mut deploy = pis.spawn("deploy.sh", pis.script("deploy.sh", &line));
+            let mut deploy = pis.start_line(&line);
             // The parts of the output are the checks, the plan, and then about one line for each step of the plan.
             follow(&mut deploy, |log| log.matches("\n== ").count() >= 3);
             let count = |text: &str| text.lines().filter(|line| line.starts_with("  ")).count();
             let parts = Vec::from_iter(deploy.log().split("\n== ").map(count));
             assert!(parts.len() > 3, "{}", deploy.log());
-            let last = parts[1] + parts[2] + 1 + rng.below(parts[2] * 3 / 4 + 1);
+            let last = parts[1] + parts[2] + 1 + rng.below(parts[2] + 1);
             follow(&mut deploy, |log| count(log) >= last);
             if deploy.exited().is_none() {
                 deploy.signal(Signal::SIGTERM);
             }
             assert_ne!(deploy.wait().code(), Some(1), "{}", deploy.log());
             println!("---- interrupted after: {}", deploy.log().lines().last().unwrap());
+
+            // A restore that has ended cannot be repeated, because its machines have data.
+            if deploy.log().matches("ending the restore").count() == self.members.len() {
+                return pis.deploy_line(&self.line(""), 0);
+            }
         } else {
             let pids = || Vec::from_iter(self.members.iter().map(|n| pis.on(*n, PIDS)));
             let before = pids();
@@ -94,16 +103,35 @@ impl Life {
         pis.deploy_line(&line, 0)
     }
 
+    pub(super) fn on_members(&self, script: &str) -> Vec<String> {
+        self.members.iter().map(|n| self.pis.on(*n, script)).collect()
+    }
+
+    /// Sets a key of each server, or removes the one that an earlier day has set.
+    pub(super) fn change_settings(&mut self) {
+        let count_lines = "grep -cx maxClientCnxns=77 /opt/zookeeper/conf/zoo.cfg || true";
+        let was_set = self.pis.on(self.members[0], count_lines) == "1\n";
+        let option = if was_set { "--unset maxClientCnxns" } else { "--set maxClientCnxns=77" };
+        let setting = format!("num.partitions={}", 2 + u8::from(was_set));
+        self.deploy(&format!("{option} --set {setting}"));
+
+        for count in self.on_members(count_lines) {
+            assert_eq!(count, if was_set { "0\n" } else { "1\n" });
+        }
+        let applied = self.tool("kafka-configs --describe --entity-type brokers --all");
+        assert_eq!(applied.matches(&format!(" {setting} ")).count(), self.members.len());
+    }
+
     fn add_client(&self, name: &str) {
         let line = format!("{} {name} {TOPIC}", ALL_NAMES[self.members[0]]);
         run(self.pis.script("add-client.sh", &line), b"").success();
     }
 
-    fn stop_producer(&mut self) {
+    pub(super) fn stop_producer(&mut self) {
         self.acknowledged.extend(self.producer.take().into_iter().flat_map(Producer::finish));
     }
 
-    fn replace_producer(&mut self) {
+    pub(super) fn replace_producer(&mut self) {
         self.stop_producer();
         if self.is_secure {
             self.add_client("importer");
@@ -113,7 +141,7 @@ impl Life {
             Some(Producer::start(&self.pis, self.producer_count, self.is_secure.then_some(CLIENT)));
     }
 
-    fn tool(&self, line: &str) -> String {
+    pub(super) fn tool(&self, line: &str) -> String {
         run(self.pis.tool(&format!("{line} {}", connection("--command-config", self.admin()))), b"")
             .success()
     }
@@ -249,7 +277,7 @@ impl Life {
         self.replace_producer();
     }
 
-    fn end(mut self) {
+    pub(super) fn end(mut self) {
         self.stop_producer();
         assert_all_stored(&self.pis, self.admin(), &self.acknowledged);
     }
@@ -369,6 +397,25 @@ fn undone_edit_is_applied() {
     life.end();
 }
 
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn cloned_card_gets_its_own_ids_and_data() {
+    let Some(mut life) = Life::begin(3, 3, true) else { return };
+    let folders = "kafka_data kafka/config zookeeper_data zookeeper/conf";
+    life.pis.on(2, &format!("systemctl stop kafka zookeeper; tar -C /opt -cf /srv/card {folders}"));
+    life.deploy("");
+    fs::copy(life.pis.file(2, "/srv/card"), life.pis.file(0, "/srv/card")).unwrap();
+    life.pis.on(0, &format!(
+        "systemctl stop kafka zookeeper; cd /opt; rm -r {folders}; tar -xf /srv/card; systemctl start zookeeper kafka"
+    ));
+
+    assert!(life.pis.deploy_line(&life.line(""), 1).contains("Add --reset-clones"));
+    life.pis.deploy_line(&life.line("--reset-clones"), 0);
+    life.pis.on(0, "grep -x broker.id=3 /opt/kafka_data.clone.*/meta.properties; grep -x 1 /opt/zookeeper_data/myid");
+    life.assert_sound();
+    life.end();
+}
+
 /// `scripts/soak.sh deploy` runs this with one seed after the other.
 #[test]
 #[ignore = "five machines"]
@@ -381,7 +428,12 @@ fn random_days_with_interruptions_lose_no_record() {
     for _ in 0..std::env::var("TEST_DAYS").map_or(3, |count| count.parse().unwrap()) {
         let (member, count) = (*rng.pick(&life.members), life.members.len());
         let spare = Vec::from_iter((0..5).filter(|n| !life.members.contains(n)));
-        match rng.below(10) {
+        match rng.below(20) {
+            10..=12 => life.change_settings(),
+            13..=15 => {
+                life.back_up();
+            }
+            16..=19 => life.lose_all_and_restore(),
             _ if count == 1 => life.resize(&spare[..2], None),
             0 | 8 => life.replace_card(member),
             1 | 2 if count < 5 => life.resize(&spare[..=rng.below(spare.len())], None),

@@ -14,7 +14,7 @@ use harness::peers::python;
 use harness::proc::{Process, binary, repo_root, skipped, wait_until};
 use harness::zk::http_get;
 
-use super::pis::{ALL_NAMES, NAMES, Pis, follow, shell};
+use super::pis::{ALL_NAMES, Pis, shell};
 
 /// Something that the reader does by hand before a block.
 enum Preparation {
@@ -33,7 +33,6 @@ struct Block {
     port: Option<u16>,
     is_left_out: bool,
     is_slow: bool,
-    is_on_each_machine: bool,
     /// The doctor's exit code 1 is a success too.
     may_warn: bool,
 }
@@ -56,7 +55,6 @@ impl Block {
                 "fourth machine" => self.preparations.push(Preparation::FourthMachine),
                 "keys are lost" => self.preparations.push(Preparation::LostKeys),
                 "slow" => self.is_slow = true,
-                "on each machine" => self.is_on_each_machine = true,
                 "may warn" => self.may_warn = true,
                 _ => panic!("{}: unknown direction \"{direction}\"", self.page),
             }
@@ -171,24 +169,25 @@ impl Reader {
             self.prepare(preparation);
         }
 
-        if block.is_on_each_machine {
-            let commands = format!("set -eo pipefail\n{}", block.commands);
-            for name in NAMES {
-                assert_succeeds(block, self.spawn("ssh", &[name, &commands]));
-            }
-        } else {
-            let process = self.spawn("bash", &["-eo", "pipefail", "-c", &block.commands]);
-            match block.port {
-                Some(port) => assert_serves(port, process),
-                None => assert_succeeds(block, process),
-            }
+        let process = self.spawn("bash", &["-eo", "pipefail", "-c", &block.commands]);
+        match block.port {
+            Some(port) => assert_serves(port, process),
+            None => assert_succeeds(block, process, &self.pis.path("clone/logs/deploy.log")),
         }
         println!("({} s)", start.elapsed().as_secs());
     }
 }
 
-fn assert_succeeds(block: &Block, mut process: Process) {
-    follow(&mut process, |_| false);
+fn assert_succeeds(block: &Block, mut process: Process, deploy_log: &Path) {
+    // The time limit is for each step, and deploy.sh writes most steps only to its log.
+    let progress =
+        |process: &Process| process.log() + &fs::read_to_string(deploy_log).unwrap_or_default();
+    while process.exited().is_none() {
+        let before = progress(&process);
+        wait_until(&format!("the command to continue after:\n{}", process.log()), || {
+            process.exited().is_some() || progress(&process) != before
+        });
+    }
     let output = process.log();
     println!("{output}");
 

@@ -7,6 +7,7 @@
 )]
 
 mod apache;
+mod backups;
 mod days;
 mod guide;
 mod pis;
@@ -68,6 +69,22 @@ fn assert_tunnel_shows_records(pis: &Pis, log: &str) {
         );
         page.json()["records"][0]["value"]["text"].is_string()
     });
+}
+
+/// Runs `deploy.sh` without names and without `--verbose`, on a cluster that needs no change.
+fn assert_output_is_short(pis: &Pis) {
+    let output = run(pis.script("deploy.sh", "--packages 2"), b"").success();
+    println!("{output}");
+    assert_eq!(output.matches(": unchanged\n").count(), 3);
+
+    // The number of findings depends on the machine that runs the test.
+    let is_finding = |line: &str| line.starts_with("pi-node") || line.starts_with("    ");
+    assert!(output.lines().filter(|line| !is_finding(line)).count() <= 10);
+    assert!(
+        fs::read_to_string(pis.path("logs/deploy.log"))
+            .unwrap()
+            .contains("The doctor on pi-node15")
+    );
 }
 
 #[test]
@@ -141,6 +158,15 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     let log = pis.deploy("--packages 2 --secure --keys elsewhere", 1);
     assert!(log.contains("trusts another authority"));
     pis.deploy("--packages 2 --secure", 0);
+    for (setting, reason) in [
+        ("num.io.threads=many", "would not start"),
+        ("tickTim=1", "tickTime"),
+        ("colour=red", "neither server"),
+    ] {
+        let log = pis.deploy(&format!("--packages 2 --set {setting}"), 1);
+        assert!(log.contains(reason) && log.ends_with("nothing was changed\n"));
+    }
+    assert_output_is_short(&pis);
     assert_eq!(pis.on_each(PIDS), before);
 }
 

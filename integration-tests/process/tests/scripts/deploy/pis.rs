@@ -246,7 +246,9 @@ impl Pis {
 
     pub(super) fn script(&self, name: &str, line: &str) -> Command {
         let line = format!("--ssh-config ssh_config --keys keys {line}");
-        self.on_laptop(repo_root().join("scripts").join(name), &line)
+        let mut command = self.on_laptop(repo_root().join("scripts").join(name), &line);
+        command.env("LOG_DIR", self.path("logs"));
+        command
     }
 
     pub(super) fn spawn(&self, name: &str, command: Command) -> Process {
@@ -255,8 +257,11 @@ impl Pis {
     }
 
     pub(super) fn start_deploy(&self, options: &str) -> Process {
-        let line = format!("{} --wait 300 {options}", NAMES.join(" "));
-        self.spawn("deploy.sh", self.script("deploy.sh", &line))
+        self.start_line(&format!("{} --wait 300 {options}", NAMES.join(" ")))
+    }
+
+    pub(super) fn start_line(&self, line: &str) -> Process {
+        self.spawn("deploy.sh", self.script("deploy.sh", &format!("--verbose {line}")))
     }
 
     /// Runs `deploy.sh` for the three machines, and returns what it has printed.
@@ -267,7 +272,7 @@ impl Pis {
 
     #[track_caller]
     pub(super) fn deploy_line(&self, line: &str, code: i32) -> String {
-        let mut deploy = self.spawn("deploy.sh", self.script("deploy.sh", line));
+        let mut deploy = self.start_line(line);
         follow(&mut deploy, |_| false);
         let log = deploy.log();
         println!("---- deploy.sh {line}\n{log}");

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::Command;
 
 use harness::proc::{repo_root, run};
@@ -33,7 +34,7 @@ fn unfit_machines_are_refused_before_any_change() {
     pis.on(1, "printf '#!/bin/bash\\nexec /bin/date \"${@//%%3N/%%N}\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date");
     let plan = pis.deploy("--packages 1 --secure --dry-run", 0);
     assert!(plan.contains("write /opt/kafka/config/server.properties for broker 3"));
-    assert!(plan.contains("pi-node14 calls itself 127.0.1.1"));
+    assert!(plan.contains("pi-node13, pi-node14, pi-node15: its own name is 127.0.1.1"));
     assert_eq!(pis.on_each(FILES), before);
     assert!(!pis.path("keys").exists());
 
@@ -114,6 +115,13 @@ fn wrong_arguments_are_refused_before_any_connection() {
         ("deploy.sh", "a b --remove c", "at least three machines must remain"),
         ("deploy.sh", "a --uninstall --secure", "a run of their own"),
         ("deploy.sh", "a --remove-client ../b", "a client's name"),
+        ("deploy.sh", "a --set num.partitions", "write --set num.partitions=VALUE"),
+        ("deploy.sh", "a --set k=1\n--uninstall", "has a line break"),
+        ("deploy.sh", "a --set k=1 --unset k", "k is named twice"),
+        ("deploy.sh", "a --set k=1 --uninstall", "a run of their own"),
+        ("deploy.sh", "a --backup b --restore b", "a run of their own"),
+        ("deploy.sh", "a --backup nas:/b", "a folder of this computer"),
+        ("deploy.sh", "--keys /nonexistent --secure", "knows no cluster yet"),
         ("add-client.sh", "a ../name topic", "a client's name"),
         ("add-client.sh", "a name *", "a topic's name"),
     ] {
@@ -147,9 +155,46 @@ fn each_failure_of_ssh_has_its_own_remedy() {
         command
             .args(["--ssh-config", "/nonexistent", "pi@a"])
             .env("PATH", &path)
+            .env("LOG_DIR", dir.path())
             .env("ERROR", error);
         let printed = run(command, b"").stderr;
         assert!(printed.contains(error) && printed.contains(remedy), "{printed}");
         assert_eq!(printed.contains("ssh-copy-id"), error.contains("denied"), "{printed}");
+    }
+}
+
+/// Runs `deploy.sh` with a script in the place of a program, and returns all that it has printed.
+fn run_with_program(dir: &Path, name: &str, script: &str, options: &[&str]) -> String {
+    fs::write(dir.join(name), format!("#!/bin/sh\n{script}\n")).unwrap();
+    fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+
+    let mut command = Command::new(repo_root().join("scripts/deploy.sh"));
+    command.args(["--ssh-config", "/nonexistent", "--keys"]).arg(dir).args(options);
+    command.env("PATH", format!("{}:{}", dir.display(), std::env::var("PATH").unwrap()));
+    command.env("LOG_DIR", dir);
+    let finished = run(command, b"");
+    assert!(!finished.status.success(), "{finished:?}");
+    finished.stdout + &finished.stderr
+}
+
+#[test]
+fn macos_gets_one_sentence() {
+    let dir = tempfile::tempdir().unwrap();
+    let printed = run_with_program(dir.path(), "uname", "echo Darwin", &["a"]);
+    assert!(printed.contains("needs Linux") && printed.lines().count() == 1, "{printed}");
+}
+
+#[test]
+fn machines_are_remembered_only_for_a_single_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(".targets"), "pi@b\n").unwrap();
+    for (clusters, expected) in [
+        (" a b c d \n", "Checking b c d a "),
+        (" a b c d \n", "ssh pi@b fails"),
+        (" a b c d \n e \n", "knows several clusters"),
+    ] {
+        fs::write(dir.path().join(".clusters"), clusters).unwrap();
+        let printed = run_with_program(dir.path(), "ssh", "exit 255", &["--remove", "a"]);
+        assert!(printed.contains(expected), "{printed}");
     }
 }

@@ -1,0 +1,61 @@
+# shellcheck shell=bash
+# Reads a machine's part of a backup. Only temporary files are written. deploy.sh also sources this file, for list_checksums.
+
+list_checksums() ( # folder
+  cd "$1" && find . -name lost+found -prune -o -type f -exec sha256sum {} + | sort
+)
+
+# zkBackup.sh would run the java.env of the service's user as root.
+run_zk_backup() (exec -a zk-backup /opt/zookeeper/lib/zk-server --zoo-cfg "${server[zookeeper.config]}" "$@")
+
+enter_temporary_folder() {
+  make_given_folder
+  cd "$given" || exit
+}
+
+# Prints the files that a server may need, and that a backup leaves out.
+list_unsaved_files() {
+  local service
+  for service in zookeeper kafka; do
+    find "${default_config[$service]%/*}/" -type l ! -path "${default_config[$service]}"
+    find $units -type f -path "$units/$service.service*" ! -name deploy.conf ! -path '*.before-deploy*'
+  done
+}
+
+# Prints a tar with SERVICE.config, the file of each server, and SERVICE/, the user's other files in the package's folder.
+pack_settings() {
+  local service folder file
+  find_servers
+  enter_temporary_folder
+  for service in zookeeper kafka; do
+    file=${server[$service.config]} folder=${default_config[$service]%/*}
+    read_file "$file" > $service.config
+    chmod --reference="$file" $service.config
+
+    (enter_folder "$folder" && cp -a . "$given/$service")
+    rm -f "$service/${default_config[$service]##*/}"
+    while IFS= read -r -d '' file; do
+      ! is_sample "$folder/$file" || rm "$service/$file"
+    done < <(find $service -type f -printf '%P\0')
+  done
+  find . -type f -print0 | tar -c --hard-dereference --null -T -
+}
+
+# Prints a tar with a backup of the znodes, and with the brokers' replicas in these znodes. The standard input has the checksums of the
+# files that need no copy.
+pack_znodes() {
+  local tries=0
+  find_servers
+  enter_temporary_folder
+  cat > known
+
+  until [ -e zookeeper ] && run_planner replicas > later && cmp -s replicas later; do
+    [ $((tries += 1)) -le 5 ] || fail "the topics or their replicas keep changing"
+    run_planner replicas > replicas
+    run_zk_backup --to "$given/zookeeper" > /dev/null
+  done
+
+  list_checksums zookeeper | comm -12 - known > unchanged
+  cut -c67- unchanged | (cd zookeeper && xargs -r -d '\n' rm)
+  tar -c zookeeper replicas unchanged
+}

@@ -1,0 +1,97 @@
+# shellcheck shell=bash
+# Carries out the steps of --restore. Sourced by deploy.sh after backup.sh, never run.
+# kafka-backup.sh restores the logs into a temporary folder of this computer, so a machine needs room only for its own partitions.
+
+# Checks the newest run, and sets restored_id.
+open_backup() {
+  [ -n "$last_run" ] ||
+    fail "$backup has no finished run of deploy.sh --backup. For other backups see \"Restore a cluster by hand\" in docs/reference/backup.md"
+  (cd "$last_run" && sha256sum --check --strict --quiet checksums >&2) ||
+    fail "$last_run is damaged. Use another copy of the backup, or move that folder away to use the run before it"
+  [ -e "$backup/kafka/manifest.json" ] || fail "$backup/kafka has no backup of the records"
+  restored_id=$({ cat "$last_run/checksums"; records_checksum; } | sha256sum | cut -c1-32)
+}
+
+verify_backup() {
+  local unknown
+  find_local_tools
+  [ ! -e "$backup/runs/lock" ] || lock_backup --shared
+  verify_znodes "$last_run" || stop_rollout "the backup of the znodes is damaged"
+
+  staging=$(mktemp -d "${TMPDIR:-/var/tmp}/deploy-restore.XXXXXX")
+  show_progress records "verifying them, and unpacking them into $staging"
+  # The tool also fails after it has restored all records of an incomplete backup.
+  run_kafka_backup --from "$backup/kafka" --restore-logs "$staging" --execute || has_missed_records=yes
+  detail "$(< "$work/tool.output")"
+  grep -q '^Restored ' "$work/tool.output" ||
+    stop_rollout "the records cannot be restored. If ${staging%/*} has no room for them, set TMPDIR to another folder"
+  [ ! -e "$last_run/incomplete" ] || has_missed_records=yes
+  list_checksums "$staging" > "$work/records"
+
+  [ "$(records_checksum)" != "$(< "$last_run/records")" ] || return 0
+  say "Note: A later backup has added records, and has not ended. Topics, settings and ACLs are those of $(< "$last_run/time")."
+  unknown=$(comm -23 <(find "$staging" -mindepth 1 -type d -printf '%f\n' | sort) <(cut -d' ' -f2 "$last_run/replicas" | sort) |
+    sed 's/-[0-9]*$//' | sort -u)
+  [ -z "$unknown" ] || say "Note: Newer partitions of ${unknown//$'\n'/ } are left out. kafka-backup.sh --restore brings such a topic back."
+}
+
+# Prints the checksums of the files that a broker gets: those of its partitions, and those of the log directory itself.
+list_records_of() { # broker id
+  awk -v id="$1" '$2 !~ /\// { if ($1 == id) own[$2]; next } split($2, part, "/") == 2 || part[2] in own' "$last_run/replicas" "$work/records"
+}
+
+# Reads checksums of staged files, and prints their size in MB.
+measure_records() {
+  cut -c67- | (cd "$staging" && xargs -r -d '\n' stat -c %s) | awk '{ sum += $1 } END { printf "%d\n", sum / 1048576 + 1 }'
+}
+
+check_folders() { # number, broker id, folder...
+  local size
+  size=$(list_records_of "$2" | measure_records)
+  check "$1" check_restore "$restored_id" "$size" "${@:3}"
+}
+
+restore_keys() {
+  local folder servers
+  if [ ! -e "$keys/authority.pem" ]; then
+    # The authority is last, so that an interrupted copy is repeated.
+    (umask 077; mkdir -p "$keys")
+    tar -C "$last_run/keys" -c --mode=go= --exclude=./{authority.pem,.clusters,.targets} . | tar -C "$keys" -x --backup=numbered
+    install -m 600 "$last_run/keys/authority.pem" "$keys"
+  fi
+
+  # The clients' settings have the path of the folder.
+  for folder in "$keys"/users/*; do
+    [ -e "$folder/client.pem" ] && ! grep -qsF "=$folder/" "$folder/client.properties" || continue
+    record_serial "${folder##*/}"
+    "$root/scripts/secure.sh" --users "$keys" "${folder##*/}"
+    record_serial "${folder##*/}"
+    servers=$(grep -s '^bootstrap.servers=' "$folder/librdkafka.conf") || continue
+    librdkafka_settings "$folder" "${servers#*=}" > "$folder/librdkafka.conf"
+  done
+  grep -qsF "=$keys/" "$keys/client/client.properties" || make_keys "${names[@]}"
+}
+
+restore_files() { # number folder...
+  progress "$1" "restoring the settings and the znodes"
+  ln -s "$last_run/machines/${names[$1]}.tar" "$work/given/settings.tar"
+  ln -s "$last_run/zookeeper" "$work/given/znodes"
+  change "$1" begin_restore "$restored_id" "${@:2}"
+}
+
+restore_records() { # number, broker id
+  local meter=none
+  [ ! -t 2 ] || meter=progress
+  list_records_of "$2" > "$work/wanted"
+  call "$1" list_restored_records > "$work/present" || stop_rollout "${names[$1]} does not list its records"
+  comm -23 "$work/wanted" "$work/present" > "$work/missing"
+
+  progress "$1" "copying $(measure_records < "$work/missing") MB of records"
+  [ $meter = none ] || echo >&2
+  cut -c67- "$work/missing" | tar -C "$staging" -c -T - | dd bs=64K status=$meter | call_with_input "$1" receive_records "$restored_id" ||
+    stop_rollout "${names[$1]}: the records could not be copied"
+
+  progress "$1" "verifying the records"
+  cp "$work/wanted" "$work/given/checksums"
+  change "$1" complete_records "$restored_id"
+}

@@ -1,0 +1,48 @@
+# shellcheck shell=bash
+# Prints the result of a run. Sourced by deploy.sh, never run.
+
+# Prints each finding of the doctors once, with its machines. Fails if one is an error.
+print_verdict() {
+  local n status text finding findings=() worst=0
+  local -A machines=()
+  for n in "${!remaining[@]}"; do
+    status=0
+    text=$(call "$n" run_doctor 2>&1) || status=$?
+    worst=$((status > worst ? status : worst))
+    text=${text:-The doctor does not answer.}
+    write_log "The doctor on ${names[n]}:" "$text"
+
+    # The indented lines of a finding stay with it. Notes and counts are only for the log.
+    text=${text//" ${names[n]}: "/ }
+    while IFS= read -r finding; do
+      [[ $status != 0 && ! $finding =~ ^([0-9]+\ (error|warning)|note|$) ]] || continue
+      [ -n "${machines[$finding]:-}" ] || findings+=("$finding")
+      machines[$finding]+=${machines[$finding]:+, }${names[n]}
+    done <<< "${text//$'\n' /$'\r' }"
+  done
+
+  if [ $worst = 0 ]; then
+    heading "The doctor finds no problem"
+    return
+  fi
+  heading "The doctor's verdict"
+  for finding in "${findings[@]}"; do say "${machines[$finding]}: ${finding//$'\r'/$'\n'}"; done
+  [ $worst = 1 ]
+}
+
+# The commands for a first try are of no use after a run that has installed nothing.
+print_addresses() {
+  local line
+  ask_planner addresses > "$work/addresses"
+  heading Addresses
+  while IFS= read -r line; do
+    if [[ $has_set_up = no && $line =~ ^(A new client|Try it|Status pages|All records): ]]; then detail "$line"; else say "$line"; fi
+  done < "$work/addresses"
+}
+
+print_clients() {
+  heading "The ports without TLS are still open"
+  say "The last stage would cut these clients off:" "$(sort -u "$work/clients" | sed 's/^/  /')"
+  say "Give each its certificate, topics and group with add-client.sh, and the address with TLS. Then run the same command again."
+  say "--close-plaintext closes the ports and enforces the ACLs without waiting for them."
+}

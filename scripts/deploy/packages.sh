@@ -109,6 +109,11 @@ send_planners() {
     for source in "${sources[@]}"; do
       if path=$(send_planner "$n" "$source"); then planners[n]=$path; continue 2; fi
     done
+    # A planner of the first protocol has no short output, and does not know the later options.
+    if [ -z "$backup${changes[*]}" ] && ! is_wished --reset-clones && path=$(send_planner "$n" "${package_file[$architecture]}" 1); then
+      planners[n]=$path planner_protocol=1 is_verbose=yes
+      continue
+    fi
     if [ -n "$packages" ] && has_old_planner "$n"; then
       heading "The given package has no deploy-planner for this script. Building one for $architecture (the first time takes many minutes)"
       PACKAGE_DIR=$work "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"

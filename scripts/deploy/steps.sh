@@ -49,7 +49,8 @@ ask_planner() { # plan|addresses
   for n in "${!jobs[@]}"; do wait "${jobs[n]}" || problems+=("${names[n]} could not be inspected"); done
   stop_for_problems
   {
-    printf '%s\n' "protocol $planner_protocol" "${wishes[@]}" "${changes[@]}" "target ${targets[0]}" "options $repeated_options"
+    [ "$planner_protocol" = 1 ] || echo "protocol $planner_protocol"
+    printf '%s\n' "${wishes[@]}" "${changes[@]}" "target ${targets[0]}" "options $repeated_options"
     [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
     for n in "${!names[@]}"; do

@@ -80,15 +80,17 @@ restore_files() { # number folder...
 }
 
 restore_records() { # number, broker id
-  local meter=none
-  [ ! -t 2 ] || meter=progress
+  local size meter=()
   list_records_of "$2" > "$work/wanted"
   call "$1" list_restored_records > "$work/present" || stop_rollout "${names[$1]} does not list its records"
   comm -23 "$work/wanted" "$work/present" > "$work/missing"
 
-  progress "$1" "copying $(measure_records < "$work/missing") MB of records"
-  [ $meter = none ] || echo >&2
-  cut -c67- "$work/missing" | tar -C "$staging" -c -T - | dd bs=64K status=$meter | call_with_input "$1" receive_records "$restored_id" ||
+  size=$(measure_records < "$work/missing")
+  progress "$1" "copying $size MB of records"
+  # tar counts in units of its record size.
+  [ ! -t 2 ] || meter=(--checkpoint=1 "--checkpoint-action=ttyout=\033[K        ${names[$1]}: copied %u of $size MB of records\r")
+  cut -c67- "$work/missing" | tar -C "$staging" -c --record-size=1M "${meter[@]}" -T - |
+    call_with_input "$1" receive_records "$restored_id" ||
     stop_rollout "${names[$1]}: the records could not be copied"
 
   progress "$1" "verifying the records"

@@ -37,7 +37,7 @@ run_config_check() { # service, folder with zookeeper/ and kafka/, file
   # The script runs the java.env of its --config folder as root, so no other user may own it.
   [ -z "$(find -H "$folder"{,/java.env,/zookeeper-env.sh} -maxdepth 0 ! -user root 2> /dev/null)" ] || folder=$given
   [ "$1" = kafka ] || command=("$2/zookeeper/bin/zkServer.sh" --config "$folder")
-  with_options_of "$1" "${command[@]}" --check "$3" 2>&1
+  with_options_of "$1" "${command[@]}" --check "$3" 2>&1 | sed '/^Using config: /d'
 }
 
 check_config() { # as run_config_check

@@ -92,7 +92,7 @@ receive_records() { # id
   find_servers
   # Premise: each file that is replaced is an incomplete copy.
   is_restoring "$1" || fail "a server has started since the plan was made"
-  runuser -u "${server[kafka.user]}" -- tar -C "$(log_dir)" -x --touch
+  runuser -u "${server[kafka.user]}" -- tar -C "$(log_dir)" -x --record-size=1M --touch
 }
 
 complete_records() { # id

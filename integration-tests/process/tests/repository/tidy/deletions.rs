@@ -60,7 +60,6 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/tools/src/bin/deploy-planner/machine/peers.rs",
     "scripts/deploy/machine/backup.sh",
     "scripts/deploy/machine/health.sh",
-    "scripts/deploy/restore.sh",
     "scripts/deploy/machine/units.sh",
     "scripts/deploy/machine/facts.sh",
     "scripts/deploy/keys.sh",

@@ -58,9 +58,12 @@ impl State {
     /// for thousands of reads in a row.
     fn take_first(&mut self, now: Instant) -> Option<SessionEvent> {
         self.paused.retain(|_, until| now < *until);
-        let oldest = self.paths.keys().position(|path| !self.paused.contains_key(path.as_str()))?;
+        // No event overtakes a paused one. An election must see the settings that were changed before it.
+        if self.paths.keys().all(|path| self.paused.contains_key(path.as_str())) {
+            return None;
+        }
 
-        let (path, since) = self.paths.shift_remove_index(oldest)?;
+        let (path, since) = self.paths.shift_remove_index(0)?;
         let Some(first) = paths::topic_of(&path) else {
             return Some(SessionEvent::Changed(path, since.elapsed()));
         };
@@ -288,17 +291,19 @@ mod tests {
     }
 
     #[test]
-    fn paused_folder_keeps_its_event_and_delays_no_other() {
+    fn pause_of_a_folder_ends_with_its_time_or_with_a_later_event() {
         let mut state = State::default();
         let now = Instant::now();
         state.on_listed(paths::CONFIG_CHANGES, 1_000_000, now);
-        for path in [paths::CONFIG_CHANGES, paths::BROKER_IDS] {
-            state.paths.insert(path.to_owned(), now);
-        }
-
-        assert!(state.take_first(now).is_some());
+        state.paths.insert(paths::CONFIG_CHANGES.to_owned(), now);
         assert!(state.take_first(now).is_none());
-        assert_eq!(Vec::from_iter(state.paths.keys()), [paths::CONFIG_CHANGES]);
+
+        state.paths.insert(paths::BROKER_IDS.to_owned(), now);
+        assert!(state.take_first(now).is_some());
+        assert_eq!(Vec::from_iter(state.paths.keys()), [paths::BROKER_IDS]);
+        assert!(state.take_first(now).is_some());
+
+        state.paths.insert(paths::CONFIG_CHANGES.to_owned(), now);
         assert!(state.take_first(now + MAX_LISTING_PAUSE).is_some());
     }
 

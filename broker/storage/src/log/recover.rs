@@ -4,7 +4,6 @@
 //! been written is damage instead. The batches after it stay, and the segment becomes suspect.
 
 use std::io;
-use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::{Continuity, EpochEntry, Flaw};
@@ -332,7 +331,7 @@ impl Log {
             let has_later_records = rest.iter().any(|later| later.size() > 0);
             let is_torn = end.position < segment.size() && end.flaw != Some(Flaw::Unreadable);
             let has_lost_end = end.position == segment.size()
-                && self.has_lost_end(segment.base_offset..next_base, &end, has_later_records)?;
+                && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
                 self.segments.push_back(segment);
                 continue;
@@ -354,16 +353,15 @@ impl Log {
     }
 
     /// Returns whether a power cut explains that a segment ends before the next one begins. A later file may reach the disk first.
-    /// `offsets` reach from the segment's base offset to that of the next one.
     fn has_lost_end(
         &self,
-        offsets: Range<i64>,
+        next_base: i64,
         end: &SoundEnd,
         has_later_records: bool,
     ) -> io::Result<bool> {
         let is_unflushed = end.offset >= self.recovery_point.max(self.cleaned_to.unwrap_or(0));
-        let is_deleted = offsets.end <= self.log_start;
-        if end.offset >= offsets.end || !is_unflushed || is_deleted {
+        let is_deleted = next_base <= self.log_start;
+        if end.offset >= next_base || !is_unflushed || is_deleted {
             return Ok(false);
         }
         if self.recovery_point > 0 {
@@ -378,10 +376,9 @@ impl Log {
             return Ok(true);
         }
 
-        // The topic's settings may have changed since its last compaction.
-        let is_compacted = self.may_be_compacted(end.offset)
-            || shows_compaction(&self.dir, offsets.start)?
-            || shows_compaction(&self.dir, offsets.end)?;
+        // The settings may have changed since. Only signs after the gap show that a compaction has passed it.
+        let is_compacted =
+            self.may_be_compacted(end.offset) || shows_compaction(&self.dir, next_base)?;
         Ok(!is_compacted)
     }
 

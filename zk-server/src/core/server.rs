@@ -389,14 +389,17 @@ impl Server {
 
         conn.stats.received += 1;
         conn.heard_us = at_us;
-        let range_len = range.len();
         match conn.phase {
             Phase::New => self.connect(slot, &frames[range], out),
             Phase::Connecting => {
-                let frame = frames.slice(range);
-                conn.queue.push(frame, at_us);
+                if !self.admit_request(slot, range.len(), out) {
+                    return;
+                }
                 self.held += 1;
-                self.large_bytes += self.large_request_bytes(range_len);
+                self.large_bytes += self.large_request_bytes(range.len());
+                if let Some(conn) = self.conns.get_mut(slot) {
+                    conn.queue.push(frames.slice(range), at_us);
+                }
             }
             Phase::Open => self.handle_request(slot, frames, range, out),
         }

@@ -140,7 +140,6 @@ async fn print_messages(
                 .await
                 .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
                 .map_err(failed)?,
-
         };
         let drained = consumer.drain_records(|message| shown.print_message(&message));
         let written = write_stdout(&mut shown.out);

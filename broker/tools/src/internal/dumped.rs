@@ -50,6 +50,7 @@ fn offsets_or_error(
             return Ok((text, None));
         }
     };
+
     let numbered = |name, bytes, data| {
         let version = format!("\"{}\"", version_or_none(bytes));
         json_object(&[(name, version), ("data", data)])
@@ -58,10 +59,12 @@ fn offsets_or_error(
     let Some(value) = value else {
         return Ok((key, Some(DELETED.to_owned())));
     };
+
     let version = version_or_none(value);
-    let data = match is_group {
-        true => group_json(version, &from_versioned(value)?),
-        false => offset_json(version, &from_versioned::<OffsetCommitValue>(value)?),
+    let data = if is_group {
+        group_json(version, &from_versioned(value)?)
+    } else {
+        offset_json(version, &from_versioned::<OffsetCommitValue>(value)?)
     };
     Ok((key, Some(numbered("version", value, data))))
 }
@@ -104,6 +107,7 @@ fn subscription_json(
             None => ("userData", user_data_json(user_data)),
         },
     ];
+
     if version >= 1 {
         fields.push(("ownedPartitions", partitions_json(&stored.owned_partitions)));
     }
@@ -127,6 +131,7 @@ fn member_state_json(state: &MemberState) -> String {
             ])
         }))
     };
+
     let classic = state.classic.as_ref();
     let protocols = classic.map(|classic| json_array(classic.protocols.iter().map(json_string)));
     let mut fields = vec![
@@ -142,6 +147,7 @@ fn member_state_json(state: &MemberState) -> String {
         ("revoking", topics(&state.revoking)),
         ("target", topics(&state.target)),
     ];
+
     for (name, ranges) in
         [("namedRanges", &state.named_ranges), ("matchedRanges", &state.matched_ranges)]
     {
@@ -180,10 +186,12 @@ pub(crate) fn format_txn_record(
         }
         Err(error) => return Err(error),
     };
+
     let key = format!("transaction_metadata::transactionalId={id}");
     let Some(value) = value else {
         return Ok((key, Some(DELETED.to_owned())));
     };
+
     let stored: TransactionLogValue = from_versioned(value)?;
     let value = format!(
         "producerId:{},producerEpoch:{},state={},partitions=[{}],txnLastUpdateTimestamp={},txnTimeoutMs={}",

@@ -73,8 +73,9 @@ fn describe_wait(facts: &Facts, name: &PartitionName, partition: &Partition) -> 
 
     match plan::accept_loss(facts, name, partition, None) {
         Ok(plan) => {
-            let effects = plan.effects.iter();
-            lines.extend(effects.map(|(_, effect)| format!("  With --accept-loss, {effect}")));
+            lines.extend(
+                plan.effects.iter().map(|(_, effect)| format!("  With --accept-loss, {effect}")),
+            );
         }
         Err(obstacle) => lines.push(format!("  --accept-loss is not possible: {obstacle}.")),
     }

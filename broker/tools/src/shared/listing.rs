@@ -64,6 +64,7 @@ pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataRe
         if !metadata.topics.is_empty() {
             return Ok(metadata);
         }
+
         let broker = cluster.connect_any().await?;
         let stored: BTreeSet<Str> =
             fetch_logs(&broker).await?.partitions.into_iter().map(|(topic, _)| topic).collect();
@@ -71,6 +72,7 @@ pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataRe
         if stored.is_subset(&hidden) {
             return Ok(metadata);
         }
+
         if clock.uptime_ms() >= TOPICS_WAIT_MS {
             HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
             eprintln!(
@@ -128,6 +130,7 @@ pub(crate) async fn list_all_groups(
         }
         groups.extend(cluster.list_groups(&broker, states, types).await?);
     }
+
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }

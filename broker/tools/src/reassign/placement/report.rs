@@ -15,8 +15,8 @@ pub(super) fn format_plan(layout: &Layout, plan: &Plan) -> String {
     // replicas before and after, then preferred leaders before and after
     let mut counts: BTreeMap<i32, [usize; 4]> =
         layout.brokers.keys().map(|id| (*id, [0; 4])).collect();
-    let changes = plan.changes.iter();
-    let targets: BTreeMap<_, _> = changes.map(|one| (&one.partition, &one.to)).collect();
+    let targets: BTreeMap<_, _> =
+        plan.changes.iter().map(|one| (&one.partition, &one.to)).collect();
     for (name, partition) in &layout.partitions {
         let after = targets.get(name).copied().unwrap_or(&partition.replicas);
         for (column, replicas) in [&partition.replicas, after].into_iter().enumerate() {
@@ -27,18 +27,22 @@ pub(super) fn format_plan(layout: &Layout, plan: &Plan) -> String {
             }
         }
     }
+
     for change in &plan.changes {
-        let (from, to) = (join_commas(&change.from), join_commas(&change.to));
+        let from = join_commas(&change.from);
+        let to = join_commas(&change.to);
         let copy = match change.added().next() {
             Some(_) => format!(" (copies {})", format_size(change.copied_bytes())),
             None => String::new(),
         };
         lines.push(format!("{}: {from} -> {to}{copy}", change.partition));
     }
+
     let row = |[broker, replicas, leaders, copies]: [&str; 4]| {
         format!("{broker:<8}{replicas:<16}{leaders:<20}{copies}")
     };
     lines.extend([String::new(), row(["BROKER", "REPLICAS", "PREFERRED LEADERS", "COPIES"])]);
+
     let copies = plan.copies();
     for (id, [replicas, new_replicas, leaders, new_leaders]) in counts {
         lines.push(row([
@@ -61,8 +65,10 @@ pub(super) fn format_obstacles(partitions: &[(TopicPartition, Obstacle)]) -> Vec
     for (name, obstacle) in partitions {
         groups.entry(*obstacle).or_default().push(name);
     }
+
     let lines = groups.into_iter().map(|(obstacle, names)| {
-        let (count, names) = (format_count(names.len(), "partition"), join_commas(names));
+        let count = format_count(names.len(), "partition");
+        let names = join_commas(names);
         match obstacle {
             Obstacle::NoLeader => format!(
                 "{count} without a leader: {names}. Start the brokers that have the replicas. {COMMAND} shows the other \

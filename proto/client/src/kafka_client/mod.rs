@@ -17,6 +17,7 @@
 //! | `partitioner` | which partition a key belongs to |
 //! | `reports` | messages for a user who waits |
 //! | `producer` | batches of one topic, sent and repeated |
+//! | `producer_record` | a record to produce, and its encoding |
 //! | `transactions` | what belongs to a producer's transaction, and its end |
 
 /// Logs a problem, but not each time that it is met again. A macro, so that the line bears the module that logs it.
@@ -43,6 +44,7 @@ pub mod membership;
 pub mod offsets;
 pub mod partitioner;
 pub mod producer;
+mod producer_record;
 pub mod reports;
 pub mod share_consumer;
 pub mod transactions;

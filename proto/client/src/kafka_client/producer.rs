@@ -14,13 +14,15 @@ use proto::kafka::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use proto::kafka::{ErrorCode, Records, Str};
-use proto::records::{BatchBuilder, BatchOptions, Compression, Header, MessageSetBuilder};
+use proto::records::{BatchOptions, Compression};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, may_come};
 use super::connection::{CallError, Connection};
 use super::partitioner::{Partitioner, partition_for_key};
+pub use super::producer_record::ProducerRecord;
+use super::producer_record::{build_message_set, build_record_batch};
 pub use super::reports::DeliveryError;
 use super::reports::Reported;
 use super::transactions::{TransactionError, TransactionOptions, Transactions};
@@ -60,27 +62,6 @@ impl Default for ProducerOptions {
             keep_acked: false,
         }
     }
-}
-
-/// One record on its way.
-#[derive(Debug, Clone, Default)]
-pub struct ProducerRecord {
-    pub timestamp: i64,
-    pub key: Option<Bytes>,
-    pub value: Option<Bytes>,
-    pub headers: Vec<(Bytes, Option<Bytes>)>,
-}
-
-impl ProducerRecord {
-    fn size(&self) -> usize {
-        let fields = [&self.key, &self.value];
-        let headers: usize = self.headers.iter().map(|(k, v)| k.len() + len(v)).sum();
-        fields.into_iter().map(len).sum::<usize>() + headers + 24
-    }
-}
-
-fn len(field: &Option<Bytes>) -> usize {
-    field.as_ref().map_or(0, Bytes::len)
 }
 
 /// Records that could not be delivered, and why.
@@ -686,36 +667,4 @@ fn partition_outcomes(
     let why = "the broker's answer leaves the partition out";
     let missing = || Outcome::Failed(DeliveryError::Explained(why.to_owned()));
     partitions.iter().map(|p| (*p, results.remove(p).unwrap_or_else(missing))).collect()
-}
-
-fn build_record_batch(
-    records: &[ProducerRecord],
-    options: BatchOptions,
-    size: usize,
-) -> Result<Vec<u8>, proto::records::RecordsError> {
-    let mut builder = BatchBuilder::with_capacity(options, size + 64);
-    for record in records {
-        let headers =
-            record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() });
-        let key = record.key.as_deref();
-        let value = record.value.as_deref();
-        builder.append(record.timestamp, key, value, headers);
-    }
-    builder.build()
-}
-
-fn build_message_set(
-    records: &[ProducerRecord],
-    magic: u8,
-    compression: Compression,
-) -> Result<Vec<u8>, proto::records::RecordsError> {
-    let mut builder = MessageSetBuilder::new(magic, compression, None);
-    for (offset, record) in records.iter().enumerate() {
-        let key = record.key.as_deref();
-        let value = record.value.as_deref();
-        builder.append(offset as i64, record.timestamp, key, value);
-    }
-    let mut out = Vec::new();
-    builder.finish_into(&mut out)?;
-    Ok(out)
 }

@@ -175,7 +175,11 @@ impl Pages {
 }
 
 fn describe(topic: MetadataResponseTopic) -> Option<(String, Topic)> {
-    let name = topic.name.filter(|_| topic.error_code == ErrorCode::NONE)?;
+    if topic.error_code != ErrorCode::NONE {
+        return None;
+    }
+
+    let name = topic.name?;
     let partitions = topic.partitions.iter().map(|one| Partition {
         index: one.partition_index,
         leader: one.leader_id,

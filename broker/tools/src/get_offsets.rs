@@ -82,8 +82,10 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let metadata = fetch_all_topics(&mut cluster).await?;
     let mut times = BTreeMap::new();
     for topic in metadata.topics {
-        let is_left_out = options.exclude_internal_topics && topic.is_internal;
-        let Some(name) = topic.name.filter(|_| !is_left_out) else {
+        if options.exclude_internal_topics && topic.is_internal {
+            continue;
+        }
+        let Some(name) = topic.name else {
             continue;
         };
         let indexes = topic.partitions.iter().map(|p| p.partition_index);

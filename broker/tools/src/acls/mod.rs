@@ -226,9 +226,9 @@ impl Store {
             .await?
             .call(&DeleteAclsRequest { filters, ..DeleteAclsRequest::default() })
             .await?;
-        let results = answer.filter_results.iter();
-        check(results.clone().map(|result| (result.error_code, result.error_message.as_ref())))?;
-        let removed = results.flat_map(|result| &result.matching_acls);
+        let results = &answer.filter_results;
+        check(results.iter().map(|result| (result.error_code, result.error_message.as_ref())))?;
+        let removed = results.iter().flat_map(|result| &result.matching_acls);
         check(removed.map(|result| (result.error_code, result.error_message.as_ref())))
     }
 

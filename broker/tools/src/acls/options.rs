@@ -96,8 +96,10 @@ impl Options {
         }
 
         for (used, unfit) in UNFIT {
-            let unfit = unfit.iter().find(|unfit| self.is_given(unfit));
-            if let Some(unfit) = unfit.filter(|_| self.is_given(used)) {
+            if !self.is_given(used) {
+                continue;
+            }
+            if let Some(unfit) = unfit.iter().find(|unfit| self.is_given(unfit)) {
                 return Err(format!("Option \"[{used}]\" can't be used with option \"[{unfit}]\""));
             }
         }

@@ -192,9 +192,11 @@ fn formatter_properties(
         }
     }
 
-    let sums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
-    if let Some(topic) = set.get("topic").filter(|_| sums) {
-        properties.insert("topic".to_owned(), topic.to_owned());
+    let prints_checksums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
+    if let Some(topic) = set.get("topic") {
+        if prints_checksums {
+            properties.insert("topic".to_owned(), topic.to_owned());
+        }
     }
 
     set.finish()?;

@@ -126,7 +126,10 @@ fn resolve_protocol_names(variables: &mut Variables) {
     let inner = variables.remove("KAFKA_PROTOCOL_NAME").or(outer.clone());
     let has_names = variables.has("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP")
         && variables.first_of(&["KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS"]).is_none();
-    let Some(inner) = inner.filter(|_| has_names) else {
+    if !has_names {
+        return;
+    }
+    let Some(inner) = inner else {
         return;
     };
 
@@ -158,7 +161,8 @@ fn run(variables: &Variables, name: &str, host: &dyn Host) -> Result<String> {
 }
 
 fn set_default(variables: &mut Variables, name: &str, value: Option<String>) {
-    if let Some(value) = value.filter(|_| !variables.has(name)) {
+    let Some(value) = value else { return };
+    if !variables.has(name) {
         variables.set(name, value);
     }
 }

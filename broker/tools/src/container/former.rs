@@ -21,10 +21,13 @@ impl Cluster {
     /// Asks ZooKeeper, but only if there is a folder to choose.
     pub(super) async fn read(variables: &Variables, host: &dyn Host) -> Self {
         let is_needed = !has_data(host, &own_folder(host)) && !all_folders(host).is_empty();
-        let connect = variables.get("KAFKA_ZOOKEEPER_CONNECT").filter(|_| is_needed);
-        let Some(connect) = connect.filter(|_| !variables.has("KAFKA_LOG_DIRS")) else {
+        let Some(connect) = variables.get("KAFKA_ZOOKEEPER_CONNECT") else {
             return Self::Unknown;
         };
+        if !is_needed || variables.has("KAFKA_LOG_DIRS") {
+            return Self::Unknown;
+        }
+
         let Ok((client, _events)) = znodes::connect(connect, znodes::CONNECT_TIMEOUT, "").await
         else {
             return Self::Unknown;

@@ -118,7 +118,11 @@ fn command(start: &Start, program: &str) -> Command {
 /// Makes the files of Bitnami's mounted folder appear where that image copies them. A read-only root stays without them.
 fn link_mounted_files(variables: &Variables, host: &dyn Host) {
     let folder = config::bitnami_mounted_dir(variables);
-    for name in host.list(folder).iter().filter(|_| folder != BITNAMI_CONFIG_DIR) {
+    if folder == BITNAMI_CONFIG_DIR {
+        return;
+    }
+
+    for name in host.list(folder) {
         let link = format!("{BITNAMI_CONFIG_DIR}/{name}");
         // The user's own volume stays as it is.
         if host.mounts().covering(&link).is_some() {

@@ -263,9 +263,11 @@ impl Security<'_> {
             }
         }
 
-        Ok(match file.filter(|_| has_login || logs_in_to_zookeeper) {
-            Some(file) => format!("{JAAS_OPTION}{file} {given}"),
-            None => given,
+        Ok(match file {
+            Some(file) if has_login || logs_in_to_zookeeper => {
+                format!("{JAAS_OPTION}{file} {given}")
+            }
+            _ => given,
         })
     }
 }

@@ -124,8 +124,10 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
     let own = brokers.filter_map(|(machine, file)| {
         // what listens everywhere is asked by the name of its machine
         let address = servers::bootstrap_address(file)?;
-        let port = address.strip_prefix("localhost:").filter(|_| options.ssh.is_some());
-        Some(port.map_or(address.clone(), |port| format!("{}:{port}", machine.name)))
+        match address.strip_prefix("localhost:") {
+            Some(port) if options.ssh.is_some() => Some(format!("{}:{port}", machine.name)),
+            _ => Some(address),
+        }
     });
     let own: Vec<String> = own.collect();
     let own = Some(own.join(",")).filter(|all| !all.is_empty());
@@ -135,7 +137,10 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
 
     let is_own = options.bootstrap_server.is_none() && options.ssh.is_none();
     let installed = || {
-        facts.files(Kind::Broker).filter(|_| is_own).find_map(|(_, file)| client_file_next_to(file))
+        if !is_own {
+            return None;
+        }
+        facts.files(Kind::Broker).find_map(|(_, file)| client_file_next_to(file))
     };
     facts.command_config = options.command_config.clone().or_else(installed);
 

@@ -27,7 +27,7 @@ pub(super) fn broker_stores(file: &Properties) -> Vec<Stores> {
         let inherits = prefix.starts_with("listener.name.");
         let text = |key: &str| {
             let own = value(&format!("{prefix}{key}"));
-            own.or_else(|| value(key).filter(|_| inherits))
+            if inherits { own.or_else(|| value(key)) } else { own }
         };
         let settings = ssl::settings(text).ok()?;
         let usages = match prefix {

@@ -297,7 +297,8 @@ fn print_record(
         line_begin = "";
     }
 
-    if let Some(decoder) = shown.contents.filter(|_| !is_control) {
+    let decoder = if is_control { None } else { shown.contents };
+    if let Some(decoder) = decoder {
         let (key, value) = decoder.decode(record).map_err(Stop::File)?;
         if let Some(key) = key {
             write!(out, "{line_begin} key: {key}")?;

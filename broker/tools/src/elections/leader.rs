@@ -66,7 +66,7 @@ impl Options {
     fn check(&self) -> Result<ElectionType, String> {
         let needed = ["bootstrap-server", "election-type"].into_iter();
         let missing: Vec<&str> = needed.filter(|name| !self.is_given(name)).collect();
-        let election_type = self.election_type.filter(|_| missing.is_empty());
+        let election_type = if missing.is_empty() { self.election_type } else { None };
         let Some(election_type) = election_type else {
             let missing = missing.join(", ");
             return Err(format!("Missing required option(s): {missing}"));

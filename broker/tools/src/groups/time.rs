@@ -48,7 +48,10 @@ pub(super) fn parse_date_time(text: &str) -> Result<i64, Failure> {
         return Err(unparseable());
     };
 
-    let seconds = utc_seconds(year, [month, day, hour, minute, second]).filter(|_| millis < 1000);
+    if millis >= 1000 {
+        return Err(unparseable());
+    }
+    let seconds = utc_seconds(year, [month, day, hour, minute, second]);
     Ok((seconds.ok_or_else(unparseable)? - offset) * 1000 + millis)
 }
 
@@ -93,15 +96,15 @@ pub(super) fn duration_ms(text: &str) -> Result<i64, Failure> {
     }
 
     let short = intended_number(text, Unit::Time(1.0));
-    match short.filter(|_| text.ends_with(char::is_alphabetic)) {
-        Some(ms) => {
+    match short {
+        Some(ms) if text.ends_with(char::is_alphabetic) => {
             let seconds = ms / 1000;
             tracing::warn!(
                 "{text} is taken for {seconds} seconds; Kafka's own tool wants a form like P7D or PT12H"
             );
             Ok(ms)
         }
-        None => Err(Failure::new(format!(
+        _ => Err(Failure::new(format!(
             "Text cannot be parsed to a Duration (write P7D for 7 days, PT12H for 12 hours, instead of {text})"
         ))),
     }

@@ -128,7 +128,7 @@ pub(super) fn format_members(
     };
     let with_instances = members.iter().any(|m| !instance(m).is_empty());
     let instances: Vec<String> = members.iter().map(instance).collect();
-    let g = column_width(15, std::iter::once(group).filter(|_| !members.is_empty()));
+    let g = column_width(15, members.iter().map(|_| group));
     let c = column_width(15, members.iter().map(|m| m.member_id.as_str()));
     let i = column_width(17, instances.iter().map(String::as_str));
     let h = column_width(15, members.iter().map(|m| m.client_host.as_str()));

@@ -99,7 +99,10 @@ fn subscription_json(
     has_state: bool,
 ) -> String {
     let user_data = stored.user_data.as_ref();
-    let state = user_data.filter(|_| has_state).and_then(|bytes| from_versioned(bytes).ok());
+    let state = match user_data {
+        Some(bytes) if has_state => from_versioned(bytes).ok(),
+        _ => None,
+    };
     let mut fields = vec![
         ("topics", json_array(stored.topics.iter().map(json_string))),
         match state {

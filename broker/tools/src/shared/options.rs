@@ -55,7 +55,7 @@ pub async fn run_tool<T: Table>(
 ) -> i32 {
     let tool = Tool {
         about,
-        alone: Some(about).filter(|_| parser == Parser::JoptSimple),
+        alone: (parser == Parser::JoptSimple).then_some(about),
         bad_value: on_standard_error,
     };
     let parsed = match parser {

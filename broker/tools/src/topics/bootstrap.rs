@@ -76,7 +76,10 @@ impl Bootstrap {
     pub(super) async fn alter(&mut self, options: &Options) -> Result<(), Failure> {
         let names = self.selected_topics(options).await?;
         ensure_found(options, &names)?;
-        let Some(count) = options.partitions.filter(|_| !names.is_empty()) else {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let Some(count) = options.partitions else {
             return Ok(());
         };
 
@@ -229,7 +232,10 @@ impl Bootstrap {
         options: &Options,
         found: &[String],
     ) -> Result<Option<Str>, Failure> {
-        let Some(name) = options.topic.as_deref().filter(|_| found.is_empty()) else {
+        if !found.is_empty() {
+            return Ok(None);
+        }
+        let Some(name) = options.topic.as_deref() else {
             return Ok(None);
         };
 
@@ -316,10 +322,10 @@ type Reassignments = HashMap<(String, i32), (Vec<i32>, Vec<i32>)>;
 
 fn check_factor(factor: i32) -> Result<usize, Failure> {
     let most = i16::MAX;
-    let valid = usize::try_from(factor).ok().filter(|_| (1..=i32::from(most)).contains(&factor));
-    valid.ok_or_else(|| {
-        Failure(format!("The replication factor must be between 1 and {most} inclusive"))
-    })
+    match usize::try_from(factor) {
+        Ok(valid) if (1..=i32::from(most)).contains(&factor) => Ok(valid),
+        _ => Err(Failure(format!("The replication factor must be between 1 and {most} inclusive"))),
+    }
 }
 
 fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
@@ -336,8 +342,8 @@ fn new_topic(name: Str, options: &Options) -> Result<CreatableTopic, Failure> {
     Ok(CreatableTopic {
         name,
         // -1 leaves the number to the broker.
-        num_partitions: options.partitions.filter(|_| !assigned).unwrap_or(-1),
-        replication_factor: factor.filter(|_| !assigned).unwrap_or(-1),
+        num_partitions: if assigned { -1 } else { options.partitions.unwrap_or(-1) },
+        replication_factor: if assigned { -1 } else { factor.unwrap_or(-1) },
         assignments: assignments
             .map(|(broker_ids, partition_index)| CreatableReplicaAssignment {
                 partition_index,

@@ -108,7 +108,7 @@ impl ZooKeeper {
         let aware = !options.disable_rack_aware;
         Ok(brokers
             .into_iter()
-            .map(|(id, info)| Candidate { id, rack: info.rack.filter(|_| aware) })
+            .map(|(id, info)| Candidate { id, rack: if aware { info.rack } else { None } })
             .collect())
     }
 

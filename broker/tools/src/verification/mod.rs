@@ -94,7 +94,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             return Ok(1);
         }
 
-        if let Some(progress) = progress.filter(|_| reported.elapsed() >= interval) {
+        let due = if reported.elapsed() >= interval { progress } else { None };
+        if let Some(progress) = due {
             reported = Instant::now();
             let Progress { partition, lag, at } = progress;
             println!(

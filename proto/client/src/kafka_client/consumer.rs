@@ -388,7 +388,10 @@ impl Consumer {
         assigned: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, i64>, ConsumerError> {
         let mut positions = BTreeMap::new();
-        let Some(membership) = self.membership.as_mut().filter(|_| !assigned.is_empty()) else {
+        if assigned.is_empty() {
+            return Ok(positions);
+        }
+        let Some(membership) = self.membership.as_mut() else {
             return Ok(positions);
         };
 

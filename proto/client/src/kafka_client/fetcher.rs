@@ -403,7 +403,7 @@ fn deliver_records(
                 aborting.remove(&producer);
             }
         } else if !(batch.header.is_transactional() && aborting.contains(&producer)) {
-            let stamp = Some(batch.header.timestamp_type()).filter(|_| batch.header.magic > 0);
+            let stamp = (batch.header.magic > 0).then_some(batch.header.timestamp_type());
             for record in batch.records(&mut scratch, MAX_BATCH).map_err(failed)? {
                 let record = record.map_err(failed)?;
                 if record.offset < *position {

@@ -277,7 +277,8 @@ impl Membership {
         &mut self,
         topics: &[&str],
     ) -> Result<Option<Vec<TopicPartition>>, GroupError> {
-        if let Some(request) = self.incremental_heartbeat().filter(|_| !self.is_known()) {
+        let first_heartbeat = if self.is_known() { None } else { self.incremental_heartbeat() };
+        if let Some(request) = first_heartbeat {
             self.find_coordinator().await?;
             let answer = call_coordinator(&mut self.cluster, &request.group_id, &request).await?;
             self.is_reconciled(Ok(answer))?;
@@ -519,7 +520,8 @@ impl Membership {
 
     /// Leaves, so that the others need not wait for the session to end. A static member stays.
     pub async fn leave(&mut self) {
-        if let Some(mut request) = self.incremental_heartbeat().filter(|_| self.is_known()) {
+        let last_heartbeat = if self.is_known() { self.incremental_heartbeat() } else { None };
+        if let Some(mut request) = last_heartbeat {
             request.member_epoch = if request.instance_id.is_some() { LEAVE_STATIC } else { LEAVE };
             let _ = call_coordinator(&mut self.cluster, &request.group_id, &request).await;
         }

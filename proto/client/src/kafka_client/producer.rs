@@ -453,7 +453,10 @@ impl Producer {
             Outcome::Done(base_offset) => {
                 partition.next_sequence = sequence_after(partition.next_sequence, batch);
                 let done = partition.queue.pop_front();
-                if let Some(batch) = done.filter(|_| options.keep_acked) {
+                if !options.keep_acked {
+                    return false;
+                }
+                if let Some(batch) = done {
                     self.acked.push(Acked {
                         partition: at as i32,
                         base_offset,

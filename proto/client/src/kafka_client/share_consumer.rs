@@ -196,7 +196,8 @@ impl ShareConsumer {
                 }
                 Err(error) => Some(error.to_string()),
             };
-            if let Some(error) = error.filter(|_| has_acknowledgements) {
+            let Some(error) = error else { continue };
+            if has_acknowledgements {
                 self.report_lost_acknowledgements(&error);
             }
         }
@@ -314,7 +315,8 @@ impl ShareConsumer {
 
         if topic.topic_id != self.topic_id {
             // The sessions are about a topic that was deleted.
-            (self.sessions, self.running) = Default::default();
+            self.sessions = BTreeMap::new();
+            self.running = JoinSet::new();
             self.topic_id = topic.topic_id;
         }
 
@@ -333,9 +335,11 @@ impl ShareConsumer {
         let mut wanted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
         let mut has_leaderless = false;
         for (topic_id, index) in &self.assigned {
-            match self.leaders.get(index).filter(|_| *topic_id == self.topic_id) {
-                Some(leader) => drop(wanted.entry(*leader).or_default().insert(*index)),
-                None => has_leaderless = true,
+            match self.leaders.get(index) {
+                Some(leader) if *topic_id == self.topic_id => {
+                    drop(wanted.entry(*leader).or_default().insert(*index))
+                }
+                _ => has_leaderless = true,
             }
         }
 
@@ -541,8 +545,7 @@ fn deliver(
             let (outcome, flow) = each(Delivered {
                 topic: &options.topic,
                 partition: data.partition_index,
-                timestamp_type: Some(batch.header.timestamp_type())
-                    .filter(|_| batch.header.magic > 0),
+                timestamp_type: (batch.header.magic > 0).then_some(batch.header.timestamp_type()),
                 delivery_count: Some(range.delivery_count),
                 record,
             });

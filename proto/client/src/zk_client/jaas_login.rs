@@ -78,9 +78,14 @@ impl LoginProperties {
         self.section.as_deref().unwrap_or("Client")
     }
 
+    /// Returns the location of the JAAS file, unless the login is turned off.
+    fn active_file(&self) -> Option<&str> {
+        if self.is_off { None } else { self.file.as_deref() }
+    }
+
     /// Gives a client the login of the JAAS file, if one is wanted and the file has it.
     pub fn apply(&self, client: &mut ClientConfig) -> Result<(), JaasLoginError> {
-        let Some(location) = self.file.as_ref().filter(|_| !self.is_off) else {
+        let Some(location) = self.active_file() else {
             return Ok(());
         };
 
@@ -88,7 +93,11 @@ impl LoginProperties {
         let bytes = std::fs::read(Path::new(path))
             .map_err(|error| JaasLoginError::Unreadable { path: path.to_owned(), error })?;
         let home = |name: &str| {
-            proto_runtime::process::console::env_var("HOME").filter(|_| name == "user.home")
+            if name == "user.home" {
+                proto_runtime::process::console::env_var("HOME")
+            } else {
+                None
+            }
         };
         let file = JaasFile::parse(path, &decode(&bytes), home)?;
         let section = self.section();
@@ -120,7 +129,7 @@ impl LoginProperties {
 
     /// Sentence about a JAAS file without a login for clients.
     pub fn missing_section_warning(&self) -> Option<String> {
-        let file = self.file.as_ref().filter(|_| !self.is_off)?;
+        let file = self.active_file()?;
         let section = self.section();
         Some(format!("{file} has no section {section}: connecting without a login"))
     }

@@ -32,7 +32,11 @@ impl ServerPrincipal {
             None => Service {
                 name: self.name.as_deref().unwrap_or("zookeeper").to_owned(),
                 host: Some(host.to_owned()),
-                address: address.filter(|_| !self.keeps_host || host.parse::<IpAddr>().is_ok()),
+                address: if !self.keeps_host || host.parse::<IpAddr>().is_ok() {
+                    address
+                } else {
+                    None
+                },
                 realm: None,
             },
         };

@@ -145,10 +145,14 @@ impl Harmless {
     pub(super) fn log_line(&self, line: &str) -> Option<String> {
         let (head, message, logger) = split_log_line(line)?;
         let mut shown = head.to_owned();
-        let words = message.split(' ').filter(|_| !mentions_secret(message));
+        let has_secret = mentions_secret(message);
         let mut is_whole = false;
         let mut previous = "";
-        for word in words {
+        for word in message.split(' ') {
+            if has_secret {
+                break;
+            }
+
             let value = word.split_once('=');
             let is_harmless = match value {
                 Some((name, value)) => self.is_harmless(name) && is_number(trim_marks(value)),
@@ -209,11 +213,18 @@ fn split_log_line(line: &str) -> Option<(&str, &str, &str)> {
 
     let timed = line.strip_prefix('[').unwrap_or(line);
     let time = timed.get(..TIME.len())?.replace(|c: char| c.is_ascii_digit(), "0");
-    let rest = timed.get(TIME.len()..).filter(|_| time == TIME)?;
+    if time != TIME {
+        return None;
+    }
+
+    let rest = timed.get(TIME.len()..)?;
     let (message, logger) = match rest.strip_prefix("] ") {
         Some(rest) => {
             let (level, rest) = rest.split_once(' ')?;
-            let logger = rest.rfind(" (").filter(|_| LEVELS.contains(&level))?;
+            if !LEVELS.contains(&level) {
+                return None;
+            }
+            let logger = rest.rfind(" (")?;
             let (message, logger) = rest.split_at(logger);
             let name = logger.strip_prefix(" (")?.strip_suffix(')')?;
             (is_plain(name) && name.contains(['.', ':'])).then_some((message, logger))?

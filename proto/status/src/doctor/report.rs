@@ -63,7 +63,7 @@ pub fn merge_equal(findings: &[Finding]) -> Vec<Finding> {
         Finding {
             about: join_distinct(group.iter().map(|one| one.about.as_str())),
             file: Some(files).filter(|files| !files.is_empty()),
-            line: lines.first().copied().flatten().filter(|_| lines.len() == 1),
+            line: if lines.len() == 1 { lines.first().copied().flatten() } else { None },
             ..group[0].clone()
         }
     };

@@ -30,7 +30,8 @@ pub(super) fn sync_ms(folder: &Path) -> Option<u64> {
         let begun = Instant::now();
         file.sync_data().ok()?;
         let ms = u64::try_from(begun.elapsed().as_millis()).ok()?;
-        (slowest, second) = (slowest.max(ms), second.max(slowest.min(ms)));
+        second = second.max(slowest.min(ms));
+        slowest = slowest.max(ms);
         if second > SLOW_SYNC_MS {
             break;
         }

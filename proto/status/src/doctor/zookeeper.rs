@@ -160,7 +160,7 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
 
     // A single `server.N` line makes no ensemble.
     let is_member = member.mode.as_deref() != Some("standalone");
-    let server = target.server.as_ref().filter(|_| is_member);
+    let server = if is_member { target.server.as_ref() } else { None };
     if let Some((host, quorum, election)) = server.and_then(|server| server.addresses.first()) {
         // only a leader listens on its quorum port
         let quorum = member.is_leader().then_some(*quorum);

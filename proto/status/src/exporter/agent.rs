@@ -38,7 +38,10 @@ impl Agent {
         }
 
         let on_host = |(host, rest): (&str, &str)| {
-            let (port, file) = rest.split_once(':').filter(|_| !host.is_empty())?;
+            if host.is_empty() {
+                return None;
+            }
+            let (port, file) = rest.split_once(':')?;
             let port = port.parse().ok()?;
             Some(Self { jar: jar.into(), host: host.into(), port, file: file.into() })
         };

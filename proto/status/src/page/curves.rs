@@ -100,7 +100,8 @@ impl Series {
         self.end = step + 1;
         let steps: u64 = self.runs.iter().map(|(count, _)| u64::from(*count)).sum();
         let mut excess = steps.saturating_sub(MAX_STEPS) as u16;
-        while let Some((count, _)) = self.runs.front_mut().filter(|_| excess > 0) {
+        while excess > 0 {
+            let Some((count, _)) = self.runs.front_mut() else { break };
             let dropped = excess.min(*count);
             *count -= dropped;
             excess -= dropped;

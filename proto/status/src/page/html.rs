@@ -86,7 +86,7 @@ fn render_search(query: &Query) -> Markup {
         Subject::Znode(_) => "Search below this znode",
         _ => "Search this page",
     };
-    let table = query.table.as_deref().filter(|_| query.subject == Subject::Overview);
+    let table = if query.subject == Subject::Overview { query.table.as_deref() } else { None };
     html! {
         form role="search" {
             @for (name, value) in query.subject.parameter().into_iter().chain(table.map(|id| ("table", id))) {

@@ -155,7 +155,7 @@ impl Query {
         Self {
             table: Some(table.to_owned()),
             page,
-            sort: self.sort.clone().filter(|_| is_same),
+            sort: if is_same { self.sort.clone() } else { None },
             ..self.clone()
         }
     }

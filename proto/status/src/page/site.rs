@@ -236,7 +236,8 @@ impl Site {
         }
 
         let is_list = page.records.is_none() && !page.is_missing && !page.is_forbidden;
-        if let Some(text) = query.search.as_ref().filter(|_| is_list) {
+        let search = if is_list { query.search.as_ref() } else { None };
+        if let Some(text) = search {
             page.facts.clear();
             page.data = None;
             if page.tables.is_empty() {

@@ -38,7 +38,7 @@ impl Table {
         row: &dyn Fn(usize) -> Vec<Cell>,
     ) -> Self {
         let is_selected = query.table.as_deref() == Some(id);
-        let sort = query.sort.as_ref().filter(|_| is_selected);
+        let sort = if is_selected { query.sort.as_ref() } else { None };
         let order = select_rows(query.search.as_deref(), sort, columns, total, row);
         let total = order.as_ref().map_or(total, Vec::len);
         let is_preview = query.subject == Subject::Overview && !is_selected;

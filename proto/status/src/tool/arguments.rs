@@ -129,7 +129,13 @@ fn find<'a>(command: &'a Command, typed: &str) -> Option<&'a Arg> {
     let options = || command.get_arguments();
     let mut longer = options().filter(|option| option.get_id().as_str().starts_with(typed));
     let exact = options().find(|option| option.get_id() == typed);
-    exact.or_else(|| longer.next().filter(|_| longer.next().is_none()))
+    if exact.is_some() {
+        return exact;
+    }
+
+    let first = longer.next()?;
+    let is_unique = longer.next().is_none();
+    is_unique.then_some(first)
 }
 
 /// Completes a shortened name. The value of a flag is ignored: released versions send `--leader=''`.

@@ -39,10 +39,12 @@ pub(super) fn check_silent_brokers(facts: &Facts) -> Vec<Finding> {
 
 /// A finding if the ACLs of the brokers hide a part of the cluster from the doctor.
 pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding> {
-    let hidden = match kafka.is_cluster_forbidden {
-        true => "the cluster".to_owned(),
-        false if kafka.forbidden_topics.is_empty() => return None,
-        false => format_first_names(kafka.forbidden_topics.iter().cloned()),
+    let hidden = if kafka.is_cluster_forbidden {
+        "the cluster".to_owned()
+    } else if kafka.forbidden_topics.is_empty() {
+        return None;
+    } else {
+        format_first_names(kafka.forbidden_topics.iter().cloned())
     };
     let sentence = format!(
         "not checked: the ACLs do not allow this client to describe {hidden}, so problems of topics and disks may be missed"

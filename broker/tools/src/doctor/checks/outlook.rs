@@ -11,11 +11,11 @@ use proto_status::findings::{Finding, Level, Rule};
 const MIN_LASTING_MS: u64 = 30 * DAY_MS as u64;
 
 pub(super) fn check_outlooks(facts: &Facts) -> Vec<Finding> {
-    let dirs = facts
-        .kafka()
-        .filter(|_| facts.restart.is_none())
-        .into_iter()
-        .flat_map(|kafka| &kafka.log_dirs);
+    if facts.restart.is_some() {
+        return Vec::new();
+    }
+
+    let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     dirs.filter_map(outlook_finding).chain(check_exemptions(facts)).collect()
 }
 
@@ -23,7 +23,7 @@ pub(super) fn check_outlooks(facts: &Facts) -> Vec<Finding> {
 fn check_exemptions(facts: &Facts) -> Option<Finding> {
     const KEY: &str = "log.dir.limit.exempt.topics";
 
-    let kafka = facts.kafka().filter(|_| facts.restart.is_none())?;
+    let kafka = facts.kafka()?;
     let entries =
         kafka.settings.values().filter_map(|set| set.get(KEY)).flat_map(|list| list.split(','));
     let is_used = |entry| {

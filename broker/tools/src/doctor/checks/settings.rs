@@ -45,7 +45,10 @@ fn findings_for_key(
             let own = file.number("broker.id").filter(|own| *own >= 0);
             file.number(key) == Some(value) && own.is_none_or(|own| own == i64::from(*id))
         });
-        Some(judge(value).filter(|_| !is_in_file)?.about(&format!("broker {id}")))
+        if is_in_file {
+            return None;
+        }
+        Some(judge(value)?.about(&format!("broker {id}")))
     });
     in_files.chain(running).collect()
 }

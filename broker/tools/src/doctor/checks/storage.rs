@@ -67,10 +67,14 @@ fn disk_forecast_finding(
 }
 
 pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
-    // With a clock that is behind, older records count for the last day.
-    let Some(kafka) = facts.kafka().filter(|_| check_own_clock(facts).is_empty()) else {
+    let Some(kafka) = facts.kafka() else {
         return Vec::new();
     };
+    // With a clock that is behind, older records count for the last day.
+    if !check_own_clock(facts).is_empty() {
+        return Vec::new();
+    }
+
     let topics = kafka.topics.iter().map(|topic| (topic.name.as_str(), topic)).collect();
     // `disk-outlook` judges a directory with a limit.
     let dirs = kafka

@@ -217,7 +217,8 @@ impl Run {
         };
 
         // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
-        if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
+        let throttle = if self.placement.executes { self.throttle.as_ref() } else { None };
+        if let Some(throttle) = throttle {
             let goal = &self.placement.goal;
             if !throttled_topics(&mut self.cluster, snapshot, goal).await?.is_empty() {
                 throttle.remove(&mut self.cluster, goal).await?;
@@ -279,7 +280,7 @@ impl Run {
             let min_free =
                 configs.get(&name).and_then(|keys| keys.get(BROKER_MIN_FREE)?.parse().ok());
             let broker = Broker {
-                rack: rack.clone().filter(|_| !self.placement.ignores_racks),
+                rack: if self.placement.ignores_racks { None } else { rack.clone() },
                 spare_bytes: logs.spare_bytes(min_free),
             };
             layout.brokers.insert(*id, broker);
@@ -442,7 +443,8 @@ impl Run {
         for (name, assignment) in &snapshot.reassignments {
             let size = |id: i32| sizes.get(&(name.clone(), id)).copied().unwrap_or(0);
             let leader = snapshot.partitions.get(name).and_then(|one| one.leader);
-            if let Some(leader) = leader.filter(|_| self.moving.contains_key(name)) {
+            let Some(leader) = leader else { continue };
+            if self.moving.contains_key(name) {
                 for id in &assignment.adding {
                     copied += size(*id).min(size(leader));
                     total += size(leader);

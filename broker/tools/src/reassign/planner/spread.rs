@@ -163,7 +163,8 @@ impl Network {
             let (from, to) = arc.ends(step);
             let distance = distances[from] + arc.cost(step);
             if distance < distances[to] {
-                (distances[to], parents[to]) = (distance, Some((index, step)));
+                distances[to] = distance;
+                parents[to] = Some((index, step));
                 has_changed = true;
             }
         }
@@ -235,7 +236,8 @@ pub(super) fn spread(demands: &[Demand], racks: &[usize]) -> Vec<Vec<usize>> {
             let from = network.arcs[rack_arc].to;
             let to = network.arcs[topic_arc(broker)].from;
             let own = network.add_arc(from, to, 0);
-            (network.arcs[own].capacity, network.arcs[own].price) = (1, price);
+            network.arcs[own].capacity = 1;
+            network.arcs[own].price = price;
             paths.push([own, rack_arc, topic_arc(broker), broker_arcs[broker]]);
         }
 

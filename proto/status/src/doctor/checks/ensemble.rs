@@ -263,7 +263,10 @@ pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
     let hosts: BTreeSet<&String> = voters.iter().collect();
     let majority =
         |host: &&&String| voters.iter().filter(|one| one == *host).count() * 2 > voters.len();
-    let Some(host) = hosts.iter().find(majority).filter(|_| voters.len() > 1) else {
+    if voters.len() <= 1 {
+        return Vec::new();
+    }
+    let Some(host) = hosts.iter().find(majority) else {
         return Vec::new();
     };
 

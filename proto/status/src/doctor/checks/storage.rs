@@ -119,7 +119,8 @@ pub fn low_space_finding(
         ),
     };
 
-    if let Some(shortage) = shortage.filter(|_| total > 0) {
+    let shortage = if total > 0 { shortage } else { None };
+    if let Some(shortage) = shortage {
         let free = format_megabytes(free);
         let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
         let command = if shortage.needs_inodes() {

@@ -111,10 +111,12 @@ pub(super) fn decode(data: &PartitionData, filter: &Filter, max_bytes: usize) ->
         }
 
         decoded.next = Some(header.next_offset());
-        let transaction = match header.is_transactional() {
-            false => None,
-            true if aborting.contains(&header.producer_id) => Some("aborted"),
-            true => (header.offset >= data.last_stable_offset).then_some("undecided"),
+        let transaction = if !header.is_transactional() {
+            None
+        } else if aborting.contains(&header.producer_id) {
+            Some("aborted")
+        } else {
+            (header.offset >= data.last_stable_offset).then_some("undecided")
         };
 
         let mut is_complete = header.next_offset() >= filter.offsets.end;

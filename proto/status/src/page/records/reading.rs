@@ -251,7 +251,8 @@ impl<L: Leaders> Reading<'_, L> {
         for part in parts {
             self.leave_for_next_page(wanted, part.index, part.offsets.clone());
             let is_late = began.elapsed() > MAX_READ_TIME;
-            let Some(connection) = connections[&part.leader].clone().filter(|_| !is_late) else {
+            let connection = if is_late { None } else { connections[&part.leader].clone() };
+            let Some(connection) = connection else {
                 failed.push((part.at, "its leader is too slow".to_owned()));
                 continue;
             };

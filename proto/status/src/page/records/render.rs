@@ -17,7 +17,7 @@ fn href(query: &Query, partition: impl ToString, select: impl FnOnce(&mut Select
         ..Selection::default()
     };
     select(&mut records);
-    let search = query.search.clone().filter(|_| !records.is_single);
+    let search = if records.is_single { None } else { query.search.clone() };
     let query = Query { records, search, ..query.clone() };
     query.href()
 }

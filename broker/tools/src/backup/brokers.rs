@@ -118,6 +118,13 @@ async fn fetch_once(
     Ok(Some(records.clone()))
 }
 
+/// The identity of an idempotent or transactional producer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Producer {
+    pub(super) id: i64,
+    pub(super) epoch: i16,
+}
+
 pub(super) struct Brokers {
     cluster: Cluster,
     timeout: Duration,
@@ -472,13 +479,13 @@ impl Brokers {
     }
 
     /// Returns the id and epoch of an idempotent producer.
-    pub(super) async fn producer_id(&mut self) -> Result<(i64, i16), BackupError> {
+    pub(super) async fn producer_id(&mut self) -> Result<Producer, BackupError> {
         let request =
             InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
         self.retry(async |this| {
             let response = this.cluster.connect_any().await?.call(&request).await?;
             check(response.error_code)?;
-            Ok((response.producer_id, response.producer_epoch))
+            Ok(Producer { id: response.producer_id, epoch: response.producer_epoch })
         })
         .await
     }

@@ -74,6 +74,7 @@ pub(super) async fn list_topics(
                 }
             }
 
+            // A broker that has not heard from the controller lists no topics. Any log contradicts such a list.
             if counts.is_empty() {
                 let stored = logs
                     .into_iter()
@@ -83,6 +84,7 @@ pub(super) async fn list_topics(
             }
         }
 
+        // The metadata also leaves out the topics that ACLs hide. Waiting does not help for these.
         let missing: BTreeSet<Str> = missing.iter().map(|one| Str::from(&one.name)).collect();
         let names = missing.iter().chain(doubts.keys()).cloned().collect();
         let hidden = brokers.find_hidden(&names).await?;

@@ -45,6 +45,18 @@ pub(super) struct Demands {
     pub(super) stored_bytes: u64,
 }
 
+/// A transaction whose marker has not been read yet.
+pub(super) struct OpenTransaction {
+    pub(super) first_offset: i64,
+    pub(super) records: u64,
+}
+
+impl OpenTransaction {
+    pub(super) fn new(first_offset: i64) -> Self {
+        Self { first_offset, records: 0 }
+    }
+}
+
 /// Result of the first pass.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -69,8 +81,8 @@ impl Survey {
         let mut survey =
             Self { dir: dir.clone(), partition: partition.clone(), start, ..Self::default() };
 
-        // first offset and number of records, by producer
-        let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
+        // by producer id
+        let mut open: HashMap<i64, OpenTransaction> = HashMap::new();
         let mut scratch = Vec::new();
         let mut reader = Reader::open(&dir, partition)?;
         while let Some(batch) = reader.next_batch()? {
@@ -105,8 +117,9 @@ impl Survey {
             }
 
             if header.is_transactional() {
-                let transaction = open.entry(header.producer_id).or_insert((header.offset, 0));
-                transaction.1 += count;
+                let transaction =
+                    open.entry(header.producer_id).or_insert(OpenTransaction::new(header.offset));
+                transaction.records += count;
             } else {
                 survey.records += count;
             }
@@ -118,12 +131,12 @@ impl Survey {
         Ok(survey)
     }
 
-    fn end_transaction(&mut self, (first_offset, count): (i64, u64), is_committed: bool) {
+    fn end_transaction(&mut self, transaction: OpenTransaction, is_committed: bool) {
         if is_committed {
-            self.records += count;
+            self.records += transaction.records;
         } else {
-            self.left_out += count;
-            self.aborted.insert(first_offset);
+            self.left_out += transaction.records;
+            self.aborted.insert(transaction.first_offset);
         }
     }
 

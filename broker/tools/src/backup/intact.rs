@@ -15,7 +15,7 @@ use super::error::BackupError;
 
 /// Bytes of a fetch that only looks whether an offset is readable.
 pub(super) const PROBE_BYTES: i32 = 64 << 10;
-/// Bound of all offsets. The high watermark is none, because Apache's broker may send batches beyond the one that it reports.
+/// Bound of all offsets. The high watermark is not a bound, because Apache's broker may send batches beyond it.
 const MAX_OFFSET: i64 = i64::MAX / 2;
 
 /// Answers of a leader that cannot read the offset.
@@ -65,6 +65,7 @@ struct Stretch {
     unconfirmed: Option<BatchHeader>,
 }
 
+/// The answer of one replica to a read.
 #[derive(Debug)]
 enum Offer {
     Stretch(Stretch),
@@ -78,8 +79,9 @@ enum Offer {
 pub(super) struct IntactReader<'a> {
     partition: TopicPartition,
     replicas: &'a Replicas,
-    has_lawful_gaps: bool,
-    /// The last read ended at a damaged batch. A broker may pass that batch over, if its offset has fallen.
+    /// The topic is compacted, or an earlier gap suggests that it was.
+    may_have_gaps: bool,
+    /// The last read ended at a damaged batch. A broker may skip that batch, if the damage has lowered its offset.
     is_before_damage: bool,
     /// the first gap that only a former compaction can explain
     pub(super) unexplained_gap: Option<Range<i64>>,
@@ -94,7 +96,7 @@ impl<'a> IntactReader<'a> {
         Self {
             partition,
             replicas,
-            has_lawful_gaps: is_compacted,
+            may_have_gaps: is_compacted,
             is_before_damage: false,
             unexplained_gap: None,
         }
@@ -139,8 +141,9 @@ impl<'a> IntactReader<'a> {
         self.choose(brokers, wanted, offers).await
     }
 
+    /// Whether compaction explains the gap before `stretch`.
     fn may_skip(&self, stretch: &Stretch) -> bool {
-        self.has_lawful_gaps && !stretch.follows_damage && !self.is_before_damage
+        self.may_have_gaps && !stretch.follows_damage && !self.is_before_damage
     }
 
     fn accept(&mut self, stretch: Stretch) -> Read {
@@ -186,19 +189,19 @@ impl<'a> IntactReader<'a> {
 
         // A follower compacts by itself, so its gap may cover the leader's damage.
         let is_known_damaged = std::mem::take(&mut self.is_before_damage) && replica.is_none();
-        let is_lawful = if is_known_damaged || stretch.follows_damage {
+        let is_compaction_gap = if is_known_damaged || stretch.follows_damage {
             false
-        } else if self.has_lawful_gaps {
+        } else if self.may_have_gaps {
             true
         } else {
             !has_damage && !self.is_never_compacted(brokers, replica, offset).await
         };
-        if !is_lawful {
+        if !is_compaction_gap {
             return Ok(Read::MissedUntil(stretch.start.min(end)));
         }
 
-        if !self.has_lawful_gaps {
-            self.has_lawful_gaps = true;
+        if !self.may_have_gaps {
+            self.may_have_gaps = true;
             self.unexplained_gap = Some(offset..stretch.start);
         }
         Ok(self.accept(stretch))
@@ -273,14 +276,14 @@ impl<'a> IntactReader<'a> {
             Err(error) if error.has_code(&DAMAGE_CODES) => return Offer::Damaged,
             Err(error) => return Offer::Unavailable(error),
         };
-        let Some(stretch) = first_stretch(&bytes, wanted, self.has_lawful_gaps) else {
+        let Some(stretch) = first_stretch(&bytes, wanted, self.may_have_gaps) else {
             return Offer::Damaged;
         };
         let Some(header) = stretch.unconfirmed else {
             return Offer::Stretch(stretch);
         };
 
-        // If the offset of a segment's last batch has risen, the broker finds another batch at that offset, or none.
+        // If damage has raised the offset of a segment's last batch, the broker finds another batch at that offset, or none.
         let is_same =
             |bytes: &Bytes| BatchHeader::parse(bytes).is_ok_and(|found| found == Some(header));
         match self.fetch(brokers, replica, header.last_offset(), 1).await {
@@ -307,11 +310,12 @@ impl<'a> IntactReader<'a> {
 }
 
 /// Returns the first intact batches that follow each other in a fetched answer.
-fn first_stretch(bytes: &Bytes, wanted: &Wanted, has_lawful_gaps: bool) -> Option<Stretch> {
+fn first_stretch(bytes: &Bytes, wanted: &Wanted, may_have_gaps: bool) -> Option<Stretch> {
     let offset = wanted.offsets.start;
     let mut continuity = Continuity::new(wanted.floor, MAX_OFFSET);
     let mut batches = Batches::new(bytes).peekable();
     let mut found: Option<Stretch> = None;
+    // the positions of the stretch in `bytes`
     let mut taken = 0..0;
     let mut follows_damage = false;
     let mut previous_epoch = wanted.previous_epoch;
@@ -331,6 +335,7 @@ fn first_stretch(bytes: &Bytes, wanted: &Wanted, has_lawful_gaps: bool) -> Optio
 
         let is_new_epoch = previous_epoch.is_some_and(|epoch| epoch != header.leader_epoch);
         match &mut found {
+            // The stretch has not begun: skip damage, and batches below the wanted offset.
             None if !is_intact || header.next_offset() <= offset => {
                 follows_damage |= !is_intact;
                 taken.start += header.size;
@@ -353,7 +358,7 @@ fn first_stretch(bytes: &Bytes, wanted: &Wanted, has_lawful_gaps: bool) -> Optio
             // The next read judges this batch with its successor.
             Some(_) if following.is_none() && (has_gap || is_new_epoch) => break,
             // The next read judges the gap.
-            Some(_) if has_gap && !has_lawful_gaps => break,
+            Some(_) if has_gap && !may_have_gaps => break,
             Some(_) => {}
         }
 

@@ -65,6 +65,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         make_new_files_private();
         fs::create_dir_all(to).map_err(error_at(to))?;
         let _lock = lock(to, FlockArg::LockExclusiveNonblock)?;
+        // Another program may have written to the folder before it was locked.
         check_target(to)?;
         progress::set_advice(CONTINUE);
 
@@ -98,9 +99,9 @@ fn choose_partitions<'a>(
         }
     }
 
-    match broker_id.filter(|_| chosen.is_empty()) {
-        Some(id) => Err(BackupError::NoReplicaOnBroker(id)),
-        None => Ok(chosen),
+    match broker_id {
+        Some(id) if chosen.is_empty() => Err(BackupError::NoReplicaOnBroker(id)),
+        _ => Ok(chosen),
     }
 }
 
@@ -131,6 +132,7 @@ fn check_target(to: &Path) -> Result<(), BackupError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names.map_err(error_at(to))?,
     };
+    // An interrupted restore has already moved some partitions into the log directory.
     if names.iter().any(|name| name == COPIED) {
         return Ok(());
     }
@@ -158,31 +160,41 @@ fn execute(
             Reader::verify(&home.join(name), &topic.partitions[*index])?;
         }
     } else {
-        fs::create_dir_all(&copying).map_err(error_at(&copying))?;
-        remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
-        let mut unsynced = Unsynced::default();
-        for (name, (topic, index)) in chosen {
-            let partition = &topic.partitions[*index];
-            let dir = copying.join(name);
-            if !dir.exists() || Reader::verify(&dir, partition).is_err() {
-                let from = backup.partition_dir(topic, *index);
-                copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
-            }
-            segments::reset(&dir, partition, topic.id.as_deref(), &mut unsynced)?;
-        }
-
-        let mut complete = || {
-            write_synced(&copying.join(LOG_STARTS), log_starts.as_bytes())?;
-            write_synced(&copying.join(INVENTORY), RESTORED_INVENTORY.as_bytes())?;
-            hand_over(&copying, &fs::metadata(to)?, &mut unsynced)
-        };
-        complete().map_err(error_at(&copying))?;
-        unsynced.sync()?;
-
+        copy_and_sync(backup, chosen, log_starts, to)?;
         fs::rename(&copying, &copied).map_err(error_at(&copying))?;
         folders::sync(to).map_err(error_at(to))?;
     }
     move_up(&copied, to).map_err(error_at(to))
+}
+
+/// Fills the folder [`COPYING`] in `to`. Keeps the intact partitions of an interrupted restore.
+fn copy_and_sync(
+    backup: &Backup,
+    chosen: &Chosen<'_>,
+    log_starts: &str,
+    to: &Path,
+) -> Result<(), BackupError> {
+    let copying = to.join(COPYING);
+    fs::create_dir_all(&copying).map_err(error_at(&copying))?;
+    remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
+    let mut unsynced = Unsynced::default();
+    for (name, (topic, index)) in chosen {
+        let partition = &topic.partitions[*index];
+        let dir = copying.join(name);
+        if !dir.exists() || Reader::verify(&dir, partition).is_err() {
+            let from = backup.partition_dir(topic, *index);
+            copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
+        }
+        segments::reset(&dir, partition, topic.id.as_deref(), &mut unsynced)?;
+    }
+
+    let mut complete = || {
+        write_synced(&copying.join(LOG_STARTS), log_starts.as_bytes())?;
+        write_synced(&copying.join(INVENTORY), RESTORED_INVENTORY.as_bytes())?;
+        hand_over(&copying, &fs::metadata(to)?, &mut unsynced)
+    };
+    complete().map_err(error_at(&copying))?;
+    unsynced.sync()
 }
 
 /// Removes the partitions that an interrupted restore with other options has copied.
@@ -241,6 +253,7 @@ fn hand_over(path: &Path, log_dir: &fs::Metadata, unsynced: &mut Unsynced) -> io
     Ok(())
 }
 
+/// Moves the complete copy into the log directory. Its folder keeps brokers from starting, so it is removed last.
 fn move_up(copied: &Path, to: &Path) -> io::Result<()> {
     for name in entry_names(copied)? {
         if to.join(&name).exists() {

@@ -12,7 +12,7 @@ use proto::kafka::ErrorCode;
 use proto::records::{BatchHeader, Batches};
 use proto_client::kafka_client::offsets::TopicPartition;
 
-use super::brokers::Brokers;
+use super::brokers::{Brokers, Producer};
 use super::error::BackupError;
 use super::manifest::Partition;
 use super::segments::Abort;
@@ -36,20 +36,20 @@ pub(super) async fn find(
     }
 
     let headers = Batches::new(fetched).map_while(Result::ok).map(|batch| batch.header);
-    let sequel = Sequel::new(known, headers, log.end);
+    let batches = FetchedBatches::new(known, headers, log.end);
     let leader = brokers.last_leader(name);
     let mut removed = Vec::new();
-    for (id, offsets) in known.open_offsets.iter().filter(|(id, _)| sequel.may_miss_marker(**id)) {
+    for (id, offsets) in known.open_offsets.iter().filter(|(id, _)| batches.may_miss_marker(**id)) {
         if !has_batch(brokers, name, *id, offsets.start.max(log.start)..offsets.end).await? {
             removed.push(*id);
         }
     }
 
-    // Each replica compacts by itself.
+    // Each replica compacts by itself, so another leader's log proves nothing about the fetched batches.
     if brokers.last_leader(name) != leader {
         return Err(BackupError::Code(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
-    sequel.place_markers(known, removed, log.start)
+    batches.place_markers(known, removed, log.start)
 }
 
 /// Whether the leader has a batch of this producer at these offsets.
@@ -83,37 +83,41 @@ async fn has_batch(
 
 /// The fetched batches, as far as they concern the open transactions.
 #[derive(Default)]
-struct Sequel {
+struct FetchedBatches {
     /// offsets without a batch, with the batch after them
     gaps: Vec<(Range<i64>, BatchHeader)>,
     /// the first batch of each producer
     next: BTreeMap<i64, BatchHeader>,
 }
 
-impl Sequel {
+impl FetchedBatches {
     fn new(known: &Partition, headers: impl Iterator<Item = BatchHeader>, end: i64) -> Self {
-        let mut sequel = Self::default();
+        let mut batches = Self::default();
         let mut position = known.end_offset;
         for header in headers.filter(|header| header.next_offset() > known.end_offset) {
             let gap = position..header.offset.min(end);
             if header.magic >= 2 && !gap.is_empty() {
-                sequel.gaps.push((gap, header));
+                batches.gaps.push((gap, header));
             }
             if header.offset < end && header.is_transactional() {
-                sequel.next.entry(header.producer_id).or_insert(header);
+                batches.next.entry(header.producer_id).or_insert(header);
             }
             position = header.next_offset();
         }
-        sequel
+        batches
     }
 
     fn next_offset_of(&self, id: i64) -> i64 {
         self.next.get(&id).map_or(i64::MAX, |header| header.offset)
     }
 
+    /// Whether compaction may have removed or emptied the marker of this producer's open transaction.
     fn may_miss_marker(&self, id: i64) -> bool {
-        self.gaps.first().is_some_and(|(gap, _)| gap.start < self.next_offset_of(id))
-            || self.next.get(&id).is_some_and(|next| next.is_control() && next.count == 0)
+        let follows_gap =
+            self.gaps.first().is_some_and(|(gap, _)| gap.start < self.next_offset_of(id));
+        let has_empty_marker =
+            self.next.get(&id).is_some_and(|next| next.is_control() && next.count == 0);
+        follows_gap || has_empty_marker
     }
 
     /// Gives each of the `removed` transactions a marker before the next records of its producer.
@@ -132,6 +136,7 @@ impl Sequel {
 
         let mut markers = Markers::new();
         for id in removed {
+            // The abort replaces the producer's next batch if that is a marker. Otherwise it takes an offset in a gap.
             let own = self.next.get(&id).filter(|next| next.is_control());
             let epoch = own.map_or(known.open_transactions[&id], |own| own.producer_epoch);
             let place = own.map(|own| (own.offset, own));
@@ -139,8 +144,8 @@ impl Sequel {
                 Some((offset, near)) => {
                     let leader_epoch = near.leader_epoch;
                     let timestamp = near.max_timestamp;
-                    markers
-                        .insert(offset, Abort { producer: (id, epoch), leader_epoch, timestamp });
+                    let producer = Producer { id, epoch };
+                    markers.insert(offset, Abort { producer, leader_epoch, timestamp });
                 }
                 // A restore leaves out deleted records.
                 None if known.open_offsets[&id].end <= log_start => {}
@@ -180,9 +185,9 @@ mod tests {
             }
             headers.push(batch.header);
         }
-        let sequel = Sequel::new(&known, headers.into_iter(), end);
-        let removed = known.open_offsets.keys().copied().filter(|id| sequel.may_miss_marker(*id));
-        let markers = sequel.place_markers(&known, removed.collect(), 0).ok()?;
+        let batches = FetchedBatches::new(&known, headers.into_iter(), end);
+        let removed = known.open_offsets.keys().copied().filter(|id| batches.may_miss_marker(*id));
+        let markers = batches.place_markers(&known, removed.collect(), 0).ok()?;
         Some(markers.iter().map(|(at, one)| (*at, char::from(one.producer.0 as u8))).collect())
     }
 

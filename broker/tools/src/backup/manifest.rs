@@ -221,9 +221,13 @@ impl Tail {
     /// The batch counts more than `is_compacted`, as `cleanup.policy` can change any number of times between two runs.
     pub(super) fn is_confirmed_by(&self, found: &BatchHeader, is_compacted: bool) -> bool {
         if found.next_offset() != self.next_offset {
+            // A later batch means that compaction has removed this one. A compressed message of the old formats has only
+            // its last offset, so it may also overlap this one.
             let has_first_offset = found.magic >= 2 || !found.is_compressed();
             return (is_compacted || has_first_offset) && found.offset >= self.next_offset;
         }
+
+        // Compaction changes the CRC of a batch, but keeps its last offset and its epoch.
         let is_rewritten = found.count <= found.last_offset_delta || found.has_delete_horizon();
         if is_compacted || is_rewritten {
             found.leader_epoch == self.leader_epoch
@@ -404,6 +408,7 @@ impl Backup {
                 }
             }
 
+            // The renames must be durable before the manifest says `Replaced`.
             let changed = home.ancestors().take(3).map(Path::to_owned);
             for dir in changed.chain([self.dir.join(LOGS)]) {
                 if dir.exists() {
@@ -466,15 +471,20 @@ fn read(dir: &Path) -> Result<Option<Manifest>, BackupError> {
         read => read.map_err(error_at(&path))?,
     };
     let text = proto::java::text::decode(&bytes);
+
+    // The version is read first, because the fields of a later one would count as damage.
     let Versioned { version } = serde_json::from_str(&text).map_err(|why| damaged(&path, why))?;
     if version != VERSION {
         return Err(BackupError::UnknownVersion { path, version });
     }
+
     let manifest: Manifest = serde_json::from_str(&text).map_err(|why| damaged(&path, why))?;
     let covered = text.rsplit_once(CHECKSUM_KEY).map(|(covered, _)| covered);
     if covered.map(|text| proto::checksum::crc32c(text.as_bytes())) != manifest.checksum {
         return Err(damaged(&path, Damage::ManifestChecksum));
     }
+
+    // The names become parts of paths.
     let mut names = manifest.topics.iter().map(|topic| &topic.name);
     match names.find(|name| !TopicPartition::new(name, 0).is_valid_folder_name()) {
         Some(name) => Err(BackupError::BadTopicName { path, name: name.clone() }),

@@ -74,9 +74,10 @@ impl PartitionCopy<'_> {
             }
             progress::advance((writer.partition.end_offset - position) as u64);
 
-            let is_settled =
+            // A pause would forget that damage follows, or leave deleted offsets unreported.
+            let can_pause =
                 !reader.is_before_damage() && writer.partition.end_offset >= self.range.start;
-            if is_settled && must_pause() {
+            if can_pause && must_pause() {
                 break;
             }
         }
@@ -156,10 +157,12 @@ fn append_batches(
         }
 
         let later = markers.split_off(&header.next_offset());
-        for (offset, marker) in std::mem::replace(&mut markers, later) {
+        let due = std::mem::replace(&mut markers, later);
+        for (offset, marker) in due {
             writer.append_abort(offset, marker)?;
         }
 
+        // One of these markers has replaced the batch.
         if header.next_offset() <= writer.partition.end_offset {
             continue;
         }

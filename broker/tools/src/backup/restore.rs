@@ -16,7 +16,7 @@ use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
-use super::brokers::{Brokers, is_set_for_topic};
+use super::brokers::{Brokers, Producer, is_set_for_topic};
 use super::committed::{Survey, record_bytes};
 use super::error::{BackupError, IncompleteRun};
 use super::manifest::{Backup, Topic};
@@ -29,6 +29,7 @@ const GROUP_ADVICE: &str = "Stop its consumers, save these lines as FILE, and ru
     --reset-offsets --from-file FILE and --execute:";
 const SHARE_GROUP_ADVICE: &str = "Stop its consumers, and run kafka-share-groups.sh with --group, --topic, --reset-offsets \
     --to-earliest and --execute. It then gets all records again, also those before its start offsets in the backup:";
+
 struct Plan<'a> {
     topic: &'a Topic,
     /// of the new topic
@@ -39,17 +40,18 @@ struct Plan<'a> {
     /// one for each partition
     surveys: Vec<Survey>,
     /// the topic that `--resume` continues
-    begun: Option<Begun>,
+    partial: Option<PartialTopic>,
 }
 
+/// The topic that an interrupted restore has left.
 #[derive(Default)]
-struct Begun {
+struct PartialTopic {
     /// the keys that are set for the topic itself
     configs: BTreeMap<String, String>,
     /// one for each partition
     end_offsets: Vec<i64>,
-    /// id and epoch of the producer of its records
-    producer: Option<(i64, i16)>,
+    /// the producer of its records
+    producer: Option<Producer>,
 }
 
 pub(super) async fn run(
@@ -73,37 +75,22 @@ pub(super) async fn run(
         configs: topic.configs.clone(),
         suspended: Suspended::default(),
         surveys: Vec::new(),
-        begun: None,
+        partial: None,
     };
 
     plan.configs.extend(parse_key_values(&options.config)?);
     let mut brokers = connect(options).await?;
     let mut effective = BTreeMap::new();
     if options.resume {
-        plan.find_begun(&mut brokers, &mut effective).await?;
+        plan.find_partial(&mut brokers, &mut effective).await?;
     }
-    if plan.begun.is_none() {
+    if plan.partial.is_none() {
         plan.validate(&mut brokers, &mut effective).await?;
     }
 
     effective.extend(plan.configs.clone());
-    let step = progress::begin("Verifying the backup", Some(topic.bytes()), Unit::Bytes);
-    for (index, partition) in topic.partitions.iter().enumerate() {
-        let dir = backup.partition_dir(topic, index);
-        let start = partition.first_restored_offset(options.include_deleted);
-        plan.surveys.push(Survey::scan(dir, partition, start)?);
-    }
-
-    drop(step);
-    if let Some(begun) = &mut plan.begun {
-        let _step = progress::begin("Comparing the restored records", None, Unit::Bytes);
-        for (index, survey) in plan.surveys.iter().enumerate() {
-            let partition = (plan.name.clone(), index as i32);
-            let end = resume::count_restored(&mut brokers, &partition, survey, &mut begun.producer)
-                .await?;
-            begun.end_offsets.push(end);
-        }
-    }
+    plan.scan_backup(backup, options.include_deleted)?;
+    plan.compare_restored(&mut brokers).await?;
 
     let demands: Vec<_> = plan.surveys.iter().map(|one| one.demands).collect();
     plan.suspended = Suspended::new(&effective, &demands, plan.replication_factor, now_ms());
@@ -154,7 +141,7 @@ fn choose_topic<'a>(
 impl Plan<'_> {
     /// Returns the number of records that the partition has from an interrupted restore.
     fn restored_before(&self, index: usize) -> i64 {
-        self.begun.as_ref().map_or(0, |begun| begun.end_offsets[index])
+        self.partial.as_ref().map_or(0, |partial| partial.end_offsets[index])
     }
 
     async fn create(
@@ -206,7 +193,7 @@ impl Plan<'_> {
     }
 
     /// Looks for the topic of an interrupted restore, and learns its effective configuration.
-    async fn find_begun(
+    async fn find_partial(
         &mut self,
         brokers: &mut Brokers,
         effective: &mut BTreeMap<String, String>,
@@ -229,17 +216,42 @@ impl Plan<'_> {
 
         let replicas = found.partitions.iter().map(|one| one.replica_nodes.len());
         self.replication_factor = i16::try_from(replicas.min().unwrap_or(1)).unwrap_or(i16::MAX);
-        let mut begun = Begun::default();
+        let mut partial = PartialTopic::default();
         for config in brokers.fetch_configs(&self.name).await? {
             let is_set = is_set_for_topic(&config);
             let Some(value) = config.value else { continue };
             if is_set {
-                begun.configs.insert(config.name.to_string(), value.to_string());
+                partial.configs.insert(config.name.to_string(), value.to_string());
             }
             effective.insert(config.name.into(), value.into());
         }
 
-        self.begun = Some(begun);
+        self.partial = Some(partial);
+        Ok(())
+    }
+
+    /// Reads all partitions, so that a damaged backup fails before anything is written.
+    fn scan_backup(&mut self, backup: &Backup, includes_deleted: bool) -> Result<(), BackupError> {
+        let _step = progress::begin("Verifying the backup", Some(self.topic.bytes()), Unit::Bytes);
+        for (index, partition) in self.topic.partitions.iter().enumerate() {
+            let dir = backup.partition_dir(self.topic, index);
+            let start = partition.first_restored_offset(includes_deleted);
+            self.surveys.push(Survey::scan(dir, partition, start)?);
+        }
+        Ok(())
+    }
+
+    /// Checks that the topic of an interrupted restore has only the backup's first records, and learns where they end.
+    async fn compare_restored(&mut self, brokers: &mut Brokers) -> Result<(), BackupError> {
+        let Some(partial) = &mut self.partial else { return Ok(()) };
+
+        let _step = progress::begin("Comparing the restored records", None, Unit::Bytes);
+        for (index, survey) in self.surveys.iter().enumerate() {
+            let partition = (self.name.clone(), index as i32);
+            let end =
+                resume::count_restored(brokers, &partition, survey, &mut partial.producer).await?;
+            partial.end_offsets.push(end);
+        }
         Ok(())
     }
 
@@ -248,7 +260,7 @@ impl Plan<'_> {
         println!("Restore of {}", describe(self.topic));
         let partitions = self.surveys.len();
         let replicas = self.replication_factor;
-        let verb = self.begun.as_ref().map_or("create", |_| "continue");
+        let verb = self.partial.as_ref().map_or("create", |_| "continue");
         println!("{verb} {name} with {partitions} partition(s) and {replicas} replica(s)");
         for (key, value) in &self.configs {
             println!("set {}", escape::line(&format!("{key}={value}")));
@@ -285,7 +297,7 @@ impl Plan<'_> {
     }
 
     async fn execute(&self, brokers: &mut Brokers) -> Result<i32, BackupError> {
-        let producer = match self.begun.as_ref().and_then(|begun| begun.producer) {
+        let producer = match self.partial.as_ref().and_then(|partial| partial.producer) {
             Some(producer) => producer,
             None => brokers.producer_id().await?,
         };
@@ -325,27 +337,27 @@ impl Plan<'_> {
 
     /// Creates the topic with the suspended configs, or gives them to the topic of an interrupted restore.
     async fn prepare_topic(&self, brokers: &mut Brokers) -> Result<(), BackupError> {
-        let suspended = self.suspended.values.iter();
-        let Some(begun) = &self.begun else {
+        let suspended = &self.suspended.values;
+        let Some(partial) = &self.partial else {
             let mut configs = self.configs.clone();
-            configs.extend(suspended.map(|(key, value)| ((*key).to_owned(), value.clone())));
+            configs.extend(suspended.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
             return self.create(brokers, &configs, false).await.map(drop);
         };
-        let missing = suspended.filter(|(key, value)| begun.configs.get(**key) != Some(value));
+        let missing =
+            suspended.iter().filter(|(key, value)| partial.configs.get(**key) != Some(value));
         let changes = missing.map(|(key, value)| (*key, Some(value.clone())));
         brokers.alter_configs(&self.name, changes.collect()).await
     }
 
+    /// Ends the suspension: gives each key the topic's own value, or deletes the key if the topic has none.
     async fn set_own_configs(&self, brokers: &mut Brokers) -> Result<(), BackupError> {
         let mut keys: BTreeSet<&str> = self.suspended.values.keys().copied().collect();
-        if let Some(begun) = &self.begun {
-            for key in self
-                .configs
-                .keys()
-                .map(String::as_str)
-                .chain(suspended::keys().map(|key| -> &str { key }))
-            {
-                if begun.configs.get(key) != self.configs.get(key) {
+        if let Some(partial) = &self.partial {
+            // The interrupted restore may have set or suspended other keys than this one.
+            let own_keys = self.configs.keys().map(String::as_str);
+            let suspendable_keys = suspended::keys().map(|key| -> &str { key });
+            for key in own_keys.chain(suspendable_keys) {
+                if partial.configs.get(key) != self.configs.get(key) {
                     keys.insert(key);
                 }
             }
@@ -355,11 +367,11 @@ impl Plan<'_> {
         brokers.alter_configs(&self.name, own.collect()).await
     }
 
-    /// Produces the records of a partition. Returns the new offset for each committed one.
+    /// Produces the records of a partition. Returns the new offset for each offset that a group has committed.
     async fn produce(
         &self,
         brokers: &mut Brokers,
-        producer: (i64, i16),
+        producer: Producer,
         index: usize,
     ) -> Result<BTreeMap<i64, i64>, BackupError> {
         let committed = self.topic.groups.values().filter_map(|offsets| offsets.get(&index));
@@ -376,6 +388,7 @@ impl Plan<'_> {
         };
 
         let send = async |record: &Record<'_>, compression| {
+            // A group continues with the first restored record at or after its committed offset.
             while let Some(offset) = committed.first().filter(|at| **at <= record.offset) {
                 translated.insert(*offset, sender.next_offset);
                 committed.pop_first();
@@ -408,7 +421,7 @@ impl Plan<'_> {
             let advice = if is_share_group { SHARE_GROUP_ADVICE } else { GROUP_ADVICE };
 
             let commit = async {
-                if self.begun.is_some() {
+                if self.partial.is_some() {
                     // The group may have read on since the interrupted restore committed its offsets.
                     let present = brokers.fetch_committed(group).await?;
                     for (partition, offset) in &mut offsets {
@@ -443,8 +456,7 @@ impl Plan<'_> {
 struct Sender<'a> {
     brokers: &'a mut Brokers,
     partition: TopicPartition,
-    /// id and epoch
-    producer: (i64, i16),
+    producer: Producer,
     max_bytes: usize,
     batch: Option<(BatchBuilder, Compression)>,
     /// offset of the first record that the partition does not have yet
@@ -459,6 +471,7 @@ impl Sender<'_> {
         record: &Record<'_>,
         compression: Compression,
     ) -> Result<(), BackupError> {
+        // An interrupted restore has already produced this record.
         if self.next_offset < self.first_offset {
             self.next_offset += 1;
             return Ok(());
@@ -475,16 +488,15 @@ impl Sender<'_> {
         let (builder, _) = self.batch.get_or_insert_with(|| {
             let options = BatchOptions {
                 compression,
-                producer_id: self.producer.0,
-                producer_epoch: self.producer.1,
+                producer_id: self.producer.id,
+                producer_epoch: self.producer.epoch,
                 base_sequence: resume::sequence_of(self.next_offset),
                 ..BatchOptions::default()
             };
             (BatchBuilder::new(options), compression)
         });
 
-        let headers = record.headers.iter();
-        builder.append(record.timestamp, record.key, record.value, headers);
+        builder.append(record.timestamp, record.key, record.value, record.headers.iter());
         self.next_offset += 1;
         Ok(())
     }

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use proto::records::{Batches, Record};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
-use super::brokers::Brokers;
+use super::brokers::{Brokers, Producer};
 use super::committed::{Survey, records};
 use super::error::{BackupError, Difference};
 
@@ -19,7 +19,7 @@ pub(super) async fn count_restored(
     brokers: &mut Brokers,
     partition: &TopicPartition,
     survey: &Survey,
-    producer: &mut Option<(i64, i16)>,
+    producer: &mut Option<Producer>,
 ) -> Result<i64, BackupError> {
     let differs = |difference| BackupError::NotResumable {
         name: partition.0.clone(),
@@ -36,25 +36,26 @@ pub(super) async fn count_restored(
 
     // offsets and digests of the fetched records. Compaction may have left gaps.
     let mut fetched = VecDeque::new();
+    // the offset that the backup's next record has in the restored partition
     let mut offset = 0;
-    let mut position = 0;
+    let mut fetch_offset = 0;
     let mut scratch = Vec::new();
     let compare = async |record: &Record<'_>, _| {
         if offset >= end {
             return Ok(ControlFlow::Break(()));
         }
 
-        while position <= offset {
-            let bytes = brokers.fetch(partition, position, MAX_FETCH_BYTES).await?;
+        while fetch_offset <= offset {
+            let bytes = brokers.fetch(partition, fetch_offset, MAX_FETCH_BYTES).await?;
             let bytes = bytes.unwrap_or_default();
-            let start = position;
+            let start = fetch_offset;
             for batch in Batches::new(&bytes) {
                 let batch = batch?;
                 let header = &batch.header;
-                let writer = (header.producer_id, header.producer_epoch);
-                if *producer.get_or_insert(writer) != writer
-                    || header.base_sequence != sequence_of(header.offset)
-                {
+                let writer = Producer { id: header.producer_id, epoch: header.producer_epoch };
+                // A restore has one producer, whose sequence numbers follow from the offsets.
+                let first_writer = *producer.get_or_insert(writer);
+                if writer != first_writer || header.base_sequence != sequence_of(header.offset) {
                     return Err(differs(Difference::OtherWriter));
                 }
 
@@ -62,10 +63,10 @@ pub(super) async fn count_restored(
                     let found = found?;
                     fetched.push_back((found.offset, digest(&found)));
                 }
-                position = batch.header.next_offset();
+                fetch_offset = batch.header.next_offset();
             }
 
-            if position <= start {
+            if fetch_offset <= start {
                 return Err(BackupError::NoWholeBatch);
             }
         }

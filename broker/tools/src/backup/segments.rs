@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
 
+use super::brokers::Producer;
 use super::error::BackupError;
 use super::manifest::{Partition, Tail, error_at};
 use super::unsynced::Unsynced;
@@ -108,8 +109,7 @@ fn closing_segment(partition: &Partition) -> io::Result<Option<Vec<u8>>> {
 /// A marker that the backup writes itself.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Abort {
-    /// id and epoch
-    pub(super) producer: (i64, i16),
+    pub(super) producer: Producer,
     pub(super) leader_epoch: i32,
     pub(super) timestamp: i64,
 }
@@ -117,7 +117,7 @@ pub(super) struct Abort {
 impl Abort {
     fn encode(self, offset: i64) -> io::Result<Vec<u8>> {
         let abort = EndTxnMarker { commit: false, coordinator_epoch: 0 };
-        let marker = control_batch(abort, self.timestamp, self.producer.0, self.producer.1);
+        let marker = control_batch(abort, self.timestamp, self.producer.id, self.producer.epoch);
         let mut marker = marker.map_err(io::Error::other)?;
         set_base_offset(&mut marker, offset);
         set_leader_epoch(&mut marker, self.leader_epoch);
@@ -130,7 +130,7 @@ fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
         return Ok(Vec::new());
     };
     let markers = partition.open_transactions.iter().map(|(id, epoch)| Abort {
-        producer: (*id, *epoch),
+        producer: Producer { id: *id, epoch: *epoch },
         leader_epoch,
         timestamp,
     });
@@ -205,6 +205,7 @@ impl<'a> Writer<'a> {
 
     fn write(&mut self, batch: &Batch<'_>) -> io::Result<()> {
         let header = &batch.header;
+        // A broker's index stores offsets relative to the segment's base, in 31 bits.
         let has_room = |tail: &Tail| {
             tail.segment_bytes < MAX_SEGMENT_BYTES
                 && header.last_offset() - tail.segment <= i64::from(i32::MAX)

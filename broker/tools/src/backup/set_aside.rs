@@ -14,8 +14,8 @@ use proto::records::{BatchBuilder, BatchOptions, ControlType, Record};
 use proto_runtime::format::text::{format_size, format_time};
 use proto_runtime::process::progress;
 
-use super::brokers::Brokers;
-use super::committed::{record_bytes, records};
+use super::brokers::{Brokers, Producer};
+use super::committed::{OpenTransaction, record_bytes, records};
 use super::error::BackupError;
 use super::manifest::error_at;
 use super::{Options, connect, resume};
@@ -88,6 +88,7 @@ fn partition_dir(cut: &Cut) -> Option<&Path> {
 /// Returns the cuts that had followed `cut` in the log, in the order of their offsets. They may end its transactions.
 fn continuations(cut: &Cut) -> Vec<Cut> {
     let all = partition_dir(cut).and_then(|dir| set_aside::list_truncations(dir).ok());
+    // Each truncation cuts the end of the log, so an earlier cut has the later offsets.
     let earlier = all.unwrap_or_default().into_iter().rev().filter(|one| one.number < cut.number);
     let mut end = cut.note.map(|note| note.end_offset);
     let adjoins = |one: &Cut| {
@@ -118,9 +119,10 @@ impl Survey {
         let mut aborted = HashSet::new();
         let mut scratch = Vec::new();
 
-        // first offset and number of records, by producer
-        let mut open: HashMap<i64, (i64, u64)> = HashMap::new();
+        // by producer id
+        let mut open: HashMap<i64, OpenTransaction> = HashMap::new();
         for part in [cut.clone()].into_iter().chain(continuations(&cut)) {
+            // The other cuts are read only for the markers of this cut's transactions.
             let is_own = part.path == cut.path;
             if !is_own && open.is_empty() {
                 break;
@@ -133,16 +135,17 @@ impl Survey {
                     let marker = records(&batch, 0, &mut scratch)?.next().transpose()?;
                     let kind = marker.as_ref().map(ControlType::from_record).transpose()?;
                     let ended = open.remove(&header.producer_id);
-                    if let (Some((first, count)), Some(ControlType::Abort)) = (ended, kind) {
-                        aborted.insert(first);
-                        aborted_records += count;
+                    if let (Some(ended), Some(ControlType::Abort)) = (ended, kind) {
+                        aborted.insert(ended.first_offset);
+                        aborted_records += ended.records;
                     }
                 } else if is_own {
                     let mut all = records(&batch, first_offset(&cut, header.magic), &mut scratch)?;
                     let count = all.try_fold(0, |count, one| one.map(|_| count + 1))?;
                     total += count;
                     if header.is_transactional() {
-                        open.entry(header.producer_id).or_insert((header.offset, 0)).1 += count;
+                        let new = OpenTransaction::new(header.offset);
+                        open.entry(header.producer_id).or_insert(new).records += count;
                     }
                 }
             }
@@ -154,7 +157,7 @@ impl Survey {
             aborted,
             records: total - aborted_records,
             aborted_records,
-            undecided_records: open.values().map(|(_, count)| count).sum(),
+            undecided_records: open.values().map(|transaction| transaction.records).sum(),
             damaged_bytes,
         })
     }
@@ -204,7 +207,10 @@ impl Survey {
 
 /// Returns the offset below which records of a batch were not cut. A batch of an old format does not tell where it begins.
 fn first_offset(cut: &Cut, magic: u8) -> i64 {
-    cut.note.filter(|_| magic >= 2).map_or(0, |note| note.first_offset)
+    match cut.note {
+        Some(note) if magic >= 2 => note.first_offset,
+        _ => 0,
+    }
 }
 
 async fn print_values(survey: &Survey) -> Result<(), BackupError> {
@@ -232,7 +238,8 @@ async fn print_values(survey: &Survey) -> Result<(), BackupError> {
 async fn create_topic(
     brokers: &mut Brokers,
     name: &Str,
-    (partitions, replicas): (usize, usize),
+    partitions: usize,
+    replicas: usize,
 ) -> Result<(), BackupError> {
     let config = |(name, value): (&str, &str)| CreatableTopicConfig {
         name: name.into(),
@@ -270,17 +277,20 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
         let found = topics.find(|one| one.name.as_deref() == Some(name));
         found.map(|one| &one.partitions[..]).filter(|all| !all.is_empty())
     };
+
+    // A new topic gets the layout of the topic from which the records were cut.
     let original = partitions_of(&origin.topic).unwrap_or_default();
     let replicas = original.iter().map(|one| one.replica_nodes.len()).min().unwrap_or(1);
-    let new = (original.len().max(1), replicas.clamp(1, metadata.brokers.len()));
+    let replicas = replicas.clamp(1, metadata.brokers.len());
+    let partitions = original.len().max(1);
     let existing = partitions_of(topic).map(<[_]>::len);
     let name = Str::from(topic);
-    let index = origin.partition % existing.unwrap_or(new.0) as i32;
+    let index = origin.partition % existing.unwrap_or(partitions) as i32;
 
     if existing.is_none() {
         println!(
             "create {name} with {} partition(s) and {} replica(s), without retention",
-            new.0, new.1
+            partitions, replicas
         );
     }
 
@@ -298,7 +308,7 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
     let producer = brokers.producer_id().await?;
     let mut max_bytes = MAX_BATCH_BYTES;
     if existing.is_none() {
-        create_topic(&mut brokers, &name, new).await?;
+        create_topic(&mut brokers, &name, partitions, replicas).await?;
     } else {
         // a client may be allowed to produce, and not to describe the configs
         let configs = brokers.fetch_configs(topic).await.unwrap_or_default().into_iter();
@@ -330,8 +340,7 @@ async fn produce(survey: &Survey, topic: &str, options: &Options) -> Result<(), 
 struct Sender {
     brokers: Brokers,
     partition: (Str, i32),
-    /// id and epoch
-    producer: (i64, i16),
+    producer: Producer,
     max_bytes: usize,
     batch: Option<BatchBuilder>,
     count: i64,
@@ -346,8 +355,8 @@ impl Sender {
 
         let batch = self.batch.get_or_insert_with(|| {
             BatchBuilder::new(BatchOptions {
-                producer_id: self.producer.0,
-                producer_epoch: self.producer.1,
+                producer_id: self.producer.id,
+                producer_epoch: self.producer.epoch,
                 base_sequence: resume::sequence_of(self.count),
                 ..BatchOptions::default()
             })

@@ -92,12 +92,15 @@ impl Suspended {
                 "compaction will delete the restored records that have no key. Add --config {POLICY}=delete to keep them."
             ));
         }
+
+        // The age and the size that the records have reached, in the order of `RETENTION_KEYS`.
         let oldest = partitions.iter().filter_map(|one| one.oldest_timestamp).min();
         let stored = partitions.iter().map(|one| one.stored_bytes as i64).max();
         let reached = [oldest.map(|time| now_ms - time), stored];
         for (key, reached) in RETENTION_KEYS.into_iter().zip(reached) {
             let limit = number(key).filter(|limit| *limit >= 0 && reached > Some(*limit));
-            let exceeded = limit.filter(|_| policy.contains("delete"));
+            let exceeded = if policy.contains("delete") { limit } else { None };
+            // A suspended compaction turns retention on.
             if exceeded.is_some() || values.contains_key(POLICY) {
                 values.insert(key, "-1".to_owned());
             }

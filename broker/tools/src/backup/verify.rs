@@ -15,8 +15,15 @@ pub(super) struct Findings {
     pub(super) damage: Vec<BackupError>,
     /// files that follow from the manifest and differ from it. Only a plain copy of `logs` needs them.
     pub(super) wrong_files: Vec<PathBuf>,
-    /// topics and partitions, by index, whose folders have such files or bytes that the manifest does not count
-    pub(super) untidy: Vec<(usize, usize)>,
+    /// partitions whose folders have such files or bytes that the manifest does not count
+    pub(super) to_reset: Vec<ManifestIndex>,
+}
+
+/// The place of a partition in the manifest.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ManifestIndex {
+    pub(super) topic: usize,
+    pub(super) partition: usize,
 }
 
 impl Findings {
@@ -43,7 +50,11 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         }
 
         for index in 0..backup.manifest.topics[at].partitions.len() {
-            match scan_partition(backup, (at, index), &mut findings) {
+            match scan_partition(
+                backup,
+                ManifestIndex { topic: at, partition: index },
+                &mut findings,
+            ) {
                 Ok(found) => {
                     let partition = &mut backup.manifest.topics[at].partitions[index];
                     partition.checksum = found.checksum;
@@ -68,25 +79,27 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
 
 fn scan_partition(
     backup: &Backup,
-    (at, index): (usize, usize),
+    at: ManifestIndex,
     findings: &mut Findings,
 ) -> Result<Partition, BackupError> {
-    let topic = &backup.manifest.topics[at];
-    let dir = backup.partition_dir(topic, index);
-    let partition = &topic.partitions[index];
+    let topic = &backup.manifest.topics[at.topic];
+    let dir = backup.partition_dir(topic, at.partition);
+    let partition = &topic.partitions[at.partition];
     let found = Reader::verify(&dir, partition)?;
-    let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
+
+    let mut needs_reset = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
     for (path, _) in files.iter().filter(|(path, bytes)| !has_content(path, bytes)) {
+        // Without a checksum, the manifest's topic id may be the damaged one.
         if !backup.manifest.has_checksums() && path.ends_with(PARTITION_METADATA) && path.exists() {
             return Err(BackupError::TopicIdsDiffer(path.clone()));
         }
         findings.wrong_files.push(path.clone());
-        is_untidy = true;
+        needs_reset = true;
     }
 
-    if is_untidy {
-        findings.untidy.push((at, index));
+    if needs_reset {
+        findings.to_reset.push(at);
     }
     Ok(found)
 }
@@ -109,7 +122,7 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
     }
 
     let mut lines = Vec::new();
-    if manifest.is_running || !findings.untidy.is_empty() {
+    if manifest.is_running || !findings.to_reset.is_empty() {
         lines.push(
             "A later run was interrupted. A restore leaves out what it has not finished.".into(),
         );

@@ -85,10 +85,22 @@ impl Plan {
     }
 }
 
-/// Returns the key by which logs are compared. A log in an old format has no epochs, so only the ends count if there is one.
+/// Returns the key by which logs are compared: the epoch, then the end. If a log of an old format has no epochs, only the
+/// ends count.
 fn ranking(mut all: impl Iterator<Item = Extent>) -> impl Fn(Extent) -> (i32, i64) {
     let has_epochs = all.all(|one| one.start == one.end || one.epoch >= 0);
     move |one| (if has_epochs { one.epoch } else { -1 }, one.end)
+}
+
+/// A replica that has a log. The fields are compared in this order, and the greatest candidate leads.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_in_sync: bool,
+    is_leader: bool,
+    /// See [`ranking`].
+    rank: (i32, i64),
+    place_in_assignment: Reverse<usize>,
+    broker: i32,
 }
 
 /// Chooses the running replica that gives up the fewest records.
@@ -97,14 +109,20 @@ fn choose_leader(partition: &Partition) -> Result<i32, Obstacle> {
     let logs = partition.replicas.iter().enumerate().filter_map(|(at, (id, state))| {
         let extent = state.extent()?;
         let counted = partition.reported_extent(*id).unwrap_or(extent);
-        let is_in_sync = partition.isr.contains(id);
-        Some((is_in_sync, *id == partition.leader, rank(counted), Reverse(at), *id))
+        Some(Candidate {
+            is_in_sync: partition.isr.contains(id),
+            is_leader: *id == partition.leader,
+            rank: rank(counted),
+            place_in_assignment: Reverse(at),
+            broker: *id,
+        })
     });
     let best = logs.max();
-    if let Some((true, .., id)) = best {
-        return Ok(id);
+    if let Some(Candidate { is_in_sync: true, broker, .. }) = best {
+        return Ok(broker);
     }
 
+    // No candidate is in sync, so a log that is not known yet may be the most complete one.
     for (id, state) in &partition.replicas {
         match state {
             ReplicaState::Silent => return Err(Obstacle::Silent(*id)),
@@ -114,8 +132,9 @@ fn choose_leader(partition: &Partition) -> Result<i32, Obstacle> {
             _ => {}
         }
     }
+
     let first_without_log = partition.replicas.iter().find(|(_, state)| can_start_empty(*state));
-    best.map(|(.., id)| id).or(first_without_log.map(|(id, _)| *id)).ok_or(Obstacle::NoReplica)
+    best.map(|best| best.broker).or(first_without_log.map(|(id, _)| *id)).ok_or(Obstacle::NoReplica)
 }
 
 fn can_start_empty(state: ReplicaState) -> bool {
@@ -165,6 +184,7 @@ fn elect_replica(
     let leader_epoch = partition.leader_epoch;
     let mut plan = Plan::default();
 
+    // A broker that does not report takes no orders, so another one carries out the election.
     let broker = if state == ReplicaState::Silent {
         *facts.reporting.first().ok_or(Obstacle::NoBroker)?
     } else if state.extent().is_some() {
@@ -233,6 +253,10 @@ fn describe_loss(partition: &Partition, leader: i32, state: ReplicaState) -> Str
     sentence
 }
 
+fn has_records(partition: &Partition) -> bool {
+    partition.extents().any(|one| one.end > 0)
+}
+
 fn is_folder(one: &Located) -> bool {
     one.copy.kind != CopyKind::Cut
 }
@@ -267,14 +291,14 @@ pub(super) fn restore(
         let copies = facts.copies_of(name).iter();
         copies.filter(move |one| is_folder(one) && one.copy.topic_id.as_deref() == Some(source))
     };
-    let has_records = |partition: &Partition| partition.extents().any(|one| one.end > 0);
 
     let (mut restored, others): (Vec<_>, Vec<_>) = facts
         .partitions_of(topic)
         .into_iter()
         .partition(|(name, _)| folders_of(name).next().is_some());
     // A second run of the same command must not undo the first.
-    if wanted.is_none() && (sources.len() > 1 || restored.iter().any(|(_, one)| has_records(one))) {
+    let replaces_records = restored.iter().any(|(_, one)| has_records(one));
+    if wanted.is_none() && (sources.len() > 1 || replaces_records) {
         return Err(Obstacle::NeedsTopicId(Vec::from_iter(sources).join(", ")));
     }
 
@@ -296,6 +320,8 @@ pub(super) fn restore(
         let order = Order::SetTopicId { topic: topic.to_owned(), id: source.to_owned() };
         plan.push(Phase::SetTopicId, facts.controller, order);
     }
+
+    // A partition without such folders takes part if it needs the new id, or if an interrupted restore still holds it.
     restored.extend(others.into_iter().filter(|(_, one)| changes_id || one.election.is_held));
 
     for (name, partition) in restored {
@@ -312,6 +338,7 @@ pub(super) fn restore(
     Ok(plan)
 }
 
+/// Plans to keep a partition without a leader, to exchange the folder on each replica, and to elect the most complete one.
 fn restore_partition(
     name: &PartitionName,
     partition: &Partition,
@@ -325,10 +352,7 @@ fn restore_partition(
 
     // An interrupted restore has left this partition without folders to exchange.
     let leader_epoch = partition.leader_epoch;
-    if folders.is_empty()
-        && partition.election.is_held
-        && partition.extents().any(|one| one.end > 0)
-    {
+    if folders.is_empty() && partition.election.is_held && has_records(partition) {
         return elect_replica(&Facts::default(), name, partition, None);
     }
 
@@ -354,6 +378,12 @@ fn restore_partition(
     plan.push(Phase::Leaders, leader, elect);
 
     let extent = best.map_or(Extent::EMPTY, |best| extent_of(best));
+    plan.effects.push((name.clone(), describe_restore(partition, leader, extent)));
+    Ok(plan)
+}
+
+/// Says which records the leader serves after a restore, and which ones are set aside.
+fn describe_restore(partition: &Partition, leader: i32, extent: Extent) -> String {
     let mut sentence = format!("broker {leader} leads with {}.", describe_extent(extent));
     match partition.extents().filter(|one| one.end > 0).max_by_key(|one| one.end) {
         Some(present) => {
@@ -362,8 +392,7 @@ fn restore_partition(
         }
         None => sentence += " This gives up no record.",
     }
-    plan.effects.push((name.clone(), sentence));
-    Ok(plan)
+    sentence
 }
 
 pub(super) fn remove(facts: &Facts, one: &Located) -> Result<Plan, Obstacle> {

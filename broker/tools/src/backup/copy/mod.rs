@@ -113,14 +113,17 @@ pub(super) async fn run(
 
 /// Returns the name and the replicas of a topic.
 fn outline_topic(topic: &MetadataResponseTopic) -> Topic {
-    let partitions = topic.partitions.iter();
-    let replicas: BTreeMap<_, _> =
-        partitions.map(|one| (one.partition_index, one.replica_nodes.clone())).collect();
+    let replicas: BTreeMap<_, _> = topic
+        .partitions
+        .iter()
+        .map(|one| (one.partition_index, one.replica_nodes.clone()))
+        .collect();
     let partitions =
         replicas.into_values().map(|replicas| Partition { replicas, ..Partition::default() });
     Topic { name: name_of(topic).to_owned(), partitions: partitions.collect(), ..Topic::default() }
 }
 
+/// Verifies the backup, lists the topics, and copies them. `seen` and `misses` carry over from one pass to the next.
 async fn run_pass(
     brokers: &mut Brokers,
     backup: &mut Backup,
@@ -131,22 +134,15 @@ async fn run_pass(
     let list = options.topic.as_deref();
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
+
     let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let (metadata, doubts) =
         census::list_topics(brokers, &backup.manifest, seen, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
+
     backup.begin_run()?;
-
-    for (at, index) in findings.untidy {
-        let topic = &backup.manifest.topics[at];
-        let dir = backup.partition_dir(topic, index);
-        segments::reset(&dir, &topic.partitions[index], topic.id.as_deref(), &mut backup.unsynced)?;
-    }
-
-    for path in findings.wrong_files {
-        eprintln!("{} was damaged or missing, and is written again.", path.display());
-    }
+    repair_files(backup, findings)?;
 
     let known = backup.manifest.topics.iter().map(|topic| topic.name.as_str());
     let known: Vec<&str> = known.chain(metadata.topics.iter().map(name_of)).collect();
@@ -156,17 +152,12 @@ async fn run_pass(
     let mut topics = metadata.topics;
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
 
+    // A topic that may exist although the metadata leaves it out is neither copied nor marked as deleted.
     let doubted: BTreeSet<&str> = doubts.keys().map(Str::as_str).collect();
     topics.retain(|topic| !doubted.contains(name_of(topic)));
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let listed: BTreeSet<&str> = topics.iter().map(name_of).chain(doubted).collect();
-    for topic in &mut backup.manifest.topics {
-        let name = topic.name.as_str();
-        if topic.state == State::Current && is_wanted(name) && !listed.contains(name) {
-            println!("The cluster no longer has {name}. The backup keeps it.");
-            topic.state = State::Deleted;
-        }
-    }
+    mark_deleted(backup, |name| is_wanted(name) && !listed.contains(name));
 
     let disk = DiskGuard::new(brokers, backup.dir()).await;
     let mut run = Run {
@@ -211,19 +202,33 @@ async fn run_pass(
         failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
     *misses = run.misses;
-    run.backup.end_run(run.failures == 0 && run.misses == 0)?;
+    run.finish()
+}
 
-    let topics = run.topics;
-    let bytes = run.bytes;
-    let dir = run.backup.dir().display();
-    println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
-    if run.failures > 0 {
-        return Err(BackupError::PartsFailed(run.failures));
+/// Removes the bytes of an interrupted run, and writes the partitions' derived files again.
+fn repair_files(backup: &mut Backup, findings: verify::Findings) -> Result<(), BackupError> {
+    for at in findings.to_reset {
+        let topic = &backup.manifest.topics[at.topic];
+        let dir = backup.partition_dir(topic, at.partition);
+        let partition = &topic.partitions[at.partition];
+        segments::reset(&dir, partition, topic.id.as_deref(), &mut backup.unsynced)?;
     }
-    if run.misses > 0 {
-        return Err(BackupError::RecordsMissed);
+
+    for path in findings.wrong_files {
+        eprintln!("{} was damaged or missing, and is written again.", path.display());
     }
-    Ok(0)
+    Ok(())
+}
+
+/// Marks the topics that the cluster no longer has. Their records stay in the backup.
+fn mark_deleted(backup: &mut Backup, is_deleted: impl Fn(&str) -> bool) {
+    for topic in &mut backup.manifest.topics {
+        let name = topic.name.as_str();
+        if topic.state == State::Current && is_deleted(name) {
+            println!("The cluster no longer has {name}. The backup keeps it.");
+            topic.state = State::Deleted;
+        }
+    }
 }
 
 fn name_of(topic: &MetadataResponseTopic) -> &str {
@@ -272,6 +277,8 @@ impl Run<'_> {
     ) -> Result<(), BackupError> {
         let total = Some(topics.len() as u64);
         let step = progress::begin("Reading the offsets", total, Unit::Items("topics"));
+
+        // The commits are read before the ends of the other topics, so that no group is ahead of its topic.
         let mut offsets_topic = None;
         if let Some(topic) = topics.iter().find(|topic| name_of(topic) == OFFSETS_TOPIC) {
             let mut ranges = ranges::fetch(self.brokers, &[topic]).await;
@@ -279,6 +286,7 @@ impl Run<'_> {
             offsets_topic = self.ok_or_report(OFFSETS_TOPIC, source);
         }
         self.read_groups().await;
+
         let earlier_failures = self.failures;
         let mut sources = Vec::new();
         let others: Vec<_> = topics.iter().filter(|one| name_of(one) != OFFSETS_TOPIC).collect();
@@ -300,7 +308,8 @@ impl Run<'_> {
         for source in sources {
             self.copy_topic(source).await?;
         }
-        // Its commits may name any offset of the other topics, so it waits until the backup has them all.
+
+        // The offsets topic may name any offset of the other topics, so it waits until the backup has them all.
         match offsets_topic {
             Some(_) if are_topics_missing || self.failures > earlier_failures => {
                 self.report_failure(OFFSETS_TOPIC, &BackupError::OffsetsLeftOut);
@@ -312,6 +321,23 @@ impl Run<'_> {
             None => {}
         }
         Ok(())
+    }
+
+    /// Ends the run in the manifest. Fails afterwards if the run has not copied everything.
+    fn finish(&mut self) -> Result<i32, BackupError> {
+        self.backup.end_run(self.failures == 0 && self.misses == 0)?;
+
+        let topics = self.topics;
+        let bytes = self.bytes;
+        let dir = self.backup.dir().display();
+        println!("Added {bytes} bytes of {topics} topic(s) to {dir}.");
+        if self.failures > 0 {
+            return Err(BackupError::PartsFailed(self.failures));
+        }
+        if self.misses > 0 {
+            return Err(BackupError::RecordsMissed);
+        }
+        Ok(0)
     }
 
     /// Writes the manifest. Fails afterwards if the backup has come too close to a broker's logs.
@@ -357,6 +383,7 @@ impl Run<'_> {
         }
     }
 
+    /// Reads the configs of a topic, and takes the offsets of its partitions out of `ranges`.
     async fn inspect(
         &mut self,
         topic: &MetadataResponseTopic,
@@ -372,7 +399,9 @@ impl Run<'_> {
 
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
         partitions.sort_by_key(|partition| partition.partition_index);
-        if (0..).zip(&partitions).any(|(index, one)| one.partition_index != index) {
+        let has_unlisted_partition =
+            (0..).zip(&partitions).any(|(index, one)| one.partition_index != index);
+        if has_unlisted_partition {
             return Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE));
         }
 

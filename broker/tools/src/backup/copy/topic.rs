@@ -49,7 +49,7 @@ impl Run<'_> {
         })
     }
 
-    /// At the first partition of each group, fetches the batches at `offset_of` for the whole group.
+    /// Fetches the batches at `offset_of` for a chunk of [`PREFETCHED_PARTITIONS`], if `first` begins such a chunk.
     async fn prefetch(
         &mut self,
         source: &Source,
@@ -116,6 +116,7 @@ impl Run<'_> {
             return Ok(());
         }
 
+        // `saved` is the state to which a failed copy returns. A new partition counts as failed until its copy has ended.
         let mut saved = self.generation_of(&mut source).await?;
         saved.id.clone_from(&source.id);
         let count = source.ranges.len();
@@ -132,9 +133,13 @@ impl Run<'_> {
         let mut index = 0;
         while index < count {
             self.prefetch(&source, &topic.partitions, index, |known| Some(known.end_offset)).await;
-            index += usize::from(self.copy_piece(&mut source, &mut topic, index).await);
+            let is_finished = self.copy_piece(&mut source, &mut topic, index).await;
+            if is_finished {
+                index += 1;
+            }
+
             if index < count && self.pauses.is_due() {
-                if !self.is_unchanged(&source, &saved).await {
+                if !self.confirm_or_roll_back(&source, &saved).await {
                     return Ok(());
                 }
                 saved = topic.clone();
@@ -143,24 +148,11 @@ impl Run<'_> {
             }
         }
 
-        if !self.is_unchanged(&source, &saved).await {
+        if !self.confirm_or_roll_back(&source, &saved).await {
             return Ok(());
         }
 
-        // Groups that the cluster no longer lists stay: their coordinator may be offline.
-        for (group, mut offsets) in self.groups.remove(&source.name).unwrap_or_default() {
-            offsets.retain(|index, _| *index < count);
-            for (index, offset) in &mut offsets {
-                *offset = topic.partitions[*index].end_offset.min(*offset);
-            }
-            if self.share_groups.contains(&group) {
-                topic.share_groups.insert(group.clone());
-            } else {
-                topic.share_groups.remove(&group);
-            };
-            topic.groups.insert(group, offsets);
-        }
-
+        self.store_group_offsets(&source, &mut topic);
         self.topics += 1;
         self.bytes += topic.bytes() - bytes_before;
         self.backup.put_topic(Topic {
@@ -173,6 +165,23 @@ impl Run<'_> {
             self.save()?;
         }
         Ok(())
+    }
+
+    /// Adds the groups' offsets to `topic`, each at most the end of its partition in the backup.
+    fn store_group_offsets(&mut self, source: &Source, topic: &mut Topic) {
+        // Groups that the cluster no longer lists stay: their coordinator may be offline.
+        for (group, mut offsets) in self.groups.remove(&source.name).unwrap_or_default() {
+            offsets.retain(|index, _| *index < source.ranges.len());
+            for (index, offset) in &mut offsets {
+                *offset = topic.partitions[*index].end_offset.min(*offset);
+            }
+            if self.share_groups.contains(&group) {
+                topic.share_groups.insert(group.clone());
+            } else {
+                topic.share_groups.remove(&group);
+            };
+            topic.groups.insert(group, offsets);
+        }
     }
 
     /// Copies records of a partition into `topic` until the run must pause. Returns whether the partition is finished.
@@ -198,7 +207,7 @@ impl Run<'_> {
 
     /// Whether the name still means the same topic: fetches name it, so they may have reached a new one. If not, the logs
     /// return to `saved`.
-    async fn is_unchanged(&mut self, source: &Source, saved: &Topic) -> bool {
+    async fn confirm_or_roll_back(&mut self, source: &Source, saved: &Topic) -> bool {
         let result = self.check_unchanged(source).await;
         let is_unchanged = self.ok_or_report(&source.name, result).is_some();
         if !is_unchanged {

@@ -89,9 +89,11 @@ async fn serve(options: &Options) -> Result<(), Failure> {
         prefix: format!("/{:032x}", u128::from_be_bytes(secret)),
         site: Site::new(
             Service::Kafka,
-            (address, "kafka-browse.sh".to_owned()),
+            address,
+            "kafka-browse.sh".to_owned(),
             MENU,
-            ("", Audience::All),
+            "",
+            Audience::All,
         ),
         cluster: Mutex::new(connect(Some(servers), options.command_config.as_deref()).await?),
         records: Records::default(),
@@ -161,7 +163,7 @@ impl Pages {
         };
 
         let leaders = TopicLeaders { cluster: &self.cluster, name };
-        self.records.page(query, &leaders, (name, topic)).await
+        self.records.page(query, &leaders, name, topic).await
     }
 
     /// Asks for all topics. A request that names one would create it on an old broker.
@@ -200,7 +202,7 @@ fn topics_page(query: &Query, topics: &BTreeMap<String, Topic>) -> Page {
     };
 
     let mut page = Page::titled("Records".to_owned());
-    page.add(Table::new(query, ("topics", "Topics"), &["Topic", "Partitions"], topics.len(), &row));
+    page.add(Table::new(query, "topics", "Topics", &["Topic", "Partitions"], topics.len(), &row));
     if topics.is_empty() {
         page.notes.push("Your login sees no topic.".to_owned());
     }

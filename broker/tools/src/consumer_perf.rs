@@ -54,8 +54,10 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| run_benchmark(&options).await).await
+    run_tool(Parser::JoptSimple, ABOUT, args, async |options: Options| {
+        run_benchmark(&options).await
+    })
+    .await
 }
 
 fn subscription(options: &Options) -> Result<Subscription, Failure> {
@@ -113,7 +115,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let mut interrupt = Interrupt::listen()?;
     let begun = Progress { time: now_ms(), ..Progress::default() };
     let mut consumer =
-        connect(set, (servers, CLIENT_ID), Some(group), subscription, consuming).await?;
+        connect(set, servers, CLIENT_ID, Some(group), subscription, consuming).await?;
     let mut read = begun;
     let interval = options.show_detailed_stats.then_some((interval as i64, &dates));
     let work = consume(&mut consumer, options, &mut read, interval);

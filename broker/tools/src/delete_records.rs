@@ -35,8 +35,8 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| execute(&options).await).await
+    run_tool(Parser::JoptSimple, ABOUT, args, async |options: Options| execute(&options).await)
+        .await
 }
 
 async fn execute(options: &Options) -> Result<i32, Failure> {

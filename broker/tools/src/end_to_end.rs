@@ -67,7 +67,7 @@ pub(super) fn command(name: &'static str) -> Command {
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
     if args.first().is_some_and(|first| first.starts_with('-')) {
-        return run_tool((Parser::JoptSimple, USAGE), args, run_benchmark).await;
+        return run_tool(Parser::JoptSimple, USAGE, args, run_benchmark).await;
     }
 
     let result = async { run_benchmark(Options::from_words(&args)?).await };

@@ -63,8 +63,10 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| run_benchmark(&options).await).await
+    run_tool(Parser::Argparse4j, ABOUT, args, async |options: Options| {
+        run_benchmark(&options).await
+    })
+    .await
 }
 
 /// Payload of the records.

@@ -210,7 +210,8 @@ impl Authorizer {
         &self,
         principal: &Principal,
         operation: Operation,
-        (resource_type, name): (ResourceType, &str),
+        resource_type: ResourceType,
+        name: &str,
     ) -> bool {
         let entries = self.by_type(resource_type).into_iter();
         let hosts = entries.flat_map(|named| named.matching_acls(name).map(|entry| &*entry.host));

@@ -57,9 +57,11 @@ pub struct Bootstrap<'a> {
 /// that no command can have gets none.
 pub fn grant_advice(
     authorizer: &Authorizer,
-    (principal, host): (&Principal, &str),
+    principal: &Principal,
+    host: &str,
     operation: Operation,
-    (resource_type, name): (ResourceType, &str),
+    resource_type: ResourceType,
+    name: &str,
     server: Bootstrap<'_>,
 ) -> String {
     let address = name_or(server.address, "HOST:PORT");
@@ -133,9 +135,15 @@ mod tests {
             [("b:9093", "b:9093"), ("b;rm:9093", "HOST:PORT"), ("", "HOST:PORT")]
         {
             let server = Bootstrap { address, needs_config: true };
-            let user = (&Principal::user("a"), "::1");
-            let topic = (ResourceType::Topic, "t");
-            let advice = grant_advice(&Authorizer::default(), user, Operation::Read, topic, server);
+            let advice = grant_advice(
+                &Authorizer::default(),
+                &Principal::user("a"),
+                "::1",
+                Operation::Read,
+                ResourceType::Topic,
+                "t",
+                server,
+            );
             let options =
                 format!("--bootstrap-server {shown} --command-config admin.properties --add");
             assert!(advice.contains(&options), "{advice}");
@@ -160,8 +168,15 @@ mod tests {
         let mut authorizer = Authorizer::default();
         let alice = Principal::user("alice");
         let message = |authorizer: &Authorizer, resource_type, name| {
-            let user = (&alice, "10.0.0.1");
-            grant_advice(authorizer, user, Operation::Read, (resource_type, name), PLAIN_TEXT)
+            grant_advice(
+                authorizer,
+                &alice,
+                "10.0.0.1",
+                Operation::Read,
+                resource_type,
+                name,
+                PLAIN_TEXT,
+            )
         };
         let add = "to allow it: kafka-acls.sh --bootstrap-server b:9092 --add --allow-principal User:alice --operation Read";
         for (resource_type, name, options) in [
@@ -175,9 +190,15 @@ mod tests {
             assert!(!message(&authorizer, ResourceType::Group, name).contains("--add"));
         }
         let anonymous = Principal::anonymous();
-        let group = (ResourceType::Group, "g");
-        let nameless =
-            grant_advice(&authorizer, (&anonymous, "::1"), Operation::Read, group, PLAIN_TEXT);
+        let nameless = grant_advice(
+            &authorizer,
+            &anonymous,
+            "::1",
+            Operation::Read,
+            ResourceType::Group,
+            "g",
+            PLAIN_TEXT,
+        );
         assert!(nameless.contains("--allow-principal User:ANONYMOUS --allow-host ::1 --operation"));
         let prefix = Resource::new(ResourceType::Topic, PatternType::Prefixed, "p");
         let denies = AclEntry {

@@ -218,7 +218,15 @@ impl Call {
             address: address.as_deref().unwrap_or_default(),
             needs_config: point.is_none_or(|point| point.security_protocol != PLAINTEXT),
         };
-        let remedy = grant_advice(&control.authorizer(), client, operation, resource, server);
+        let remedy = grant_advice(
+            &control.authorizer(),
+            access.principal(),
+            access.host(),
+            operation,
+            resource_type,
+            name,
+            server,
+        );
         if control.is_dry_run {
             warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}")
         } else {

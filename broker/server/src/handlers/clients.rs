@@ -22,11 +22,15 @@ impl Call {
         }
 
         let id = cut_name(self.client_id.as_deref().unwrap_or_default());
-        let request = (id, self.api_key, self.api_version);
         let now_ms = self.broker.uptime_ms();
-        self.peer
-            .senders()
-            .note_request(&self.broker.clients, request, now_ms, || self.identify(id));
+        self.peer.senders().note_request(
+            &self.broker.clients,
+            id,
+            self.api_key,
+            self.api_version,
+            now_ms,
+            || self.identify(id),
+        );
     }
 
     /// Notes a topic that exists, and that the client may use.

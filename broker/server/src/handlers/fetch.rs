@@ -287,7 +287,7 @@ impl Fetch {
             let ours = answer.error_code == ErrorCode::UNKNOWN_SERVER_ERROR;
             let bytes = answer.records.len() as u64;
             let records = (bytes as f64 * f64::from(offsets_per_byte)).round() as u64;
-            stats.record_fetch(topic, (records, bytes), self.follower.is_some(), ours);
+            stats.record_fetch(topic, records, bytes, self.follower.is_some(), ours);
 
             if let Some((follower, _)) = self.follower {
                 self.count(topic, one.partition, answer.records.len());

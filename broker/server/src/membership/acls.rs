@@ -25,9 +25,13 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
         return Ok(());
     };
 
-    let cluster = (ResourceType::Cluster, Resource::CLUSTER);
     let authorizer = control.authorizer();
-    if authorizer.may_from_some_host(&own, Operation::ClusterAction, cluster) {
+    if authorizer.may_from_some_host(
+        &own,
+        Operation::ClusterAction,
+        ResourceType::Cluster,
+        Resource::CLUSTER,
+    ) {
         return Ok(());
     }
 

@@ -106,7 +106,8 @@ impl BrokerTopicStats {
     pub fn record_fetch(
         &self,
         topic: &str,
-        (records, bytes): (u64, u64),
+        records: u64,
+        bytes: u64,
         of_follower: bool,
         our_fault: bool,
     ) {
@@ -182,8 +183,8 @@ mod tests {
         stats.record_produce("a", appended);
         stats.record_produce("b", ProduceOutcome::Refused { our_fault: true });
         stats.record_produce("a", ProduceOutcome::TooLarge(9));
-        stats.record_fetch("a", (1, 70), false, false);
-        stats.record_fetch("a", (1, 7), true, false);
+        stats.record_fetch("a", 1, 70, false, false);
+        stats.record_fetch("a", 1, 7, true, false);
         let all = stats.all();
         assert_eq!((all.messages_in.get(), all.bytes_in.get()), (3, 100));
         assert_eq!(all.failed_produce_requests.get(), 1);
@@ -194,7 +195,7 @@ mod tests {
         assert_eq!(topics[0].1.bytes_out.get(), 70);
         assert_eq!(topics[0].1.replication_bytes_out.get(), 7);
         stats.remove(&["a"]);
-        stats.record_fetch("a", (0, 0), true, false);
+        stats.record_fetch("a", 0, 0, true, false);
         assert_eq!(stats.topics().len(), 1);
         assert_eq!(stats.all().messages_in.get(), 3);
     }

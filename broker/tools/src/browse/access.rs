@@ -106,7 +106,7 @@ pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
     };
 
     let columns = &["User", "Permission", "Operation", "Resource", "Name", "Pattern", "Host"];
-    page.add(Table::new(query, ("acls", "ACLs"), columns, all.len(), &row));
+    page.add(Table::new(query, "acls", "ACLs", columns, all.len(), &row));
     if all.is_empty() {
         page.notes.push("The cluster has no ACLs.".to_owned());
     }
@@ -143,7 +143,8 @@ pub(super) async fn users_page(query: &Query, cluster: &mut Cluster) -> Page {
 
     page.add(Table::new(
         query,
-        ("users", "Users"),
+        "users",
+        "Users",
         &["User", "Mechanisms", "ACLs"],
         users.len(),
         &row,

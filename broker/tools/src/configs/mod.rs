@@ -82,7 +82,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         );
         println!("Use --bootstrap-server instead to specify a broker to connect to.");
         let tls_file = options.zk_tls_config_file.as_deref();
-        return zookeeper::execute((hosts, tls_file), options.alter, entities, changes).await;
+        return zookeeper::execute(hosts, tls_file, options.alter, entities, changes).await;
     }
 
     let servers = &options.bootstrap_server;

@@ -19,7 +19,8 @@ pub(super) fn to_failure(error: ZkError) -> Failure {
 }
 
 pub(super) async fn execute(
-    (hosts, tls_file): (&str, Option<&str>),
+    hosts: &str,
+    tls_file: Option<&str>,
     is_alter: bool,
     entities: &Entities,
     changes: Changes,

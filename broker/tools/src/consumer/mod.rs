@@ -218,7 +218,7 @@ async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {
         _ => Some(group.unwrap_or_else(random_group)),
     };
     let servers = options.bootstrap_server.as_deref().unwrap_or_default();
-    connect(set, (servers, "console-consumer"), group, subscription, consumer).await
+    connect(set, servers, "console-consumer", group, subscription, consumer).await
 }
 
 fn random_group() -> String {

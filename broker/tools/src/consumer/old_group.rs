@@ -109,11 +109,13 @@ impl OldGroup {
         format!("{}/{}/{rest}", paths::CONSUMERS, self.group)
     }
 
-    fn owner_path(&self, (topic, partition): &TopicPartition) -> String {
+    fn owner_path(&self, name: &TopicPartition) -> String {
+        let (topic, partition) = name;
         self.path(&format!("owners/{topic}/{partition}"))
     }
 
-    fn offset_path(&self, (topic, partition): &TopicPartition) -> String {
+    fn offset_path(&self, name: &TopicPartition) -> String {
+        let (topic, partition) = name;
         self.path(&format!("offsets/{topic}/{partition}"))
     }
 

@@ -51,7 +51,7 @@ options! {
 }
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
-    run_tool((Parser::JoptSimple, ABOUT), args, consume).await
+    run_tool(Parser::JoptSimple, ABOUT, args, consume).await
 }
 
 async fn consume(options: Options) -> Result<i32, Failure> {
@@ -82,7 +82,7 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     let mut consumer = build_consumer(&options, topic).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut count = 0;
-    let work = print_messages(&mut consumer, &options, (&formatter, outcome), &mut count);
+    let work = print_messages(&mut consumer, &options, &formatter, outcome, &mut count);
     let ended = interrupt.run_until_signal(work).await;
 
     let code = match &ended {
@@ -126,14 +126,15 @@ async fn build_consumer(options: &Options, topic: &str) -> Result<ShareConsumer,
 
     let group = groups.first().map_or(NAME, String::as_str);
     let servers = options.bootstrap_server.as_deref().unwrap_or_default();
-    connect_to_share_group(set, (servers, NAME), group, topic).await
+    connect_to_share_group(set, servers, NAME, group, topic).await
 }
 
 /// Prints messages until there are enough, or none arrives in time.
 async fn print_messages(
     consumer: &mut ShareConsumer,
     options: &Options,
-    (formatter, outcome): (&Formatter, Acknowledgement),
+    formatter: &Formatter,
+    outcome: Acknowledgement,
     count: &mut i64,
 ) -> Result<(), Failure> {
     let wait = options.timeout_ms.and_then(|ms| u64::try_from(ms).ok());

@@ -16,7 +16,8 @@ pub(super) fn has_data(host: &dyn Host, folder: &str) -> bool {
 /// Returns the folders of the data, and sets `log.dirs` if the user has named none.
 pub(super) fn choose(
     config: &mut Config,
-    (family, cluster): (Family, &Cluster),
+    family: Family,
+    cluster: &Cluster,
     host: &dyn Host,
     notes: &mut Vec<String>,
 ) -> Result<Vec<String>> {
@@ -26,7 +27,7 @@ pub(super) fn choose(
         if config.settings.get("log.dir").is_some_and(is_for_log_files) {
             config.settings.retain(|key| key != "log.dir");
         }
-        if let Some(folder) = choose_default(config, (family, cluster), host)? {
+        if let Some(folder) = choose_default(config, family, cluster, host)? {
             config.settings.set("log.dirs", folder);
         }
     }
@@ -62,7 +63,8 @@ pub(super) fn is_in_use(host: &dyn Host, folder: &str) -> bool {
 /// Returns `None` if `log.dir` is in effect.
 fn choose_default(
     config: &Config,
-    (family, cluster): (Family, &Cluster),
+    family: Family,
+    cluster: &Cluster,
     host: &dyn Host,
 ) -> Result<Option<String>> {
     // Confluent's and wurstmeister's images ignore KAFKA_LOG_DIR, and Apache's does not: existing data decides.

@@ -41,7 +41,7 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
         );
     }
 
-    for folder in folders::choose(&mut config, (family, cluster), host, &mut plan.notes)? {
+    for folder in folders::choose(&mut config, family, cluster, host, &mut plan.notes)? {
         plan.add_data_folder(host, &folder);
     }
 

@@ -51,8 +51,7 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| {
+    run_tool(Parser::JoptSimple, ABOUT, args, async |options: Options| {
         match dump(&options) {
             Ok(()) => Ok(0),
             // the reader has closed the pipe

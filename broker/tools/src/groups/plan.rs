@@ -81,7 +81,7 @@ fn parse(text: &str, groups: &[String]) -> Result<Plan, (usize, String)> {
         }
 
         let read = match &titles {
-            Some(titles) => parse_row_by_header(row, titles, groups),
+            Some((separator, columns)) => parse_row_by_header(row, *separator, columns, groups),
             None => parse_row_by_position(row, groups),
         };
         let (group, partition, offset) = read.map_err(|why| (at + 1, why))?;
@@ -123,10 +123,11 @@ type Row = (String, TopicPartition, i64);
 
 fn parse_row_by_header(
     row: &str,
-    (separator, columns): &(char, Vec<Option<Column>>),
+    separator: char,
+    columns: &[Option<Column>],
     groups: &[String],
 ) -> Result<Row, String> {
-    let cells = split_cells(row, *separator).ok_or_else(|| bad_row_message(row))?;
+    let cells = split_cells(row, separator).ok_or_else(|| bad_row_message(row))?;
     let cell = |column: Column| {
         let at = columns.iter().position(|one| *one == Some(column))?;
         cells.get(at).map(String::as_str)

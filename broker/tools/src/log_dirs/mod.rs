@@ -53,8 +53,8 @@ const ACTIONS: [(&str, Action); 4] = [
 ];
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| execute(&options).await).await
+    run_tool(Parser::JoptSimple, ABOUT, args, async |options: Options| execute(&options).await)
+        .await
 }
 
 fn choose_action(options: &Options) -> Result<Action, Failure> {

@@ -122,7 +122,8 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
 /// A consumer, a member of `group` if there is one. Nothing of the settings may be left.
 pub(crate) async fn connect(
     mut set: Settings,
-    (servers, client_id): (&str, &str),
+    servers: &str,
+    client_id: &str,
     group: Option<String>,
     subscription: Subscription,
     options: ConsumerOptions,
@@ -143,7 +144,8 @@ pub(crate) async fn connect(
 /// A member of the share group `group`. Nothing of the settings may be left.
 pub(crate) async fn connect_to_share_group(
     mut set: Settings,
-    (servers, client_id): (&str, &str),
+    servers: &str,
+    client_id: &str,
     group: &str,
     topic: &str,
 ) -> Result<ShareConsumer, Failure> {

@@ -49,7 +49,8 @@ pub enum Parser {
 
 /// A tool that does one thing: parses the arguments, and gives the exit code. Failures go to standard error.
 pub async fn run_tool<T: Table>(
-    (parser, about): (Parser, &'static str),
+    parser: Parser,
+    about: &'static str,
     args: Vec<String>,
     work: impl AsyncFnOnce(T) -> Result<i32, Failure>,
 ) -> i32 {

@@ -54,8 +54,8 @@ options! {
 }
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| consume(&options).await).await
+    run_tool(Parser::Argparse4j, ABOUT, args, async |options: Options| consume(&options).await)
+        .await
 }
 
 /// Refuses what this member could not do.
@@ -94,8 +94,8 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let subscription = Subscription::Topics(vec![topic.into()]);
     let mut interrupt = Interrupt::listen()?;
     let group = options.group_id.clone();
-    let client = (servers.as_str(), "consumer-1");
-    let consumer = connect(set, client, group, subscription, consuming).await?;
+    let consumer =
+        connect(set, servers.as_str(), "consumer-1", group, subscription, consuming).await?;
     print_event("startup_complete", &[]);
 
     let mut reader = Reader {

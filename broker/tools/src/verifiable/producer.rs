@@ -41,8 +41,8 @@ options! {
 }
 
 pub(crate) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::Argparse4j, ABOUT);
-    run_tool(parser, args, async |options: Options| produce(&options).await).await
+    run_tool(Parser::Argparse4j, ABOUT, args, async |options: Options| produce(&options).await)
+        .await
 }
 
 /// The record of a number.

@@ -183,7 +183,7 @@ impl Consumer {
                         self.handle_fetch_error(failure)?;
                     }
                 }
-                Some(Ok(done)) = self.errands.join_next() => self.apply_coordinator_reply(done)?,
+                Some(Ok((cluster, call))) = self.errands.join_next() => self.apply_coordinator_reply(cluster, call)?,
                 () = sleep(until) => {}
             }
         }
@@ -567,8 +567,8 @@ impl Consumer {
 
         let begun = Instant::now();
         while let Some(commit) = self.begin_commit() {
-            let done = commit.await;
-            let may_pass = match &done.1 {
+            let (cluster, call) = commit.await;
+            let may_pass = match &call {
                 CoordinatorCall::Commit(_, Ok(refused)) => {
                     refused.iter().any(|(_, e)| e.is_retriable())
                 }
@@ -576,7 +576,7 @@ impl Consumer {
                 CoordinatorCall::Heartbeat(_) | CoordinatorCall::IncrementalHeartbeat(_) => false,
             };
 
-            let _ = self.apply_coordinator_reply(done);
+            let _ = self.apply_coordinator_reply(cluster, call);
             if !may_pass || begun.elapsed() >= CLOSE_TIMEOUT {
                 return;
             }
@@ -606,7 +606,8 @@ impl Consumer {
 
     fn apply_coordinator_reply(
         &mut self,
-        (cluster, errand): (Cluster, CoordinatorCall),
+        cluster: Cluster,
+        errand: CoordinatorCall,
     ) -> Result<(), ConsumerError> {
         let Some(membership) = &mut self.membership else {
             return Ok(());

@@ -70,8 +70,8 @@ struct Session {
     is_busy: bool,
 }
 
-/// A leader's id, and its answer.
-type Answer = (i32, Result<(Connection, ShareFetchResponse), CallError>);
+/// A leader's answer to a fetch.
+type Answer = Result<(Connection, ShareFetchResponse), CallError>;
 
 pub struct ShareConsumer {
     cluster: Cluster,
@@ -87,7 +87,8 @@ pub struct ShareConsumer {
     /// fetches wait for a lookup of the leaders at this time
     next_lookup: Option<Instant>,
     sessions: BTreeMap<i32, Session>,
-    running: JoinSet<Answer>,
+    /// fetches, with the ids of their leaders
+    running: JoinSet<(i32, Answer)>,
     /// with their leaders
     buffered: VecDeque<(i32, PartitionData)>,
     reported: Reported,
@@ -129,7 +130,7 @@ impl ShareConsumer {
             let until =
                 self.next_lookup.map_or(self.next_heartbeat, |due| due.min(self.next_heartbeat));
             tokio::select! {
-                Some(Ok(answer)) = self.running.join_next() => self.on_answer(answer)?,
+                Some(Ok((leader, answer))) = self.running.join_next() => self.on_answer(leader, answer)?,
                 () = sleep(until.saturating_duration_since(Instant::now())) => {}
             }
         }
@@ -168,8 +169,8 @@ impl ShareConsumer {
             // When it does not arrive, the session ends by itself.
             let _ = self.send_heartbeat().await;
         }
-        while let Some(Ok(answer)) = self.running.join_next().await {
-            let _ = self.on_answer(answer);
+        while let Some(Ok((leader, answer))) = self.running.join_next().await {
+            let _ = self.on_answer(leader, answer);
             self.close_idle_sessions().await;
         }
     }
@@ -393,7 +394,7 @@ impl ShareConsumer {
         }
     }
 
-    fn on_answer(&mut self, (leader, answer): Answer) -> Result<(), ConsumerError> {
+    fn on_answer(&mut self, leader: i32, answer: Answer) -> Result<(), ConsumerError> {
         let (connection, response) = match answer {
             Ok((_, response))
                 if response.error_code.is_some() && !response.error_code.is_retriable() =>
@@ -489,7 +490,7 @@ impl Session {
 }
 
 /// Adds the offsets from `first_offset` to `last_offset`, which follow those in `runs`.
-fn push_run(runs: &mut Runs, (first_offset, last_offset): (i64, i64), outcome: i8) {
+fn push_run(runs: &mut Runs, first_offset: i64, last_offset: i64, outcome: i8) {
     match runs.last_mut() {
         _ if first_offset > last_offset => {}
         Some(run) if run.last_offset + 1 == first_offset && run.acknowledge_types == [outcome] => {
@@ -531,7 +532,7 @@ fn deliver(
             let record = record?;
             let offset = record.offset;
             while let Some(passed) = ranges.front().filter(|range| range.last_offset < offset) {
-                push_run(runs, (passed.first_offset, passed.last_offset), GAP);
+                push_run(runs, passed.first_offset, passed.last_offset, GAP);
                 ranges.pop_front();
             }
 
@@ -540,7 +541,7 @@ fn deliver(
                 continue;
             };
 
-            push_run(runs, (range.first_offset, offset - 1), GAP);
+            push_run(runs, range.first_offset, offset - 1, GAP);
             range.first_offset = offset + 1;
             let (outcome, flow) = each(Delivered {
                 topic: &options.topic,
@@ -551,7 +552,7 @@ fn deliver(
             });
 
             if let Some(outcome) = outcome {
-                push_run(runs, (offset, offset), outcome as i8);
+                push_run(runs, offset, offset, outcome as i8);
             }
 
             if flow.is_break() {
@@ -562,7 +563,7 @@ fn deliver(
 
     // An offset behind the last batch may have a record that the answer does not have.
     for range in ranges {
-        push_run(runs, (range.first_offset, range.last_offset.min(end)), GAP);
+        push_run(runs, range.first_offset, range.last_offset.min(end), GAP);
     }
     Ok(ControlFlow::Continue(()))
 }

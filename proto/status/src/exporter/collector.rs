@@ -153,7 +153,7 @@ impl Bean<'_> {
             cache.remove(key.as_str());
         }
 
-        let outcome = rules.apply((self.name, &key[..self.prefix]), attribute, value);
+        let outcome = rules.apply(self.name, &key[..self.prefix], attribute, value);
         let new = Arc::new(Attribute { key: key.as_str().into(), value: value.clone(), outcome });
         if let Some(left) = free_bytes.checked_sub(new.size()) {
             *free_bytes = left;

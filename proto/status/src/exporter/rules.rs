@@ -107,7 +107,8 @@ impl Rules {
     /// Applies the first rule that matches. `prefix` is the bean's name as patterns see it.
     pub(super) fn apply(
         &self,
-        (bean, prefix): (BeanName<'_>, &str),
+        bean: BeanName<'_>,
+        prefix: &str,
         attribute: &str,
         value: &Value,
     ) -> Outcome {

@@ -121,7 +121,8 @@ fn marks(events: &[Entry], span_ms: i64, now_ms: i64) -> Vec<(f32, String)> {
 /// `events_href` is the link of each mark.
 pub(super) fn render_charts(
     charts: &[Chart],
-    (events, events_href): (&[Entry], &str),
+    events: &[Entry],
+    events_href: &str,
     now_ms: i64,
 ) -> Markup {
     let lines = charts.iter().flat_map(|chart| &chart.lines);

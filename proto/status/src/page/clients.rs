@@ -276,7 +276,8 @@ impl ClientList {
         let row = |at: usize| self.clients[at].cells(now_ms);
         page.add(Table::new(
             query,
-            ("clients", "Clients of the last day"),
+            "clients",
+            "Clients of the last day",
             columns,
             self.clients.len(),
             &row,

@@ -227,7 +227,7 @@ pub fn server_table(query: &Query, servers: &[Server]) -> Table {
             zxid.unwrap_or(Cell::Unknown),
         ]
     };
-    Table::new(query, ("servers", "ZooKeeper servers"), columns, servers.len(), &row)
+    Table::new(query, "servers", "ZooKeeper servers", columns, servers.len(), &row)
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub fn is_near(entry: &Entry, since_ms: Option<i64>) -> bool {
 
 /// Adds the table of recent events.
 pub fn add_recent(query: &Query, page: &mut Page, events: &[Entry]) {
-    page.add(event_table(query, ("events", "Recent events"), events));
+    page.add(event_table(query, "events", "Recent events", events));
     page.marks = (events.to_vec(), "events");
 }
 
@@ -108,19 +108,19 @@ pub fn resolve_referrals(
 
 /// Adds the events and the notes of an answer.
 pub fn add_answer(query: &Query, page: &mut Page, answer: &Answer) {
-    page.add(event_table(query, ("history", "History"), &answer.events));
+    page.add(event_table(query, "history", "History", &answer.events));
     page.marks = (answer.events.clone(), "history");
     let row = |at: usize| vec![Cell::text(&answer.notes[at].text)];
-    page.add(Table::new(query, ("notes", "Notes"), &["Note"], answer.notes.len(), &row));
+    page.add(Table::new(query, "notes", "Notes", &["Note"], answer.notes.len(), &row));
 }
 
 /// Newest first.
-fn event_table(query: &Query, name: (&'static str, &'static str), events: &[Entry]) -> Table {
+fn event_table(query: &Query, id: &'static str, title: &'static str, events: &[Entry]) -> Table {
     let row = |at: usize| {
         let entry = &events[events.len() - 1 - at];
         vec![Cell::Time(entry.at_ms), Cell::Text(entry.text())]
     };
-    Table::new(query, name, &["Time", "Event"], events.len(), &row)
+    Table::new(query, id, title, &["Time", "Event"], events.len(), &row)
 }
 
 #[cfg(test)]

@@ -196,7 +196,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
             }
         }
         @if !page.charts.is_empty() {
-            (render_charts(&page.charts, (events, &format!("#{events_table}")), now_ms))
+            (render_charts(&page.charts, events, &format!("#{events_table}"), now_ms))
         }
         @if let Some(note) = &page.chart_note { small { (escape::line(note)) } }
         @if let Some(listing) = &page.records { (render_records(query, listing, now_ms)) }

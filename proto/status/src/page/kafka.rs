@@ -294,14 +294,14 @@ impl Cluster {
                 broker.disk_cell(),
             ]
         };
-        page.add(Table::new(query, ("brokers", "Kafka brokers"), columns, brokers.len(), &row));
+        page.add(Table::new(query, "brokers", "Kafka brokers", columns, brokers.len(), &row));
     }
 
     /// The partitions that are not in sync, the worst first.
     pub fn unhealthy_table(&self, query: &Query) -> Table {
         let mut rated = self.partitions_by_health();
         rated.retain(|(.., health)| *health != Health::InSync);
-        partition_table(query, ("trouble", "Partitions with problems"), &rated, None)
+        partition_table(query, "trouble", "Partitions with problems", &rated, None)
     }
 
     pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
@@ -341,13 +341,19 @@ impl Cluster {
             vec![Cell::Code(dir.path.clone()), state, Cell::Bytes(dir.bytes), disk_cell(dir.space)]
         };
 
-        let name = ("log_dirs", "Log directories");
         let columns = &["Path", "State", "Size", "Disk"];
-        page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
+        page.add(Table::new(
+            query,
+            "log_dirs",
+            "Log directories",
+            columns,
+            broker.log_dirs.len(),
+            &row,
+        ));
         page.add(outlook::table(query, &broker.log_dirs));
         page.add(scrub::pass_table(query, &broker.log_dirs));
         page.add(scrub::repair_table(query, &broker.log_dirs));
-        page.add(partition_table(query, ("partitions", "Partitions"), &rated, Some(id)));
+        page.add(partition_table(query, "partitions", "Partitions", &rated, Some(id)));
         page
     }
 
@@ -413,7 +419,7 @@ impl Cluster {
                 Cell::time(oldest_ms),
             ]
         };
-        page.add(Table::new(query, ("partitions", "Partitions"), columns, rated.len(), &row));
+        page.add(Table::new(query, "partitions", "Partitions", columns, rated.len(), &row));
         page
     }
 }

@@ -92,9 +92,11 @@ struct Noticed {
 impl Site {
     pub fn new(
         own: Service,
-        (address, server): (Address, String),
+        address: Address,
+        server: String,
         menu: &'static [(&'static str, &'static str)],
-        (key, audience): (&'static str, Audience),
+        key: &'static str,
+        audience: Audience,
     ) -> Self {
         let announcement = (audience != Audience::Off).then(|| address.announce());
         Self {

@@ -32,7 +32,8 @@ impl Table {
     /// Calls `row` for the rows that `query` selects from a list of `total`. A search and an order call it for all rows.
     pub fn new(
         query: &Query,
-        (id, title): (&'static str, &'static str),
+        id: &'static str,
+        title: &'static str,
         columns: &'static [&'static str],
         total: usize,
         row: &dyn Fn(usize) -> Vec<Cell>,
@@ -140,7 +141,7 @@ mod tests {
             parameters.iter().map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];
         let query = Query::parse(&pairs, false);
-        let table = Table::new(&query, ("t", "T"), &["Name", "End offset"], 4, &row);
+        let table = Table::new(&query, "t", "T", &["Name", "End offset"], 4, &row);
         let name = |row: &Vec<Cell>| match &row[0] {
             Cell::Text(name) => name.clone(),
             other => panic!("{other:?}"),

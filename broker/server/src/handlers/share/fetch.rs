@@ -157,7 +157,7 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
                 .iter()
                 .map(|one| one.offsets.end.abs_diff(one.offsets.start))
                 .sum();
-            topics.record_fetch(&delivery.at.topic, (records, bytes as u64), false, false);
+            topics.record_fetch(&delivery.at.topic, records, bytes as u64, false, false);
             let data = partitions.entry(delivery.key);
             data.records = delivery.records;
             data.acquired_records = delivery.acquired.iter().map(to_wire_range).collect();

@@ -143,7 +143,7 @@ impl Groups {
         };
 
         let columns = &["Group", "State", "Members", "Lag", "Coordinator", "Type"];
-        page.add(Table::new(query, ("groups", "Groups"), columns, groups.len(), &row));
+        page.add(Table::new(query, "groups", "Groups", columns, groups.len(), &row));
         if topic.is_none() {
             page.facts.push(("Groups", Cell::count(groups.len())));
         }
@@ -293,7 +293,7 @@ pub(super) async fn group_page(
     };
 
     let columns = &["Client", "Host", "Partitions", "Instance", "Member id"];
-    page.add(Table::new(query, ("members", "Members"), columns, members.len(), &row));
+    page.add(Table::new(query, "members", "Members", columns, members.len(), &row));
     let partitions: BTreeSet<&TopicPartition> =
         group.committed.keys().chain(owners.keys()).collect();
     let partitions: Vec<&TopicPartition> = partitions.into_iter().collect();
@@ -310,6 +310,6 @@ pub(super) async fn group_page(
     };
 
     let columns = &["Topic", "Partition", "Committed", "End offset", "Lag", "Client"];
-    page.add(Table::new(query, ("partitions", "Partitions"), columns, partitions.len(), &row));
+    page.add(Table::new(query, "partitions", "Partitions", columns, partitions.len(), &row));
     page
 }

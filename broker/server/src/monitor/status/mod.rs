@@ -75,13 +75,14 @@ impl StatusPage {
             client_ports: servers.iter().map(|server| server.port).collect(),
         };
 
-        let access = ("metrics.http.status", inquiry::audience(broker));
         Self {
             site: Site::new(
                 Service::Kafka,
-                (address, format!("broker {}", broker.id)),
+                address,
+                format!("broker {}", broker.id),
                 MENU,
-                access,
+                "metrics.http.status",
+                inquiry::audience(broker),
             ),
             asker: Asker {
                 broker: broker.clone(),

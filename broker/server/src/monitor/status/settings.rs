@@ -47,6 +47,6 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
     };
 
     let columns = &["Setting", "Value", "Set by", "Meaning"];
-    page.add(Table::new(query, ("settings", "Settings"), columns, keys.len(), &row));
+    page.add(Table::new(query, "settings", "Settings", columns, keys.len(), &row));
     page
 }

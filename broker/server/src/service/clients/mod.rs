@@ -246,7 +246,9 @@ impl Senders {
     pub(crate) fn note_request(
         &mut self,
         clients: &Clients,
-        (client_id, key, version): (&str, ApiKey, i16),
+        client_id: &str,
+        key: ApiKey,
+        version: i16,
         now_ms: u64,
         identify: impl FnOnce() -> Option<Identity>,
     ) {

@@ -7,7 +7,7 @@ use super::*;
 fn produce(clients: &Clients, id: &str, version: i16, now_ms: u64) -> Senders {
     let mut senders = Senders::default();
     let identify = || Some(Identity { client_id: id.to_owned(), ..Identity::default() });
-    senders.note_request(clients, (id, ApiKey::Produce, version), now_ms, identify);
+    senders.note_request(clients, id, ApiKey::Produce, version, now_ms, identify);
     senders
 }
 
@@ -50,10 +50,10 @@ fn known_senders_and_topics_need_no_lock_and_no_copy() {
     let mut senders = produce(&clients, "a", 2, 0);
     senders.note_topic(Direction::Write, "t");
     let before = senders.latest().unwrap().topics[0].load_full();
-    senders.note_request(&clients, ("b", ApiKey::Metadata, 1), 0, || None);
+    senders.note_request(&clients, "b", ApiKey::Metadata, 1, 0, || None);
     let _list = clients.lock();
     for (id, version) in [("a", 3), ("b", 3), ("a", 2)] {
-        senders.note_request(&clients, (id, ApiKey::Produce, version), 5000, || panic!("{id}"));
+        senders.note_request(&clients, id, ApiKey::Produce, version, 5000, || panic!("{id}"));
         senders.note_topic(Direction::Write, "t");
     }
     assert!(Arc::ptr_eq(&before, &senders.latest().unwrap().topics[0].load_full()));

@@ -42,12 +42,13 @@ fn costs(count: usize) -> [(&'static str, Duration); 4] {
     let change = cost(STEPS, |n| allow(&mut all.clone(), count + n));
     let stranger = Principal::user("stranger");
     let refusal = cost(STEPS, |n| {
-        let resource = (TOPIC, &*format!("t{n}"));
         black_box(grant_advice(
             &all,
-            (&stranger, HOST),
+            &stranger,
+            HOST,
             Operation::Read,
-            resource,
+            TOPIC,
+            &*format!("t{n}"),
             Bootstrap { address: "b:1", needs_config: false },
         ));
     });

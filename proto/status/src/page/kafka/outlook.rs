@@ -19,5 +19,5 @@ pub(super) fn table(query: &Query, dirs: &[LogDir]) -> Table {
         ]
     };
     let columns = &["Path", "Records reach back", "Full in", "Limit", "The limit leaves"];
-    Table::new(query, ("outlook", "Outlook of the disks"), columns, known.len(), &row)
+    Table::new(query, "outlook", "Outlook of the disks", columns, known.len(), &row)
 }

@@ -59,7 +59,7 @@ pub(super) fn pass_table(query: &Query, dirs: &[LogDir]) -> Table {
         ]
     };
     let columns = &["Path", "Last pass", "Read in this pass", "Damaged ranges", "Recent repairs"];
-    Table::new(query, ("scrub", "Scrub"), columns, known.len(), &row)
+    Table::new(query, "scrub", "Scrub", columns, known.len(), &row)
 }
 
 pub(super) fn repair_table(query: &Query, dirs: &[LogDir]) -> Table {
@@ -74,5 +74,5 @@ pub(super) fn repair_table(query: &Query, dirs: &[LogDir]) -> Table {
         let (path, repair) = repairs[at];
         vec![Cell::Time(repair.at_ms), Cell::Code(path.clone()), Cell::text(&repair.subject)]
     };
-    Table::new(query, ("repairs", "Repairs"), &["Time", "Path", "Data"], repairs.len(), &row)
+    Table::new(query, "repairs", "Repairs", &["Time", "Path", "Data"], repairs.len(), &row)
 }

@@ -55,14 +55,15 @@ impl Cluster {
             }
         };
         let total = topics.len() + folded.len().min(1);
-        Table::new(query, ("topics", "Topics"), columns, total, &row)
+        Table::new(query, "topics", "Topics", columns, total, &row)
     }
 }
 
 /// Partitions of several topics, with the size of their replica on `broker` if one is given.
 pub(super) fn partition_table(
     query: &Query,
-    name: (&'static str, &'static str),
+    id: &'static str,
+    title: &'static str,
     rated: &[Rated<'_>],
     broker: Option<i32>,
 ) -> Table {
@@ -88,7 +89,7 @@ pub(super) fn partition_table(
             let health = folded.iter().map(|one| one.2).max();
             let sizes = folded.iter().filter_map(|one| size(one.1));
             vec![
-                unfold_cell(query, name.0, format_count(folded.len(), "internal partition")),
+                unfold_cell(query, id, format_count(folded.len(), "internal partition")),
                 Cell::Unknown,
                 health.unwrap_or(Health::InSync).cell(),
                 Cell::Unknown,
@@ -98,5 +99,5 @@ pub(super) fn partition_table(
             ]
         }
     };
-    Table::new(query, name, columns, rated.len() + folded.len().min(1), &row)
+    Table::new(query, id, title, columns, rated.len() + folded.len().min(1), &row)
 }

@@ -66,7 +66,8 @@ impl Records {
         &self,
         query: &Query,
         leaders: &impl Leaders,
-        (name, topic): (&str, &Topic),
+        name: &str,
+        topic: &Topic,
     ) -> Page {
         let title = format!("Topic {name}");
         let mut reading = Reading {

@@ -95,5 +95,5 @@ pub(super) fn add_matches(
     found.sort_unstable();
     let row = |at: usize| znode_row(tree, &found[at].0, found[at].1);
     let columns = &["Path", "Access", "Size", "Children", "Changed"];
-    page.add(Table::new(query, ("matches", "Znodes"), columns, found.len(), &row));
+    page.add(Table::new(query, "matches", "Znodes", columns, found.len(), &row));
 }

@@ -56,7 +56,6 @@ impl StatusPage {
             Some(id) if config.members.distributed => format!("server {id}"),
             _ => "server".to_owned(),
         };
-        let access = ("admin.status", config.admin.status);
         let client_ports = [net.bound.get(), net.secure_bound.get()];
         let address = Address {
             service: "ZooKeeper".to_owned(),
@@ -66,7 +65,14 @@ impl StatusPage {
         };
 
         Self {
-            site: Site::new(Service::ZooKeeper, (address, name), MENU, access),
+            site: Site::new(
+                Service::ZooKeeper,
+                address,
+                name,
+                MENU,
+                "admin.status",
+                config.admin.status,
+            ),
             servers: Shared::new(CLUSTER_LIFETIME),
             kafka: Shared::new(CLUSTER_LIFETIME),
             largest: Shared::new(LARGEST_LIFETIME),

@@ -153,7 +153,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
     };
 
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
-    page.add(Table::new(query, ("children", "Children"), columns, children.len(), &row));
+    page.add(Table::new(query, "children", "Children", columns, children.len(), &row));
     let entries: Vec<Acl<'_>> = found.acl.iter().take(MAX_ACL_ENTRIES).collect();
     let row = |at: usize| {
         let Acl { perms, id } = &entries[at];
@@ -167,7 +167,8 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
 
     page.add(Table::new(
         query,
-        ("acl", "ACL"),
+        "acl",
+        "ACL",
         &["Scheme", "Id", "Permissions"],
         entries.len(),
         &row,
@@ -256,13 +257,19 @@ pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) 
         let (path, bytes) = &by_size[at];
         vec![link_cell(path, path), Cell::Bytes(*bytes as u64)]
     };
-    page.add(Table::new(query, ("by_size", "Most bytes"), &["Path", "Size"], by_size.len(), &row));
+    page.add(Table::new(query, "by_size", "Most bytes", &["Path", "Size"], by_size.len(), &row));
 
     let row = |at: usize| {
         let (path, count) = &by_children[at];
         vec![link_cell(path, path), Cell::count(*count)]
     };
-    let name = ("by_children", "Most children");
-    page.add(Table::new(query, name, &["Path", "Children"], by_children.len(), &row));
+    page.add(Table::new(
+        query,
+        "by_children",
+        "Most children",
+        &["Path", "Children"],
+        by_children.len(),
+        &row,
+    ));
     page
 }

@@ -33,7 +33,7 @@ pub(super) async fn page(
         return Page::forbidden(format!("Topic {name}"), refusal);
     }
     let leaders = OpenLeaders { asker, cluster, name };
-    records.page(query, &leaders, (name, topic)).await
+    records.page(query, &leaders, name, topic).await
 }
 
 /// The leaders of a topic, as long as none has an authorizer.

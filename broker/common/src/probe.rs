@@ -5,7 +5,7 @@ use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, Describe
 use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::{CallError, Connection};
 use proto_status::findings::damage::Question;
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 
 use crate::extensions::Extension;
 
@@ -28,7 +28,7 @@ pub async fn probe_broker(broker: &Connection) -> Result<Option<DescribeLogDirsR
         return Ok(None);
     }
 
-    let mut questions = Outlook::question();
+    let mut questions = Forecast::question();
     Extension::Scrub.add_to(&mut questions, Question::default().to_json());
     Ok(Some(broker.describe_log_dirs(WithLogs::All, questions).await?))
 }

@@ -21,7 +21,7 @@ use proto::kafka::{ErrorCode, Str};
 use proto_runtime::logging::without_hidden;
 use proto_status::findings::certificates::clients_to_tags;
 use proto_status::findings::damage::{Action, DirStatus, Question};
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
@@ -62,11 +62,11 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             }
         };
 
-        let mut outlooks = BTreeMap::new();
-        if Outlook::is_asked_in(&request) {
+        let mut forecasts = BTreeMap::new();
+        if Forecast::is_asked_in(&request) {
             let shards = call.broker.shards().clone();
-            outlooks.extend(
-                tokio::task::spawn_blocking(move || shards.outlooks()).await.unwrap_or_default(),
+            forecasts.extend(
+                tokio::task::spawn_blocking(move || shards.forecasts()).await.unwrap_or_default(),
             );
         }
         let wanted = request.topics.map(|topics| {
@@ -82,7 +82,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             .map(|dir| if has_tags { dir } else { LogDir { shortage: None, ..dir } });
         let results = dirs.map(|dir| {
             let scrub = scrubs.get(&dir.name);
-            let mut result = dir_result(outlooks.get(&dir.name), dir, wanted.as_ref());
+            let mut result = dir_result(forecasts.get(&dir.name), dir, wanted.as_ref());
             if let Some(status) = scrub {
                 Extension::Scrub.add_to(&mut result.unknown_tags, status.to_json());
             }
@@ -120,7 +120,7 @@ async fn ask_scrub(
 }
 
 fn dir_result(
-    outlook: Option<&Outlook>,
+    forecast: Option<&Forecast>,
     dir: LogDir,
     wanted: Option<&HashSet<TopicPartition>>,
 ) -> DescribeLogDirsResult {
@@ -164,8 +164,8 @@ fn dir_result(
         ..DescribeLogDirsResult::default()
     };
 
-    if let Some(outlook) = outlook {
-        outlook.add_to(&mut result);
+    if let Some(forecast) = forecast {
+        forecast.add_to(&mut result);
     }
     if let Some(shortage) = dir.shortage {
         shortage.add_to(&mut result);

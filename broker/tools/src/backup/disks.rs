@@ -15,7 +15,7 @@ use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::format::text::{format_first_names, format_size};
 use proto_runtime::process::disk_space::Volume;
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 
 use super::brokers::Brokers;
 use super::error::BackupError;
@@ -35,7 +35,8 @@ struct LogDir {
 
 impl LogDir {
     fn has_limit(&self) -> bool {
-        Outlook::reported_in(&self.described).is_some_and(|outlook| outlook.limit_bytes.is_some())
+        Forecast::reported_in(&self.described)
+            .is_some_and(|forecast| forecast.limit_bytes.is_some())
     }
 
     /// Whether `folder` is on the disk of this directory. A broker in a container has other paths, so an equal size counts too.
@@ -58,7 +59,7 @@ async fn describe_log_dirs(brokers: &mut Brokers, logs: WithLogs) -> Vec<LogDir>
         let Ok(connection) = brokers.connect(broker).await else {
             continue;
         };
-        if let Ok(answer) = connection.describe_log_dirs(logs, Outlook::question()).await {
+        if let Ok(answer) = connection.describe_log_dirs(logs, Forecast::question()).await {
             dirs.extend(answer.results.into_iter().map(|described| LogDir { broker, described }));
         }
     }

@@ -21,7 +21,7 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::certificates::clients_from_tags;
 use proto_status::findings::damage::DirStatus;
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 
 use super::checks::{differences, settings};
 use crate::shared::options::AdminClient;
@@ -221,7 +221,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
         space: Some(space).filter(|(total, _)| *total > 0),
-        outlook: Outlook::reported_in(dir),
+        forecast: Forecast::reported_in(dir),
         scrub: Extension::Scrub.read(&dir.unknown_tags).and_then(DirStatus::from_json),
         shortage: Shortage::reported_in(dir),
         partitions: sizes.collect(),

@@ -14,7 +14,7 @@ use proto_security::tls::is_certificate_error;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::certificates::ClientDays;
-use crate::findings::outlook::Outlook;
+use crate::findings::forecast::Forecast;
 pub use crate::tool::{ConfigFile, Kind};
 
 pub const HOUR_MS: i64 = 3_600_000;
@@ -289,7 +289,7 @@ pub struct LogDir {
     pub space: Option<(u64, u64)>,
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<Shortage>,
-    pub outlook: Option<Outlook>,
+    pub forecast: Option<Forecast>,
     /// `None`: the broker has no scrub
     pub scrub: Option<crate::findings::damage::DirStatus>,
     /// bytes of each replica, by topic and partition

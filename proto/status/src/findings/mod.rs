@@ -3,8 +3,8 @@
 
 pub mod certificates;
 pub mod damage;
+pub mod forecast;
 pub mod group_protocols;
-pub mod outlook;
 pub mod placement;
 pub mod rules;
 

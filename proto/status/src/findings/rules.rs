@@ -53,7 +53,7 @@ rules! {
     DiskFull: Some("disk"), Some("disk-full");
     DiskLow: Some("disk"), Some("disk-low");
     DiskPlan: Some("disk-plan"), None;
-    DiskOutlook: Some("disk-outlook"), None;
+    DiskForecast: Some("disk-outlook"), None;
     Wear: Some("wear"), None;
     Volatile: Some("volatile"), None;
     FsErrors: Some("fs-errors"), None;

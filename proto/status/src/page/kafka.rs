@@ -1,7 +1,7 @@
 //! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
 //! its metadata, zk-server from znodes.
 
-mod outlook;
+mod forecast;
 mod scrub;
 mod tables;
 
@@ -18,7 +18,7 @@ use super::ensemble::Server;
 use super::records::max_count_fact;
 use super::{Cell, Page, Query, Subject, Table};
 use crate::findings::damage::DirStatus;
-use crate::findings::outlook::Outlook;
+use crate::findings::forecast::Forecast;
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
 use crate::history::Question;
@@ -73,7 +73,7 @@ pub struct LogDir {
     pub has_failed: bool,
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<Shortage>,
-    pub outlook: Option<Outlook>,
+    pub forecast: Option<Forecast>,
     /// `None`: the broker has no scrub
     pub scrub: Option<DirStatus>,
     /// free and total bytes of its disk
@@ -350,7 +350,7 @@ impl Cluster {
             broker.log_dirs.len(),
             &row,
         ));
-        page.add(outlook::table(query, &broker.log_dirs));
+        page.add(forecast::table(query, &broker.log_dirs));
         page.add(scrub::pass_table(query, &broker.log_dirs));
         page.add(scrub::repair_table(query, &broker.log_dirs));
         page.add(partition_table(query, "partitions", "Partitions", &rated, Some(id)));

@@ -17,7 +17,7 @@ use proto_client::kafka_client::Connection;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::findings::damage::DirStatus;
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
 use tokio::net::TcpStream;
@@ -241,7 +241,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
     LogDir {
         path: dir.log_dir.to_string(),
         has_failed: dir.error_code.is_some(),
-        outlook: Outlook::reported_in(dir),
+        forecast: Forecast::reported_in(dir),
         scrub: Extension::Scrub.read(&dir.unknown_tags).and_then(DirStatus::from_json),
         shortage: Shortage::reported_in(dir),
         space,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use proto::records::{BatchHeader, V2_OVERHEAD};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
-use proto_status::findings::outlook::Outlook;
+use proto_status::findings::forecast::Forecast;
 
 use crate::log::LogConfig;
 use crate::shard::{Partition, Shards};
@@ -85,8 +85,8 @@ fn read_first_timestamp(segment: &Path) -> Option<i64> {
 }
 
 impl Shards {
-    /// Returns the outlook of each usable log directory, by its configured path. Waits for the disk.
-    pub fn outlooks(&self) -> Vec<(PathBuf, Outlook)> {
+    /// Returns the forecast of each usable log directory, by its configured path. Waits for the disk.
+    pub fn forecasts(&self) -> Vec<(PathBuf, Forecast)> {
         let context = self.context();
         let Some((dirs, min_free)) = context.limiter.disks() else { return Vec::new() };
         let rules = context.limiter.rules.load_full();
@@ -104,10 +104,10 @@ impl Shards {
         let describe = |dir: &Path| {
             let volume = Volume::read(dir).ok()?;
             let here = all.iter().filter(|log| log.first_file.ancestors().nth(2) == Some(dir));
-            let mut outlook = Outlook {
+            let mut forecast = Forecast {
                 limit_bytes: rules.size.bytes_of(volume.total_bytes),
                 shorter_leaders: here.clone().filter(|log| log.has_longer_replica).count(),
-                ..Outlook::default()
+                ..Forecast::default()
             };
 
             let mut growths = Vec::new();
@@ -115,11 +115,11 @@ impl Shards {
             for log in here.clone().take(MAX_READ_LOGS).filter(|log| log.bytes > 0) {
                 let Some(first_ms) = read_first_timestamp(&log.first_file) else { continue };
                 let span_ms = now_ms().saturating_sub(first_ms).max(0);
-                outlook.reach_ms = outlook.reach_ms.max(Some(span_ms.unsigned_abs()));
+                forecast.reach_ms = forecast.reach_ms.max(Some(span_ms.unsigned_abs()));
 
                 if log.is_shortened {
-                    outlook.limited_reach_ms = Some(
-                        outlook.limited_reach_ms.unwrap_or(u64::MAX).min(span_ms.unsigned_abs()),
+                    forecast.limited_reach_ms = Some(
+                        forecast.limited_reach_ms.unwrap_or(u64::MAX).min(span_ms.unsigned_abs()),
                     );
                 }
 
@@ -136,9 +136,9 @@ impl Shards {
             // the logs that were not read grow like the others
             let read_share = read_bytes / here.map(|log| log.bytes).sum::<u64>().max(1) as f64;
             let spare = volume.free_bytes as f64 - volume.min_free_bytes(min_free) as f64;
-            outlook.full_in_ms =
+            forecast.full_in_ms =
                 if spare < 0.0 { Some(0) } else { time_until_full(&growths, spare * read_share) };
-            Some((dirs.log_dirs.configured_path(dir), outlook))
+            Some((dirs.log_dirs.configured_path(dir), forecast))
         };
         dirs.usable().filter_map(describe).collect()
     }

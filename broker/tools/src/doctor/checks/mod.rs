@@ -4,7 +4,7 @@ mod access;
 mod brokers;
 mod damage;
 pub(super) mod differences;
-mod outlook;
+mod forecast;
 mod restart;
 pub(super) mod settings;
 mod storage;
@@ -18,8 +18,8 @@ pub(super) const CHECKS: &[Check] = &[
     access::check_reachable_brokers,
     access::check_silent_brokers,
     storage::check_remote_disks,
-    storage::check_disk_forecast,
-    outlook::check_outlooks,
+    storage::check_disk_plan,
+    forecast::check_forecasts,
     damage::check_damage,
     storage::check_open_files,
     access::check_rights,

@@ -31,7 +31,7 @@ fn expected_growth(topic: &Topic, index: i32, size: u64) -> Option<u64> {
     Some(needed.saturating_sub(size))
 }
 
-fn disk_forecast_finding(
+fn disk_plan_finding(
     facts: &Facts,
     topics: &BTreeMap<&str, &Topic>,
     dir: &LogDir,
@@ -66,7 +66,7 @@ fn disk_forecast_finding(
     })
 }
 
-pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_disk_plan(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka() else {
         return Vec::new();
     };
@@ -80,8 +80,8 @@ pub(super) fn check_disk_forecast(facts: &Facts) -> Vec<Finding> {
     let dirs = kafka
         .log_dirs
         .iter()
-        .filter(|dir| dir.outlook.is_none_or(|outlook| outlook.limit_bytes.is_none()));
-    dirs.filter_map(|dir| disk_forecast_finding(facts, &topics, dir)).collect()
+        .filter(|dir| dir.forecast.is_none_or(|forecast| forecast.limit_bytes.is_none()));
+    dirs.filter_map(|dir| disk_plan_finding(facts, &topics, dir)).collect()
 }
 
 /// Disks of the brokers whose files the doctor has not read.

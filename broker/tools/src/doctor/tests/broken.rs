@@ -162,7 +162,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 has_failed: false,
                 space: Some((32 << 30, 2000 << 20)),
                 shortage: None,
-                outlook: None,
+                forecast: None,
                 partitions: BTreeMap::new(),
             })
         },
@@ -338,8 +338,8 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "disk-outlook",
         |f| {
-            let outlook = kafka(f).log_dirs[0].outlook.get_or_insert_default();
-            (outlook.reach_ms, outlook.full_in_ms) = (Some(259_200_000), Some(864_000_000));
+            let forecast = kafka(f).log_dirs[0].forecast.get_or_insert_default();
+            (forecast.reach_ms, forecast.full_in_ms) = (Some(259_200_000), Some(864_000_000));
         },
         "reach back 3 days, and at their rates the disk is full in 10 days",
     ),

@@ -146,7 +146,7 @@ fn sound() -> Facts {
     let partitions = || (0..60).map(|index| (("test".to_owned(), index), 5 << 30));
     let log_dir = |broker| LogDir {
         shortage: None,
-        outlook: None,
+        forecast: None,
         scrub: None,
         broker,
         path: "/opt/kafka_data".into(),

@@ -6,16 +6,16 @@ use super::LogDir;
 use crate::page::{Cell, Query, Table};
 
 pub(super) fn table(query: &Query, dirs: &[LogDir]) -> Table {
-    let known = Vec::from_iter(dirs.iter().filter_map(|dir| Some((&dir.path, dir.outlook?))));
+    let known = Vec::from_iter(dirs.iter().filter_map(|dir| Some((&dir.path, dir.forecast?))));
     let duration = |ms| Cell::Text(format_duration(ms));
     let row = |at: usize| {
-        let (path, outlook) = known[at];
+        let (path, forecast) = known[at];
         vec![
             Cell::Code(path.clone()),
-            outlook.reach_ms.map_or(Cell::Unknown, duration),
-            outlook.full_in_ms.map_or(Cell::text("does not fill"), duration),
-            Cell::bytes(outlook.limit_bytes),
-            outlook.limited_reach_ms.map_or(Cell::Unknown, duration),
+            forecast.reach_ms.map_or(Cell::Unknown, duration),
+            forecast.full_in_ms.map_or(Cell::text("does not fill"), duration),
+            Cell::bytes(forecast.limit_bytes),
+            forecast.limited_reach_ms.map_or(Cell::Unknown, duration),
         ]
     };
     let columns = &["Path", "Records reach back", "Full in", "Limit", "The limit leaves"];

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Compacted topics do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Outlook {
+pub struct Forecast {
     /// `log.dir.limit`
     pub limit_bytes: Option<u64>,
     /// age of the oldest record
@@ -22,8 +22,8 @@ pub struct Outlook {
     pub shorter_leaders: usize,
 }
 
-impl Outlook {
-    /// Returns the tags that ask a broker for its outlooks.
+impl Forecast {
+    /// Returns the tags that ask a broker for its forecasts.
     pub fn question() -> Tags {
         let mut tags = Tags::default();
         tags.insert(TaggedField { tag: tags::DISK_FORECAST, data: Vec::new().into() });

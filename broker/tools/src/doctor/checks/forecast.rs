@@ -10,13 +10,13 @@ use proto_status::findings::{Finding, Level, Rule};
 /// A disk that fills sooner in spite of its limit is a warning. Without a limit, `disk-plan` warns.
 const MIN_LASTING_MS: u64 = 30 * DAY_MS as u64;
 
-pub(super) fn check_outlooks(facts: &Facts) -> Vec<Finding> {
+pub(super) fn check_forecasts(facts: &Facts) -> Vec<Finding> {
     if facts.restart.is_some() {
         return Vec::new();
     }
 
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
-    dirs.filter_map(outlook_finding).chain(check_exemptions(facts)).collect()
+    dirs.filter_map(forecast_finding).chain(check_exemptions(facts)).collect()
 }
 
 /// Finds entries of the exempt topics that protect nothing.
@@ -36,7 +36,7 @@ fn check_exemptions(facts: &Facts) -> Option<Finding> {
     let names = Vec::from_iter(unused).join(", ");
     let command = "correct the entry, unless you will create such a topic";
     (!names.is_empty()).then(|| {
-        Rule::DiskOutlook.finding(
+        Rule::DiskForecast.finding(
             Level::Warning,
             format!("no topic matches {names} in {KEY}"),
             command,
@@ -44,10 +44,10 @@ fn check_exemptions(facts: &Facts) -> Option<Finding> {
     })
 }
 
-fn outlook_finding(dir: &LogDir) -> Option<Finding> {
-    let outlook = dir.outlook?;
-    let reach = format_duration(outlook.reach_ms?);
-    let end = match outlook.full_in_ms {
+fn forecast_finding(dir: &LogDir) -> Option<Finding> {
+    let forecast = dir.forecast?;
+    let reach = format_duration(forecast.reach_ms?);
+    let end = match forecast.full_in_ms {
         None => "does not fill".to_owned(),
         Some(0) => "is full now".to_owned(),
         Some(ms) => format!("is full in {}", format_duration(ms)),
@@ -56,7 +56,7 @@ fn outlook_finding(dir: &LogDir) -> Option<Finding> {
         "the oldest records in {} of broker {} reach back {reach}, and at their rates the disk {end}",
         dir.path, dir.broker
     );
-    if let Some((bytes, ms)) = outlook.limit_bytes.zip(outlook.limited_reach_ms) {
+    if let Some((bytes, ms)) = forecast.limit_bytes.zip(forecast.limited_reach_ms) {
         sentence += &format!(
             ". log.dir.limit is {}, and the most shortened log reaches back {}",
             format_size(bytes),
@@ -64,14 +64,14 @@ fn outlook_finding(dir: &LogDir) -> Option<Finding> {
         );
     }
 
-    if outlook.shorter_leaders > 0 {
+    if forecast.shorter_leaders > 0 {
         sentence += &format!(
             ". The broker leads {} whose older records only other replicas have",
-            format_count(outlook.shorter_leaders, "partition")
+            format_count(forecast.shorter_leaders, "partition")
         );
     }
 
-    let (level, command) = match (outlook.limit_bytes, outlook.full_in_ms) {
+    let (level, command) = match (forecast.limit_bytes, forecast.full_in_ms) {
         (Some(_), Some(ms)) => (
             if ms < MIN_LASTING_MS { Level::Warning } else { Level::Note },
             "add a disk, or protect fewer records: shorten the retention of any exempt topics, and lower log.dir.limit.min.age.ms if it is set",
@@ -79,11 +79,11 @@ fn outlook_finding(dir: &LogDir) -> Option<Finding> {
         (None, Some(_)) => {
             (Level::Note, "to have the oldest records deleted before that, set log.dir.limit=80%")
         }
-        _ if outlook.shorter_leaders > 0 => (
+        _ if forecast.shorter_leaders > 0 => (
             Level::Note,
             "if consumers need those records, let the broker with the largest disk lead",
         ),
         _ => (Level::Note, "no action is needed"),
     };
-    Some(Rule::DiskOutlook.finding(level, sentence, command))
+    Some(Rule::DiskForecast.finding(level, sentence, command))
 }

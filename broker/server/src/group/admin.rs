@@ -139,7 +139,9 @@ impl GroupCoordinator {
                 None => nothing(ErrorCode::NONE, GroupState::Dead.name()),
                 Some(group) => match &group.membership {
                     Membership::Classic(group) => group.describe(),
-                    Membership::Modern(group) => group.describe_as_classic(&self.ctx.topics),
+                    Membership::ServerAssigned(group) => {
+                        group.describe_as_classic(&self.ctx.topics)
+                    }
                 },
             },
         }

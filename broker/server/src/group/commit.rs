@@ -20,15 +20,16 @@ impl Group {
         let count = request.offsets.len();
         let admitted = match &mut self.membership {
             Membership::Classic(group) => group.admit_commit(&request, ctx),
-            Membership::Modern(group) => group.admit_commit(&request, ctx),
+            Membership::ServerAssigned(group) => group.admit_commit(&request, ctx),
         };
         if let Err(error) = admitted {
             return ctx.reply(token, Reply::Commit(vec![error; count]));
         }
 
         let limit = ctx.config.offset_metadata_max_bytes;
-        let deleted =
-            self.modern().map(|group| group.commits_of_deleted_topics(&request, &ctx.topics));
+        let deleted = self
+            .server_assigned()
+            .map(|group| group.commits_of_deleted_topics(&request, &ctx.topics));
         let deleted = deleted.unwrap_or_default();
         let results: Vec<ErrorCode> = request
             .offsets

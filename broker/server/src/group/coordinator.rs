@@ -144,7 +144,7 @@ impl GroupCoordinator {
         let size = classic::member::size(&request.client_id, &request.protocols);
         let group = self.groups.get(request.group_id.as_str());
         // A consumer group keeps each name of a subscription by itself.
-        let size = group.and_then(Group::modern).map_or(size, |_| size * PARSED_GROWTH);
+        let size = group.and_then(Group::server_assigned).map_or(size, |_| size * PARSED_GROWTH);
         match group.and_then(|group| group.bytes_held_by(&request.member_id)) {
             Some(held) => size <= held || self.reserve(size - held, true),
             None => self.reserve(size + request.group_id.len(), false),
@@ -170,7 +170,7 @@ impl GroupCoordinator {
                 Some(group) => {
                     return match &mut group.membership {
                         Membership::Classic(group) => group.sync(token, request, &mut self.ctx),
-                        Membership::Modern(group) => {
+                        Membership::ServerAssigned(group) => {
                             group.classic_sync(token, &request, &mut self.ctx)
                         }
                     };
@@ -327,7 +327,7 @@ impl GroupCoordinator {
             .iter()
             .map(|(who, reason)| match &mut group.membership {
                 Membership::Classic(group) => group.leave(who, reason.as_deref(), ctx),
-                Membership::Modern(group) => group.classic_leave(who, ctx),
+                Membership::ServerAssigned(group) => group.classic_leave(who, ctx),
             })
             .collect())
     }
@@ -350,7 +350,7 @@ impl GroupCoordinator {
             );
             match &group.membership {
                 Membership::Classic(group) => group.check_invariants(),
-                Membership::Modern(group) => group.check_invariants(),
+                Membership::ServerAssigned(group) => group.check_invariants(),
             }
         }
     }
@@ -363,7 +363,9 @@ impl GroupCoordinator {
                     if let Some(group) = self.groups.get_mut(&group) {
                         match &mut group.membership {
                             Membership::Classic(group) => group.on_member_timer(&member, ctx),
-                            Membership::Modern(group) => group.on_member_timer(&member, ctx),
+                            Membership::ServerAssigned(group) => {
+                                group.on_member_timer(&member, ctx)
+                            }
                         }
                     }
                 }
@@ -383,7 +385,9 @@ impl GroupCoordinator {
                     }
                 }
                 Timer::Write { group } => {
-                    if let Some(group) = self.groups.get_mut(&group).and_then(Group::modern_mut) {
+                    if let Some(group) =
+                        self.groups.get_mut(&group).and_then(Group::server_assigned_mut)
+                    {
                         group.write_changes(ctx);
                     }
                 }
@@ -509,7 +513,7 @@ impl Machine for GroupCoordinator {
                             result.map(drop).map_err(group_error),
                             &mut self.ctx,
                         ),
-                        Membership::Modern(group) => {
+                        Membership::ServerAssigned(group) => {
                             group.on_stored(id, result.map(drop), &mut self.ctx)
                         }
                     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proto::kafka::error::ErrorCode;
 
 use super::coordinator::GroupCoordinator;
-use super::modern::requests::{HeartbeatReply, Refusal};
+use super::server_assigned::requests::{HeartbeatReply, Refusal};
 
 pub use crate::coordinator::{AppendId, Content, Now, Producer, Token};
 

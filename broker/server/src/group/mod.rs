@@ -9,7 +9,7 @@
 //! | `effect` | what comes out: replies, appends; the requests that go in |
 //! | `state` | one group: its offsets, and its members of one kind |
 //! | `classic/` | members of the classic protocol |
-//! | `modern/` | members of Kafka 4's consumer groups and share groups |
+//! | `server_assigned/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
 //! | `share_store` | the states of share groups, as committed offsets |
 //! | `ended_txns` | the last transactions that ended |
@@ -32,10 +32,10 @@ pub mod driver;
 pub mod effect;
 mod ended_txns;
 mod load;
-pub mod modern;
 mod offsets;
 pub(crate) mod progress;
 mod records;
+pub mod server_assigned;
 pub mod share_store;
 mod state;
 mod timers;

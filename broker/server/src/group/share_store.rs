@@ -122,7 +122,8 @@ impl Group {
     /// Starts partitions at offset 0 that were added to the topics of a share group, or whose topic was created since
     /// `before` while members subscribed to it. Their lag so counts before the first fetch.
     pub(super) fn start_new_partitions(&mut self, before: &ClusterImage, ctx: &mut GroupContext) {
-        let Some(members) = self.modern().filter(|group| group.kind() == GroupKind::Share) else {
+        let Some(members) = self.server_assigned().filter(|group| group.kind() == GroupKind::Share)
+        else {
             return;
         };
 

@@ -8,8 +8,8 @@ use proto::kafka::error::ErrorCode;
 use super::classic::{self, ClassicGroup, GroupState};
 use super::context::GroupContext;
 use super::effect::{GroupKind, GroupListing, Identity, JoinRequest, Record, StoredGroup, Token};
-use super::modern::ModernGroup;
 use super::offsets::Offsets;
+use super::server_assigned::ServerAssignedGroup;
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -23,7 +23,7 @@ pub(super) struct Group {
 #[derive(Debug)]
 pub(super) enum Membership {
     Classic(ClassicGroup),
-    Modern(ModernGroup),
+    ServerAssigned(ServerAssignedGroup),
 }
 
 /// The rule by which a group's offsets expire (KIP-211).
@@ -53,8 +53,8 @@ impl Group {
         stored: StoredGroup,
         changes: &[Bytes],
     ) -> Self {
-        let membership = match ModernGroup::restore(&id, partition, &stored, changes) {
-            Some(group) => Membership::Modern(group),
+        let membership = match ServerAssignedGroup::restore(&id, partition, &stored, changes) {
+            Some(group) => Membership::ServerAssigned(group),
             None => Membership::Classic(classic::restore(id.clone(), partition, stored)),
         };
         Self::with_members(id, partition, membership)
@@ -63,46 +63,46 @@ impl Group {
     pub(super) fn classic_mut(&mut self) -> Option<&mut ClassicGroup> {
         match &mut self.membership {
             Membership::Classic(group) => Some(group),
-            Membership::Modern(_) => None,
+            Membership::ServerAssigned(_) => None,
         }
     }
 
-    pub(super) fn modern(&self) -> Option<&ModernGroup> {
+    pub(super) fn server_assigned(&self) -> Option<&ServerAssignedGroup> {
         match &self.membership {
             Membership::Classic(_) => None,
-            Membership::Modern(group) => Some(group),
+            Membership::ServerAssigned(group) => Some(group),
         }
     }
 
-    pub(super) fn modern_mut(&mut self) -> Option<&mut ModernGroup> {
+    pub(super) fn server_assigned_mut(&mut self) -> Option<&mut ServerAssignedGroup> {
         match &mut self.membership {
             Membership::Classic(_) => None,
-            Membership::Modern(group) => Some(group),
+            Membership::ServerAssigned(group) => Some(group),
         }
     }
 
     pub(super) fn kind(&self) -> GroupKind {
-        self.modern().map_or(GroupKind::Classic, ModernGroup::kind)
+        self.server_assigned().map_or(GroupKind::Classic, ServerAssignedGroup::kind)
     }
 
     pub(super) fn protocol_type(&self) -> Arc<str> {
         match &self.membership {
             Membership::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
-            Membership::Modern(group) => group.protocol_type().into(),
+            Membership::ServerAssigned(group) => group.protocol_type().into(),
         }
     }
 
     pub(super) fn has_members(&self) -> bool {
         match &self.membership {
             Membership::Classic(group) => group.state != GroupState::Empty,
-            Membership::Modern(group) => group.member_count() > 0,
+            Membership::ServerAssigned(group) => group.member_count() > 0,
         }
     }
 
     pub(super) fn member_count(&self) -> usize {
         match &self.membership {
             Membership::Classic(group) => group.members.len(),
-            Membership::Modern(group) => group.member_count(),
+            Membership::ServerAssigned(group) => group.member_count(),
         }
     }
 
@@ -113,7 +113,7 @@ impl Group {
                 let topics = group.subscribed_topics.as_ref();
                 self.has_members() && topics.is_none_or(|topics| topics.contains(topic))
             }
-            Membership::Modern(group) => group.subscribes_to(topic),
+            Membership::ServerAssigned(group) => group.subscribes_to(topic),
         }
     }
 
@@ -127,9 +127,11 @@ impl Group {
                 }
                 _ => Retention::Forever,
             },
-            Membership::Modern(group) if group.kind() == GroupKind::Share => Retention::Forever,
-            Membership::Modern(_) if self.has_members() => Retention::UnlessSubscribed,
-            Membership::Modern(group) => Retention::SinceEmpty(group.changed_at_ms()),
+            Membership::ServerAssigned(group) if group.kind() == GroupKind::Share => {
+                Retention::Forever
+            }
+            Membership::ServerAssigned(_) if self.has_members() => Retention::UnlessSubscribed,
+            Membership::ServerAssigned(group) => Retention::SinceEmpty(group.changed_at_ms()),
         }
     }
 
@@ -137,7 +139,7 @@ impl Group {
     pub(super) fn is_unused(&self) -> bool {
         let is_awaited = match &self.membership {
             Membership::Classic(group) => !group.pending.is_empty(),
-            Membership::Modern(group) => !group.is_stored(),
+            Membership::ServerAssigned(group) => !group.is_stored(),
         };
         !self.has_members() && self.offsets.is_empty() && !is_awaited
     }
@@ -146,7 +148,7 @@ impl Group {
     pub(super) fn held_bytes(&self) -> usize {
         match &self.membership {
             Membership::Classic(group) => group.held_bytes(),
-            Membership::Modern(group) => group.held_bytes(),
+            Membership::ServerAssigned(group) => group.held_bytes(),
         }
     }
 
@@ -154,7 +156,7 @@ impl Group {
     pub(super) fn bytes_held_by(&self, member_id: &str) -> Option<usize> {
         match &self.membership {
             Membership::Classic(group) => group.members.get(member_id).map(|m| m.held_bytes()),
-            Membership::Modern(group) => group.bytes_held_by(member_id),
+            Membership::ServerAssigned(group) => group.bytes_held_by(member_id),
         }
     }
 
@@ -165,7 +167,7 @@ impl Group {
             protocol_type: self.protocol_type(),
             state: match &self.membership {
                 Membership::Classic(group) => group.state.name(),
-                Membership::Modern(group) => group.state_name(),
+                Membership::ServerAssigned(group) => group.state_name(),
             },
         }
     }
@@ -173,7 +175,7 @@ impl Group {
     /// JoinGroup, in a group of any kind.
     pub(super) fn join(&mut self, token: Token, request: JoinRequest, ctx: &mut GroupContext) {
         self.downgrade_if_possible(ctx);
-        if let Membership::Modern(group) = &mut self.membership {
+        if let Membership::ServerAssigned(group) = &mut self.membership {
             match group.vacate(ctx) {
                 Some(classic) => self.membership = Membership::Classic(classic),
                 None => return group.classic_join(token, &request, ctx),
@@ -197,12 +199,12 @@ impl Group {
                 let instance = member.group_instance_id.as_deref();
                 group.heartbeat(&member.member_id, instance, generation, ctx)
             }
-            Membership::Modern(group) => group.classic_heartbeat(member, generation, ctx),
+            Membership::ServerAssigned(group) => group.classic_heartbeat(member, generation, ctx),
         }
     }
 
     fn downgrade_if_possible(&mut self, ctx: &mut GroupContext) {
-        if let Some(classic) = self.modern_mut().and_then(|group| group.downgrade(ctx)) {
+        if let Some(classic) = self.server_assigned_mut().and_then(|group| group.downgrade(ctx)) {
             self.membership = Membership::Classic(classic);
         }
     }
@@ -210,7 +212,7 @@ impl Group {
     pub(super) fn on_loaded(&mut self, ctx: &mut GroupContext) {
         match &mut self.membership {
             Membership::Classic(group) => group.on_loaded(ctx),
-            Membership::Modern(group) => group.on_loaded(ctx),
+            Membership::ServerAssigned(group) => group.on_loaded(ctx),
         }
     }
 
@@ -218,7 +220,7 @@ impl Group {
     pub(super) fn on_unloaded(&mut self, ctx: &mut GroupContext) {
         match &mut self.membership {
             Membership::Classic(group) => group.on_unloaded(ctx),
-            Membership::Modern(group) => group.on_unloaded(ctx),
+            Membership::ServerAssigned(group) => group.on_unloaded(ctx),
         }
         self.fail_commits(ctx);
     }

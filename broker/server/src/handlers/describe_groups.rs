@@ -13,7 +13,7 @@ use proto::kafka::{ErrorCode, Str};
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
 use crate::group::effect::{DescribedMember, GroupDescription, GroupKind};
-use crate::group::modern::describe::AnswerBudget;
+use crate::group::server_assigned::describe::AnswerBudget;
 
 pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
     let coordinator = group_coordinator(&call);
@@ -35,7 +35,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
                     if let Err(refusal) = coordinator.reserve_answer(group_id, &mut budget) {
                         return (failed(refusal.code), false);
                     }
-                    let is_of = |kind| coordinator.describe_modern(group_id, kind).is_ok();
+                    let is_of = |kind| coordinator.describe_server_assigned(group_id, kind).is_ok();
                     let is_guarded = call.broker.access.is_some()
                         && (is_of(GroupKind::Consumer) || is_of(GroupKind::Share));
                     (coordinator.describe(group_id), is_guarded)

@@ -10,8 +10,8 @@ use super::access::NOT_ASKED;
 use super::groups::{group_coordinator, to_wire_str};
 use super::{Call, Handled, unique_by};
 use crate::group::effect::GroupKind;
-use crate::group::modern::describe::{AnswerBudget, Description, MemberDescription};
-use crate::group::modern::requests::{Partitions, Refusal, by_topic};
+use crate::group::server_assigned::describe::{AnswerBudget, Description, MemberDescription};
+use crate::group::server_assigned::requests::{Partitions, Refusal, by_topic};
 
 /// Needs Describe on the group, and on all topics that its members have or are about to get.
 fn describe(
@@ -36,7 +36,7 @@ fn describe(
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let description = groups.with_machine(|coordinator, _| {
         coordinator.reserve_answer(group_id, budget)?;
-        coordinator.describe_modern(group_id, kind)
+        coordinator.describe_server_assigned(group_id, kind)
     })?;
     let partitions =
         description.members.iter().flat_map(|one| one.assigned.iter().chain(&one.target));
@@ -54,7 +54,7 @@ macro_rules! handler {
     ($handle:ident, $module:ident, $request:ident, $response:ident, $kind:ident, $member:ident, $assignment:ident) => {
         pub(super) fn $handle(call: Call, request: $module::$request) -> Handled {
             let metadata = call.broker.metadata.load();
-            let (kind, mut budget) = (GroupKind::$kind, AnswerBudget::MODERN);
+            let (kind, mut budget) = (GroupKind::$kind, AnswerBudget::SERVER_ASSIGNED);
             let one = |group_id: &Str| match describe(&call, group_id, kind, &metadata, &mut budget)
             {
                 Ok(group) => $module::DescribedGroup {

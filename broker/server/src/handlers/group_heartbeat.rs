@@ -18,7 +18,7 @@ use super::groups::{answer_when_ready, group_coordinator};
 use super::offload::run_blocking;
 use super::{Call, Handled};
 use crate::group::effect::{GroupKind, Reply};
-use crate::group::modern::requests::{
+use crate::group::server_assigned::requests::{
     AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partition, Pattern,
     Refusal, TopicNames, by_topic,
 };

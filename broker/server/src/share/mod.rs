@@ -32,7 +32,7 @@
 //! | `handlers/share/` | the requests |
 //! | `service/share/` | the driver of this machine, and its calls to coordinators |
 //! | `group/share_store.rs` | the stored states, in the machine of the group coordinator |
-//! | `group/modern/` | the members and their partitions, as in consumer groups |
+//! | `group/server_assigned/` | the members and their partitions, as in consumer groups |
 //! | [`broker_common::share_format`] | the text of a stored state, which the tools also read |
 
 mod effect;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::controller::{ControlRequest, SubmittedIsrChange};
 use broker::group::effect::{CommitRequest, JoinRequest, Reply, SyncRequest};
-use broker::group::modern::requests::HeartbeatRequest;
+use broker::group::server_assigned::requests::HeartbeatRequest;
 use broker::group::share_store::LedBy;
 use broker::replication::sim::LeaderAnswer;
 use broker::share::OpenedState;

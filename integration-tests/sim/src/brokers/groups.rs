@@ -4,7 +4,7 @@ use broker::group::coordinator::GroupCoordinator;
 use broker::group::effect::{
     CommitRequest, Config, Identity, JoinRequest, Notice, Reply, SyncRequest,
 };
-use broker::group::modern::requests::HeartbeatRequest;
+use broker::group::server_assigned::requests::HeartbeatRequest;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;

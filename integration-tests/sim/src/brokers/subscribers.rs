@@ -10,7 +10,7 @@ use broker::group::effect::{
     CommitRequest, CommittedOffset, GroupKind, Identity, JoinReply, JoinRequest, Reply, SyncReply,
     SyncRequest,
 };
-use broker::group::modern::requests::{
+use broker::group::server_assigned::requests::{
     HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partition,
 };
 use broker_common::names::TopicPartition;

@@ -4,8 +4,9 @@
 use std::borrow::Cow;
 
 /// The beginning of a module's path, and its published name. The first match applies.
-const PUBLISHED: [(&str, &str); 19] = [
+const PUBLISHED: [(&str, &str); 20] = [
     ("broker::controller::fenced_writer", "broker::controller::writer"),
+    ("broker::group::server_assigned", "broker::group::modern"),
     ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
     ("broker::log_recovery::startup", "broker::controller::log_election::driver"),
     ("broker::log_recovery", "broker::controller::log_election"),
@@ -45,6 +46,7 @@ mod tests {
             ("broker_storage::log::load", "broker::log::load"),
             ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
             ("broker::log_recovery::notices", "broker::controller::log_election::notices"),
+            ("broker::group::server_assigned::door", "broker::group::modern::door"),
             ("broker::net", "broker::net"),
             ("proto_client::zk_client::task", "service_common::zk_client::task"),
             ("proto_runtime::net::port_holder", "service_common::port_holder"),

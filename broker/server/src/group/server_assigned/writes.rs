@@ -13,7 +13,7 @@ use proto::kafka::ErrorCode;
 use super::changes::Written;
 use super::limits::MAX_RECORD_BYTES;
 use super::requests::{Refusal, unknown_member};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::stored::record_bytes;
 use crate::coordinator::{Entry, MAX_CHECKED_ITEMS};
 use crate::group::commit::commit_error;
@@ -90,7 +90,7 @@ impl Writes {
     }
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Whether all changes are committed.
     pub(crate) fn is_stored(&self) -> bool {
         self.writes.committed_change == self.writes.last_change

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proto_runtime::format::text;
 
 use super::member::Member;
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use crate::coordinator::Entry;
 use crate::group::context::GroupContext;
 use crate::group::timers::Timer;
@@ -63,7 +63,7 @@ fn deadline_ms(timeout_ms: i32, ctx: &GroupContext) -> u64 {
     ctx.now.mono_ms + u64::try_from(timeout_ms).unwrap_or(0)
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Starts the deadlines of members that were loaded, or taken over from a classic group.
     pub(super) fn start_sessions(&mut self, ctx: &mut GroupContext) {
         for member in self.members.values_mut() {

@@ -1,7 +1,7 @@
 //! Groups with many members and topics: the size of their writes, and their limits.
 
 use super::*;
-use crate::group::modern::describe::AnswerBudget;
+use crate::group::server_assigned::describe::AnswerBudget;
 
 const MEMBERS: usize = 20;
 
@@ -115,21 +115,21 @@ fn changed_subscriptions_and_static_members_outlive_the_coordinator() {
     large.members.push(fixed(join("successor")));
     large.reconcile();
     assert!(matches!(large.w.records().last(), Some(Record::Changes { .. })));
-    let before = large.w.coordinator.describe_modern("g", GroupKind::Consumer);
+    let before = large.w.coordinator.describe_server_assigned("g", GroupKind::Consumer);
     large.w.move_coordinator();
     large.reconcile();
-    assert_eq!(large.w.coordinator.describe_modern("g", GroupKind::Consumer), before);
+    assert_eq!(large.w.coordinator.describe_server_assigned("g", GroupKind::Consumer), before);
 }
 
 #[test]
 fn changes_after_a_gap_are_not_applied() {
     let mut large = Large::new(GroupKind::Consumer);
-    let before = large.w.coordinator.describe_modern("g", GroupKind::Consumer);
+    let before = large.w.coordinator.describe_server_assigned("g", GroupKind::Consumer);
     let first_change = large.w.log.len();
     large.restart_first();
     large.w.log.remove(first_change);
     large.w.move_coordinator();
-    assert_eq!(large.w.coordinator.describe_modern("g", GroupKind::Consumer), before);
+    assert_eq!(large.w.coordinator.describe_server_assigned("g", GroupKind::Consumer), before);
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn description_shares_subscriptions_and_has_a_budget() {
         members.iter().map(|one| one.metadata.as_ptr()).collect();
     assert_eq!((members.len(), copies.len()), (MEMBERS, 2));
     for (mut budget, listed) in
-        [(AnswerBudget::CLASSIC, MEMBERS), (AnswerBudget::MODERN, MEMBERS / 2)]
+        [(AnswerBudget::CLASSIC, MEMBERS), (AnswerBudget::SERVER_ASSIGNED, MEMBERS / 2)]
     {
         for _ in 0..(64 << 20) / (listed * 30 * (106 + 32)) {
             coordinator.reserve_answer("g", &mut budget).unwrap();

@@ -124,14 +124,14 @@ impl World {
     /// Compares the running group with the one in the log, unless it has changes that are not stored.
     #[track_caller]
     fn assert_log_has_the_group(&self) {
-        let running = self.coordinator.groups.get("g").and_then(|group| group.modern());
+        let running = self.coordinator.groups.get("g").and_then(|group| group.server_assigned());
         let Some(running) = running.filter(|group| group.is_stored()) else { return };
         let mut loading = Loading::default();
         for record in self.records() {
             loading.apply_stored(Stored::Record { record, offset: 0, producer_id: None });
         }
         let groups = loading.into_groups(0, 0);
-        let loaded = groups[0].modern().unwrap();
+        let loaded = groups[0].server_assigned().unwrap();
         assert_eq!(
             (loaded.epoch, loaded.assignor, &loaded.static_members),
             (running.epoch, running.assignor, &running.static_members)

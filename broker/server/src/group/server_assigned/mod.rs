@@ -41,7 +41,7 @@ mod stored;
 mod topics;
 mod writes;
 
-pub(super) use state::ModernGroup;
+pub(super) use state::ServerAssignedGroup;
 
 #[cfg(test)]
 mod tests;

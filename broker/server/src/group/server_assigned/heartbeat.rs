@@ -10,7 +10,7 @@ use super::requests::{
     AWAY_EPOCH, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partitions, Pattern,
     Refusal, TopicNames,
 };
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::stored::to_shared_str;
 use super::topics::TopicSets;
 use crate::group::context::GroupContext;
@@ -19,7 +19,7 @@ use crate::group::effect::{GroupKind, Reply, Token};
 /// Time after which a pattern is resolved again without a change of the metadata. ACLs may have changed.
 const PATTERN_REFRESH_MS: u64 = 30_000;
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     pub(super) fn heartbeat(
         &mut self,
         token: Token,

@@ -46,14 +46,14 @@ fn failed_write_is_repeated_before_its_state_is_sent() {
 #[test]
 fn new_coordinator_writes_the_group_before_it_answers() {
     let mut w = World::with_two_members();
-    let before = w.coordinator.describe_modern("g", GroupKind::Consumer);
+    let before = w.coordinator.describe_server_assigned("g", GroupKind::Consumer);
     w.move_coordinator();
     w.holds_appends = true;
     let token = w.send(&beat("a", 3));
     assert_eq!(w.reply(token), None);
     w.finish_append(Ok(()));
     assert_eq!(w.reply(token), Some(assigned(3, &[0, 1])));
-    assert_eq!(w.coordinator.describe_modern("g", GroupKind::Consumer), before);
+    assert_eq!(w.coordinator.describe_server_assigned("g", GroupKind::Consumer), before);
     w.holds_appends = false;
     assert_eq!(w.commit("a", 2, 0), ErrorCode::NONE);
 }

@@ -12,7 +12,7 @@ use proto::kafka::internal::member_state::{
 use proto::kafka::internal::{from_versioned, to_versioned};
 
 use super::member::{Classic, Held, Member};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::stored::{held_in, partitions_of, to_shared_str, to_topics, to_wire_str};
 use super::topics::{NameTable, TopicSets};
 
@@ -28,7 +28,7 @@ pub(super) struct Written {
 }
 
 impl Written {
-    pub(super) fn new(group: &ModernGroup, names: NameTable) -> Self {
+    pub(super) fn new(group: &ServerAssignedGroup, names: NameTable) -> Self {
         Self {
             members: group.members.clone(),
             names,
@@ -38,7 +38,11 @@ impl Written {
     }
 
     /// Takes over the group's state, and returns the encoded difference. `last_change` is the last one that was written.
-    pub(super) fn catch_up(&mut self, group: &ModernGroup, last_change: u64) -> Option<Bytes> {
+    pub(super) fn catch_up(
+        &mut self,
+        group: &ServerAssignedGroup,
+        last_change: u64,
+    ) -> Option<Bytes> {
         let mut changes = GroupChanges {
             previous_epoch: self.epoch,
             epoch: group.epoch,
@@ -75,7 +79,7 @@ impl Written {
     }
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Applies changes while the group is restored. `None`: they are unreadable, or follow another state.
     pub(super) fn apply_changes(&mut self, bytes: &Bytes, names: &mut NameTable) -> Option<()> {
         let changes: GroupChanges = from_versioned(bytes).ok()?;

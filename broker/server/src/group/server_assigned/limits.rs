@@ -9,7 +9,7 @@ use proto::kafka::ErrorCode;
 
 use super::member::{MEMBER_BYTES, Member, PARTITION_BYTES, TOPIC_BYTES};
 use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::stored::record_bytes;
 use crate::group::coordinator::{GroupCoordinator, MEMBERS_MAX};
 use crate::group::effect::GroupKind;
@@ -50,7 +50,7 @@ impl HeartbeatRequest {
     }
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Replaces the estimate of the record's size, which does not fall when members leave.
     pub(super) fn measure_record(&mut self, metadata: &ClusterImage) {
         let change = self.writes.last_change;
@@ -121,7 +121,7 @@ impl GroupCoordinator {
         }
 
         let why = refusal.message.as_ref()?;
-        let group = self.groups.get(request.group_id.as_str())?.modern()?;
+        let group = self.groups.get(request.group_id.as_str())?.server_assigned()?;
         let member = group.members.get(request.member_id.as_str())?;
         let mut smaller = request.clone();
         let pattern = smaller.pattern.as_mut().filter(|one| one.text == member.pattern)?;
@@ -134,7 +134,7 @@ impl GroupCoordinator {
 
     /// Counts the memory of a new member, or of a member's further topics and longer texts.
     pub(super) fn reserve_memory(&mut self, request: &HeartbeatRequest) -> Result<(), Refusal> {
-        let group = self.groups.get(request.group_id.as_str()).and_then(Group::modern);
+        let group = self.groups.get(request.group_id.as_str()).and_then(Group::server_assigned);
         let member = group.and_then(|group| group.members.get(request.member_id.as_str()));
         if member.is_none() && request.epoch != JOIN_EPOCH {
             return Ok(());

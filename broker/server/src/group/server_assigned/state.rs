@@ -22,7 +22,7 @@ use crate::group::context::GroupContext;
 use crate::group::effect::{CommitRequest, GroupKind};
 
 #[derive(Debug)]
-pub(crate) struct ModernGroup {
+pub(crate) struct ServerAssignedGroup {
     pub(super) id: Arc<str>,
     /// of `__consumer_offsets`
     pub(super) partition: i32,
@@ -45,7 +45,7 @@ pub(crate) struct ModernGroup {
     pub(super) writes: Writes,
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// An empty group. Its first member gets a higher epoch than this one.
     pub(super) fn new(id: Arc<str>, partition: i32, kind: GroupKind, epoch: i32) -> Self {
         let epoch = epoch.max(1);

@@ -46,7 +46,7 @@ fn released_members_continue_and_are_written_as_before() {
     );
     let released = w.records();
     for (group, kind) in [("jobs", GroupKind::Share), ("modern", GroupKind::Consumer)] {
-        let member = w.coordinator.describe_modern(group, kind).unwrap().members.remove(0);
+        let member = w.coordinator.describe_server_assigned(group, kind).unwrap().members.remove(0);
         let request = HeartbeatRequest {
             client_id: (*member.client_id).into(),
             client_host: (*member.client_host).into(),

@@ -21,7 +21,7 @@ use proto::kafka::internal::{from_versioned, to_versioned};
 use super::member::{Classic, Held, Member};
 use super::requests::{Partition, TopicNames, by_topic};
 use super::sessions::Session;
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::topics::{NameTable, TopicSets};
 use crate::group::effect::{GroupKind, StoredGroup, StoredMember};
 
@@ -45,7 +45,7 @@ pub(super) fn record_bytes(stored: &StoredGroup) -> usize {
     FIXED_RECORD_BYTES + leader + stored.members.iter().map(member).sum::<usize>()
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Returns the record, and the numbers that it gives to the names of topics.
     pub(super) fn to_stored(&self, metadata: &ClusterImage) -> (StoredGroup, NameTable) {
         let mut copies = self.members.values().flat_map(Member::topics);

@@ -6,7 +6,7 @@ use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
 
 use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal, other_kind, unknown_member};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::{GroupKind, Now, Reply, Token};
 use crate::group::state::{Group, Membership};
@@ -47,7 +47,7 @@ impl GroupCoordinator {
         self.reserve_memory(request)?;
         let ctx = &mut self.ctx;
         let mut group = self.groups.get_mut(group_id);
-        let running = group.as_deref_mut().and_then(Group::modern_mut);
+        let running = group.as_deref_mut().and_then(Group::server_assigned_mut);
         let running = running.filter(|group| group.kind == request.kind);
         if request.epoch != JOIN_EPOCH {
             // GROUP_ID_NOT_FOUND would end librdkafka's consumer. With this error it joins again.
@@ -69,28 +69,29 @@ impl GroupCoordinator {
 
         let Some(group) = group else {
             let id: Arc<str> = group_id.into();
-            let mut created = ModernGroup::new(id.clone(), partition, request.kind, 0);
+            let mut created = ServerAssignedGroup::new(id.clone(), partition, request.kind, 0);
             created.heartbeat(token, request, ctx)?;
-            let group = Group::with_members(id.clone(), partition, Membership::Modern(created));
+            let group =
+                Group::with_members(id.clone(), partition, Membership::ServerAssigned(created));
             self.groups.insert(id, group);
             return Ok(());
         };
 
         let classic = if request.kind == GroupKind::Consumer { group.classic_mut() } else { None };
         let classic = classic.ok_or_else(|| other_kind(group_id, request.kind))?;
-        let mut converted = ModernGroup::upgrade(classic, ctx)
+        let mut converted = ServerAssignedGroup::upgrade(classic, ctx)
             .inspect_err(|refusal| classic.warn_of_refusal(refusal, ctx))?;
 
         // A refused heartbeat changes nothing, so the group then stays classic.
         converted.heartbeat(token, request, ctx)?;
         converted.replace(classic, ctx);
-        group.membership = Membership::Modern(converted);
+        group.membership = Membership::ServerAssigned(converted);
         Ok(())
     }
 
     /// The member's pattern, if its topics may have changed. The caller resolves it, and adds it to the next heartbeat.
     pub fn stale_pattern(&self, now: Now, group_id: &str, member_id: &str) -> Option<Arc<str>> {
-        let member = self.groups.get(group_id)?.modern()?.members.get(member_id)?;
+        let member = self.groups.get(group_id)?.server_assigned()?.members.get(member_id)?;
         let is_stale = member.session.pattern_generation != self.ctx.topics.generation
             || member.session.pattern_expires_ms <= now.mono_ms;
         (is_stale && !member.pattern.is_empty()).then(|| member.pattern.clone())
@@ -103,7 +104,7 @@ impl GroupCoordinator {
         member_id: &str,
         epoch: i32,
     ) -> Result<(), ErrorCode> {
-        let group = self.groups.get(group_id).and_then(Group::modern);
+        let group = self.groups.get(group_id).and_then(Group::server_assigned);
         let Some(group) = group.filter(|group| group.kind == GroupKind::Consumer) else {
             return Ok(());
         };
@@ -121,10 +122,10 @@ impl GroupCoordinator {
             return;
         }
         let id: Arc<str> = group_id.into();
-        let mut created = ModernGroup::new(id.clone(), partition, GroupKind::Share, 0);
+        let mut created = ServerAssignedGroup::new(id.clone(), partition, GroupKind::Share, 0);
         created.writes.note_change();
         created.write_changes(&mut self.ctx);
-        let group = Group::with_members(id.clone(), partition, Membership::Modern(created));
+        let group = Group::with_members(id.clone(), partition, Membership::ServerAssigned(created));
         self.groups.insert(id, group);
     }
 }

@@ -9,7 +9,7 @@ use proto::kafka::ErrorCode;
 
 use super::member::Member;
 use super::requests::{Partitions, Refusal, TopicNames, other_kind};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use crate::group::classic::GroupState;
 use crate::group::coordinator::GroupCoordinator;
 use crate::group::effect::{DescribedMember, GroupDescription, GroupKind};
@@ -29,7 +29,7 @@ pub struct AnswerBudget {
 
 impl AnswerBudget {
     pub const CLASSIC: Self = Self { bytes: MAX_DESCRIBED_BYTES, has_matches: true };
-    pub const MODERN: Self = Self { bytes: MAX_DESCRIBED_BYTES, has_matches: false };
+    pub const SERVER_ASSIGNED: Self = Self { bytes: MAX_DESCRIBED_BYTES, has_matches: false };
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl GroupCoordinator {
     /// Takes the room for a group's subscriptions from the budget. A classic group needs none: the limit on the members'
     /// memory counts each of its subscriptions.
     pub fn reserve_answer(&self, group_id: &str, budget: &mut AnswerBudget) -> Result<(), Refusal> {
-        let group = self.groups.get(group_id).and_then(|group| group.modern());
+        let group = self.groups.get(group_id).and_then(|group| group.server_assigned());
         let bytes = group.map_or(0, |group| group.measure_subscriptions(budget.has_matches));
         budget.bytes = budget.bytes.checked_sub(bytes).ok_or_else(|| {
             let limit = MAX_DESCRIBED_BYTES >> 20;
@@ -74,11 +74,15 @@ impl GroupCoordinator {
 
     /// ConsumerGroupDescribe and ShareGroupDescribe. A group of another kind is not found: admin clients then send
     /// DescribeGroups.
-    pub fn describe_modern(&self, group_id: &str, kind: GroupKind) -> Result<Description, Refusal> {
+    pub fn describe_server_assigned(
+        &self,
+        group_id: &str,
+        kind: GroupKind,
+    ) -> Result<Description, Refusal> {
         self.check_group(group_id, false)?;
         let missing =
             || Refusal::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."));
-        let group = self.groups.get(group_id).ok_or_else(missing)?.modern();
+        let group = self.groups.get(group_id).ok_or_else(missing)?.server_assigned();
         let group = group.filter(|group| group.kind == kind);
         let group = group.ok_or_else(|| other_kind(group_id, kind))?;
 
@@ -106,7 +110,7 @@ impl GroupCoordinator {
     }
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// Returns the bytes of the subscriptions if each member has its own copy.
     pub(super) fn measure_subscriptions(&self, has_matches: bool) -> usize {
         let named = self.members.values().map(|one| &one.named_topics);

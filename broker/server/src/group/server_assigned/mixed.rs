@@ -20,7 +20,7 @@ use super::heartbeat::set_if_given;
 use super::limits::MAX_RECORD_BYTES;
 use super::member::{Classic, Member};
 use super::requests::{HeartbeatRequest, JOIN_EPOCH, Partition, Partitions, Refusal, TopicNames};
-use super::state::ModernGroup;
+use super::state::ServerAssignedGroup;
 use super::stored::to_shared_str;
 use super::topics::TopicSets;
 use crate::group::classic::{self, ClassicGroup, GroupState};
@@ -60,7 +60,7 @@ impl ClassicGroup {
     }
 }
 
-impl ModernGroup {
+impl ServerAssignedGroup {
     /// The consumer group that can take the place of a classic one. The classic group is not changed.
     ///
     /// Different from Java, which also converts a group during a rebalance. The coordinator then does not know which

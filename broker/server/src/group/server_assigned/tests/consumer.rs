@@ -107,7 +107,7 @@ fn changed_topic_raises_the_epoch_and_others_do_not() {
 fn revoked_partition_is_described_with_its_owner_until_it_is_given_up() {
     let mut w = World::new(Config::default());
     let counts = |w: &World| -> Vec<usize> {
-        let group = w.coordinator.describe_modern("g", GroupKind::Consumer);
+        let group = w.coordinator.describe_server_assigned("g", GroupKind::Consumer);
         let members = group.unwrap().members;
         members.iter().map(|one| one.assigned.len()).collect()
     };
@@ -122,8 +122,9 @@ fn revoked_partition_is_described_with_its_owner_until_it_is_given_up() {
 #[test]
 fn most_members_choose_the_assignor() {
     let mut w = World::new(Config::default());
-    let assignor =
-        |w: &World| w.coordinator.describe_modern("g", GroupKind::Consumer).unwrap().assignor;
+    let assignor = |w: &World| {
+        w.coordinator.describe_server_assigned("g", GroupKind::Consumer).unwrap().assignor
+    };
     w.ask(&join("a")).unwrap();
     assert_eq!(assignor(&w), "uniform");
     w.ask(&HeartbeatRequest { assignor: Some(Assignor::Range), ..join("b") }).unwrap();

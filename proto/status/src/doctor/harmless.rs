@@ -145,14 +145,14 @@ impl Harmless {
     pub(super) fn log_line(&self, line: &str) -> Option<String> {
         let (head, message, logger) = split_log_line(line)?;
         let mut shown = head.to_owned();
-        let has_secret = mentions_secret(message);
+        if mentions_secret(message) {
+            shown.push_str(LEFT_OUT);
+            return Some(format!("{}{logger}", shown.trim_end()));
+        }
+
         let mut is_whole = false;
         let mut previous = "";
         for word in message.split(' ') {
-            if has_secret {
-                break;
-            }
-
             let value = word.split_once('=');
             let is_harmless = match value {
                 Some((name, value)) => self.is_harmless(name) && is_number(trim_marks(value)),

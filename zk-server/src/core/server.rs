@@ -389,14 +389,12 @@ impl Server {
 
         conn.stats.received += 1;
         conn.heard_us = at_us;
-        let range_len = range.len();
         match conn.phase {
             Phase::New => self.connect(slot, &frames[range], out),
             Phase::Connecting => {
-                let frame = frames.slice(range);
-                conn.queue.push(frame, at_us);
-                self.held += 1;
-                self.large_bytes += self.large_request_bytes(range_len);
+                if self.admit_request(slot, range.len(), out) {
+                    self.enqueue(slot, frames.slice(range), at_us);
+                }
             }
             Phase::Open => self.handle_request(slot, frames, range, out),
         }

@@ -112,11 +112,8 @@ impl Server {
             return self.close(slot, out);
         }
 
-        let large = self.large_request_bytes(frame.len());
-        if large > 0 && self.large_bytes + large > self.settings.large_request_max_bytes {
-            self.stats.large_requests_rejected += 1;
-            self.push_event(Event::LargeRequestRefused { client, bytes: large });
-            return self.close(slot, out);
+        if !self.admit_request(slot, frame.len(), out) {
+            return;
         }
 
         // A request of a session that is gone or going is dropped without a reply.
@@ -162,6 +159,21 @@ impl Server {
                 );
             }
         }
+    }
+
+    /// Returns whether a request of this size fits the limit for large requests. Closes its connection otherwise.
+    pub(crate) fn admit_request(&mut self, slot: u32, len: usize, out: &mut Vec<Output>) -> bool {
+        let large = self.large_request_bytes(len);
+        if large == 0 || self.large_bytes + large <= self.settings.large_request_max_bytes {
+            return true;
+        }
+
+        self.stats.large_requests_rejected += 1;
+        if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
+            self.push_event(Event::LargeRequestRefused { client, bytes: large });
+        }
+        self.close(slot, out);
+        false
     }
 
     /// Submits a write that has just arrived. A refused write is queued if its error would overtake earlier replies.
@@ -253,7 +265,7 @@ impl Server {
         }
     }
 
-    fn enqueue(&mut self, slot: u32, frame: Bytes, at_us: u64) {
+    pub(crate) fn enqueue(&mut self, slot: u32, frame: Bytes, at_us: u64) {
         self.large_bytes += self.large_request_bytes(frame.len());
         self.held += 1;
         if let Some(conn) = self.conns.get_mut(slot) {

@@ -514,6 +514,10 @@ fn large_requests_together_have_a_limit() {
     w.send(second, std::slice::from_ref(&large));
     assert_eq!(w.closed, [second]);
     assert_eq!(w.server.stats().large_requests_rejected, 1);
+    // The limit also holds for a request that arrives before its session exists.
+    let early = w.open();
+    w.send(early, &[World::connect_frame(0, &[0; 16], 10_000, 0), large.clone()]);
+    assert_eq!(w.closed.pop(), Some(early));
     // Their bytes are given back with the answer.
     w.sync();
     w.send(third, &[large]);

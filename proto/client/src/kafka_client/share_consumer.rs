@@ -338,7 +338,7 @@ impl ShareConsumer {
         for (topic_id, index) in &self.assigned {
             match self.leaders.get(index) {
                 Some(leader) if *topic_id == self.topic_id => {
-                    drop(wanted.entry(*leader).or_default().insert(*index))
+                    wanted.entry(*leader).or_default().insert(*index);
                 }
                 _ => has_leaderless = true,
             }

@@ -140,7 +140,6 @@ async fn print_messages(
                 .await
                 .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
                 .map_err(failed)?,
-
         };
         let drained = consumer.drain_records(|message| shown.print_message(&message));
         let written = write_stdout(&mut shown.out);
@@ -193,9 +192,11 @@ fn formatter_properties(
         }
     }
 
-    let sums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
-    if let Some(topic) = set.get("topic").filter(|_| sums) {
-        properties.insert("topic".to_owned(), topic.to_owned());
+    let prints_checksums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
+    if let Some(topic) = set.get("topic") {
+        if prints_checksums {
+            properties.insert("topic".to_owned(), topic.to_owned());
+        }
     }
 
     set.finish()?;
@@ -217,7 +218,7 @@ async fn build_consumer(options: &Options) -> Result<Consumer, Failure> {
         _ => Some(group.unwrap_or_else(random_group)),
     };
     let servers = options.bootstrap_server.as_deref().unwrap_or_default();
-    connect(set, (servers, "console-consumer"), group, subscription, consumer).await
+    connect(set, servers, "console-consumer", group, subscription, consumer).await
 }
 
 fn random_group() -> String {

@@ -49,13 +49,14 @@ pub enum Parser {
 
 /// A tool that does one thing: parses the arguments, and gives the exit code. Failures go to standard error.
 pub async fn run_tool<T: Table>(
-    (parser, about): (Parser, &'static str),
+    parser: Parser,
+    about: &'static str,
     args: Vec<String>,
     work: impl AsyncFnOnce(T) -> Result<i32, Failure>,
 ) -> i32 {
     let tool = Tool {
         about,
-        alone: Some(about).filter(|_| parser == Parser::JoptSimple),
+        alone: (parser == Parser::JoptSimple).then_some(about),
         bad_value: on_standard_error,
     };
     let parsed = match parser {

@@ -53,8 +53,8 @@ options! {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    let parser = (Parser::JoptSimple, ABOUT);
-    run_tool(parser, args, async |options: Options| execute(&options).await).await
+    run_tool(Parser::JoptSimple, ABOUT, args, async |options: Options| execute(&options).await)
+        .await
 }
 
 /// Replicas to compare.
@@ -94,7 +94,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             return Ok(1);
         }
 
-        if let Some(progress) = progress.filter(|_| reported.elapsed() >= interval) {
+        let due = if reported.elapsed() >= interval { progress } else { None };
+        if let Some(progress) = due {
             reported = Instant::now();
             let Progress { partition, lag, at } = progress;
             println!(

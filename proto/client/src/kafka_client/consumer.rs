@@ -183,7 +183,7 @@ impl Consumer {
                         self.handle_fetch_error(failure)?;
                     }
                 }
-                Some(Ok(done)) = self.errands.join_next() => self.apply_coordinator_reply(done)?,
+                Some(Ok((cluster, call))) = self.errands.join_next() => self.apply_coordinator_reply(cluster, call)?,
                 () = sleep(until) => {}
             }
         }
@@ -388,7 +388,10 @@ impl Consumer {
         assigned: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, i64>, ConsumerError> {
         let mut positions = BTreeMap::new();
-        let Some(membership) = self.membership.as_mut().filter(|_| !assigned.is_empty()) else {
+        if assigned.is_empty() {
+            return Ok(positions);
+        }
+        let Some(membership) = self.membership.as_mut() else {
             return Ok(positions);
         };
 
@@ -564,8 +567,8 @@ impl Consumer {
 
         let begun = Instant::now();
         while let Some(commit) = self.begin_commit() {
-            let done = commit.await;
-            let may_pass = match &done.1 {
+            let (cluster, call) = commit.await;
+            let may_pass = match &call {
                 CoordinatorCall::Commit(_, Ok(refused)) => {
                     refused.iter().any(|(_, e)| e.is_retriable())
                 }
@@ -573,7 +576,7 @@ impl Consumer {
                 CoordinatorCall::Heartbeat(_) | CoordinatorCall::IncrementalHeartbeat(_) => false,
             };
 
-            let _ = self.apply_coordinator_reply(done);
+            let _ = self.apply_coordinator_reply(cluster, call);
             if !may_pass || begun.elapsed() >= CLOSE_TIMEOUT {
                 return;
             }
@@ -603,7 +606,8 @@ impl Consumer {
 
     fn apply_coordinator_reply(
         &mut self,
-        (cluster, errand): (Cluster, CoordinatorCall),
+        cluster: Cluster,
+        errand: CoordinatorCall,
     ) -> Result<(), ConsumerError> {
         let Some(membership) = &mut self.membership else {
             return Ok(());

@@ -86,7 +86,7 @@ fn render_search(query: &Query) -> Markup {
         Subject::Znode(_) => "Search below this znode",
         _ => "Search this page",
     };
-    let table = query.table.as_deref().filter(|_| query.subject == Subject::Overview);
+    let table = if query.subject == Subject::Overview { query.table.as_deref() } else { None };
     html! {
         form role="search" {
             @for (name, value) in query.subject.parameter().into_iter().chain(table.map(|id| ("table", id))) {
@@ -196,7 +196,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
             }
         }
         @if !page.charts.is_empty() {
-            (render_charts(&page.charts, (events, &format!("#{events_table}")), now_ms))
+            (render_charts(&page.charts, events, &format!("#{events_table}"), now_ms))
         }
         @if let Some(note) = &page.chart_note { small { (escape::line(note)) } }
         @if let Some(listing) = &page.records { (render_records(query, listing, now_ms)) }

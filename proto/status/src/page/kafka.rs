@@ -1,7 +1,7 @@
 //! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
 //! its metadata, zk-server from znodes.
 
-mod outlook;
+mod forecast;
 mod scrub;
 mod tables;
 
@@ -18,7 +18,7 @@ use super::ensemble::Server;
 use super::records::max_count_fact;
 use super::{Cell, Page, Query, Subject, Table};
 use crate::findings::damage::DirStatus;
-use crate::findings::outlook::Outlook;
+use crate::findings::forecast::Forecast;
 use crate::findings::rules::{Health, is_disk_low};
 use crate::findings::{Finding, Level, Rule};
 use crate::history::Question;
@@ -73,7 +73,7 @@ pub struct LogDir {
     pub has_failed: bool,
     /// the amount that ends the state of a full disk, as its broker names it
     pub shortage: Option<Shortage>,
-    pub outlook: Option<Outlook>,
+    pub forecast: Option<Forecast>,
     /// `None`: the broker has no scrub
     pub scrub: Option<DirStatus>,
     /// free and total bytes of its disk
@@ -294,14 +294,14 @@ impl Cluster {
                 broker.disk_cell(),
             ]
         };
-        page.add(Table::new(query, ("brokers", "Kafka brokers"), columns, brokers.len(), &row));
+        page.add(Table::new(query, "brokers", "Kafka brokers", columns, brokers.len(), &row));
     }
 
     /// The partitions that are not in sync, the worst first.
     pub fn unhealthy_table(&self, query: &Query) -> Table {
         let mut rated = self.partitions_by_health();
         rated.retain(|(.., health)| *health != Health::InSync);
-        partition_table(query, ("trouble", "Partitions with problems"), &rated, None)
+        partition_table(query, "trouble", "Partitions with problems", &rated, None)
     }
 
     pub fn broker_page(&self, query: &Query, id: &str, servers: &[Server]) -> Page {
@@ -341,13 +341,19 @@ impl Cluster {
             vec![Cell::Code(dir.path.clone()), state, Cell::Bytes(dir.bytes), disk_cell(dir.space)]
         };
 
-        let name = ("log_dirs", "Log directories");
         let columns = &["Path", "State", "Size", "Disk"];
-        page.add(Table::new(query, name, columns, broker.log_dirs.len(), &row));
-        page.add(outlook::table(query, &broker.log_dirs));
+        page.add(Table::new(
+            query,
+            "log_dirs",
+            "Log directories",
+            columns,
+            broker.log_dirs.len(),
+            &row,
+        ));
+        page.add(forecast::table(query, &broker.log_dirs));
         page.add(scrub::pass_table(query, &broker.log_dirs));
         page.add(scrub::repair_table(query, &broker.log_dirs));
-        page.add(partition_table(query, ("partitions", "Partitions"), &rated, Some(id)));
+        page.add(partition_table(query, "partitions", "Partitions", &rated, Some(id)));
         page
     }
 
@@ -413,7 +419,7 @@ impl Cluster {
                 Cell::time(oldest_ms),
             ]
         };
-        page.add(Table::new(query, ("partitions", "Partitions"), columns, rated.len(), &row));
+        page.add(Table::new(query, "partitions", "Partitions", columns, rated.len(), &row));
         page
     }
 }

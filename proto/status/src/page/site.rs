@@ -92,9 +92,11 @@ struct Noticed {
 impl Site {
     pub fn new(
         own: Service,
-        (address, server): (Address, String),
+        address: Address,
+        server: String,
         menu: &'static [(&'static str, &'static str)],
-        (key, audience): (&'static str, Audience),
+        key: &'static str,
+        audience: Audience,
     ) -> Self {
         let announcement = (audience != Audience::Off).then(|| address.announce());
         Self {
@@ -236,7 +238,8 @@ impl Site {
         }
 
         let is_list = page.records.is_none() && !page.is_missing && !page.is_forbidden;
-        if let Some(text) = query.search.as_ref().filter(|_| is_list) {
+        let search = if is_list { query.search.as_ref() } else { None };
+        if let Some(text) = search {
             page.facts.clear();
             page.data = None;
             if page.tables.is_empty() {

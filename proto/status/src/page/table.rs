@@ -32,13 +32,14 @@ impl Table {
     /// Calls `row` for the rows that `query` selects from a list of `total`. A search and an order call it for all rows.
     pub fn new(
         query: &Query,
-        (id, title): (&'static str, &'static str),
+        id: &'static str,
+        title: &'static str,
         columns: &'static [&'static str],
         total: usize,
         row: &dyn Fn(usize) -> Vec<Cell>,
     ) -> Self {
         let is_selected = query.table.as_deref() == Some(id);
-        let sort = query.sort.as_ref().filter(|_| is_selected);
+        let sort = if is_selected { query.sort.as_ref() } else { None };
         let order = select_rows(query.search.as_deref(), sort, columns, total, row);
         let total = order.as_ref().map_or(total, Vec::len);
         let is_preview = query.subject == Subject::Overview && !is_selected;
@@ -140,7 +141,7 @@ mod tests {
             parameters.iter().map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];
         let query = Query::parse(&pairs, false);
-        let table = Table::new(&query, ("t", "T"), &["Name", "End offset"], 4, &row);
+        let table = Table::new(&query, "t", "T", &["Name", "End offset"], 4, &row);
         let name = |row: &Vec<Cell>| match &row[0] {
             Cell::Text(name) => name.clone(),
             other => panic!("{other:?}"),

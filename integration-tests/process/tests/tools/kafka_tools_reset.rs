@@ -167,11 +167,16 @@ fn cluster_tool_answers_as_in_3_9() {
             "unregister -b SERVER",
             "cluster-id",
             "cluster-id -b SERVER -C SERVER",
-            "list -b SERVER",
-            "",
         ] {
             sides.compare(CLUSTER, line);
         }
+
+        // Ours also offers the command that Kafka 4 has added.
+        let [ours, mut javas] = sides.run(CLUSTER, "list -b SERVER");
+        javas.1[0] = javas.1[0].replace("'unregister'", "'unregister','list-endpoints'");
+        assert_eq!(ours, javas);
+        sides.compare(CLUSTER, "");
+
         // Ours adds a line of advice, and Java's a line with the cause.
         let [ours, javas] = sides.run(CLUSTER, "cluster-id -C SERVER");
         assert!(ours.0 == javas.0 && ours.1.contains(&javas.1[1]), "{ours:?} {javas:?}");

@@ -13,7 +13,7 @@ use super::process_list::isolated_shell;
 
 /// Forms that Apache's scripts accept. The calls run in their order, in Kafka's folder.
 const FORMS: &[(&str, &str)] = &[
-    ("sh bin/zookeeper-server-start.sh -daemon zoo.cfg", "opens 2181"),
+    ("KAFKA_OPTS=$LOGIN sh bin/zookeeper-server-start.sh -daemon zoo.cfg", "opens 2181"),
     ("bin/kafka-run-class.sh $FOUR_LETTERS localhost 2181 srvr", "prints Mode:"),
     ("sh bin/kafka-server-start.sh -daemon 1.properties", "registers 1"),
     (
@@ -35,10 +35,7 @@ const FORMS: &[(&str, &str)] = &[
     ("env -i PATH=$PATH bin/kafka-cluster.sh cluster-id -b $BROKER", "prints 'Cluster ID'"),
     ("$PWD/../kafka/bin/kafka-broker-api-versions.sh $AT", "prints Produce"),
     ("ln -s kafka ../current && ../current/bin/kafka-log-dirs.sh $AT --describe", "prints t-0"),
-    (
-        "sh bin/kafka-reassign-partitions.sh --bootstrap $BROKER --list",
-        "prints 'No partition reassignments'",
-    ),
+    ("sh bin/kafka-reassign-partitions.sh $AT --list", "prints 'No partition reassignments'"),
     (
         "sh bin/kafka-leader-election.sh $AT --election-type PREFERRED --topic t --partition 0",
         "prints t-0",
@@ -80,7 +77,7 @@ const FORMS: &[(&str, &str)] = &[
         "prints User:a",
     ),
     (
-        "sh bin/zookeeper-security-migration.sh --zookeeper.acl=unsecure --zookeeper.connect=localhost",
+        "KAFKA_OPTS=$LOGIN sh bin/zookeeper-security-migration.sh --zookeeper.acl=unsecure --zookeeper.connect=localhost",
         "true",
     ),
     ("bin/kafka-server-stop.sh 1.properties", "unregisters 1"),
@@ -151,6 +148,8 @@ const OWN_FORMS: &[(&str, &str)] = &[
     ("sh bin/kafka-topics.sh $AT --create --topic t", "prints Created"),
     ("sh bin/kafka-preferred-replica-election.sh --zookeeper localhost", "prints t-0"),
     ("sh bin/kafka-share-groups.sh $AT --list --timeout 60000", "true"),
+    ("bin/kafka-reassign-partitions.sh --bootstrap $BROKER --list", "prints 'No partition'"),
+    ("! bin/kafka-acls.sh --bootstrap-controller $BROKER --list", "prints 'only KRaft'"),
     ("sh bin/kafka-clients.sh $AT", "prints adminclient"),
     ("sh bin/kafka-doctor.sh $AT --restart 9 || true", "prints 'broker 9 is not registered'"),
     ("sh bin/kafka-why.sh --config 1.properties --topic t", "prints metrics.http.port"),
@@ -189,6 +188,8 @@ FOUR_LETTERS=org.apache.zookeeper.client.FourLetterWordMain SERVER=org.apache.zo
 printf '%s\n' "dataDir=$PWD/znodes" clientPort=2181 admin.enableServer=false preAllocSize=64 > zoo.cfg
 BROKER=localhost:9091 AT=--bootstrap-server=localhost:9091 SNAPSHOT=znodes/version-2/snapshot.0
 echo '{"version":1,"partitions":[{"topic":"t","partition":0,"offset":1}]}' > offsets.json
+LOGIN="-Djava.security.auth.login.config=$PWD/jaas.conf -Dzookeeper.authProvider.1=$SERVER.auth.SASLAuthenticationProvider"
+printf "%s { $SERVER.auth.DigestLoginModule required %s; };\n" Server 'user_a="b"' Client 'username="a" password="b"' > jaas.conf
 for n in 1 2 3; do
   printf '%s\n' broker.id=$n listeners=PLAINTEXT://127.0.0.1:909$n zookeeper.connect=127.0.0.1:2181 "log.dirs=$PWD/records$n" \
     offsets.topic.{replication.factor,num.partitions}=1 group.initial.rebalance.delay.ms=0 > $n.properties

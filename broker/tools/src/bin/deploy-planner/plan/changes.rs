@@ -6,7 +6,7 @@ use broker_common::config::{keys, strip_listener_prefix};
 use proto::java::properties::nearest_key;
 
 use super::layout::Layout;
-use super::new_files::{ADDRESS_KEYS, DELETING_KEYS, REPLICA_KEYS, is_own};
+use super::new_files::{ADDRESS_KEYS, DELETING_KEYS, DISK_LIMIT_KEY, REPLICA_KEYS, is_own};
 use super::security::{REVOCATIONS_KEY, STAGES, Stage, read_stage};
 use super::{Edit, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
@@ -34,6 +34,21 @@ const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.fou
 
 /// Keys that `--secure` writes, and that the user may change.
 const OPEN_KEYS: [&str; 2] = ["super.users", "ssl.enabledProtocols"];
+
+/// Keys that `--secure` does not write, and on whose values it relies.
+const GUARDING_KEYS: [&str; 11] = [
+    REVOCATIONS_KEY,
+    "allow.everyone.if.no.acl.found",
+    "listener.security.protocol.map",
+    "principal.builder.class",
+    "ssl.principal.mapping.rules",
+    "ssl.endpoint.identification.algorithm",
+    "client.portUnification",
+    "ssl.clientAuth",
+    "ssl.quorum.clientAuth",
+    "ssl.hostnameVerification",
+    "ssl.quorum.hostnameVerification",
+];
 
 /// Keys for one setting in different units. The first that is set applies.
 const SYNONYMS: [&[&str]; 3] = [
@@ -127,7 +142,7 @@ impl Layout<'_> {
 
             if value.is_none() && !is_in_use {
                 self.notes.push(format!("No machine has a line with {key}."));
-            } else if DELETING_KEYS.contains(&key) {
+            } else if DELETING_KEYS.contains(&key) || key == DISK_LIMIT_KEY {
                 self.notes.push(format!(
                     "{key} decides which records the brokers delete, also in existing topics."
                 ));
@@ -150,7 +165,7 @@ impl Layout<'_> {
                 "{key} concerns the identity, the addresses or the data of one machine, so --set and --unset do not change it"
             ));
         }
-        if self.is_security_key(key) {
+        if self.is_security_key(strip_listener_prefix(key).unwrap_or(key)) {
             return Some(format!(
                 "{key} belongs to --secure, and a change could open the cluster or lock its servers out. See docs/reference/tls.md"
             ));
@@ -171,7 +186,7 @@ impl Layout<'_> {
         };
         let is_written =
             STAGES.iter().any(|(stage, _)| SERVICES.iter().any(|one| is_written(*one, *stage)));
-        key == REVOCATIONS_KEY || (is_written && !OPEN_KEYS.contains(&key))
+        GUARDING_KEYS.contains(&key) || (is_written && !OPEN_KEYS.contains(&key))
     }
 
     /// With a setup of TLS or logins that `deploy.sh` has not made, it can neither replace a card nor make a backup.

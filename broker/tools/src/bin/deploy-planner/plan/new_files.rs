@@ -47,7 +47,7 @@ pub(super) const DELETING_KEYS: [&str; 10] = [
 ];
 
 /// Brokers may differ in this key, as their disks do.
-const DISK_LIMIT_KEY: &str = "log.dir.limit";
+pub(super) const DISK_LIMIT_KEY: &str = "log.dir.limit";
 
 const ADVERTISED_KEY: &str = "advertised.listeners";
 

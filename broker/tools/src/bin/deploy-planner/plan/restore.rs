@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::new_files::DISK_LIMIT_KEY;
 use super::{Edit, Preparation, Problems, Step};
 use crate::facts::Service::Kafka;
 use crate::facts::{Facts, Machine, SERVICES};
@@ -64,6 +65,11 @@ impl Preparation {
             return Ok(());
         }
 
+        self.notes.push(
+            "The brokers delete restored records that are older than their retention, or that exceed a log.dir.limit on these disks. \
+             The backup keeps them."
+                .into(),
+        );
         for n in 0..self.machines.len() {
             if let Some(own) = saved.machine(&self.machines[n].name) {
                 self.restore_machine(n, own);
@@ -142,6 +148,10 @@ impl Preparation {
             .push((n, Step::CheckFolders { broker_id: saved.broker_id, folders: folders.clone() }));
 
         let machine = &mut self.machines[n];
+        if let Some(limit) = broker.get(DISK_LIMIT_KEY) {
+            self.notes
+                .push(format!("{}: the restored file has {DISK_LIMIT_KEY}={limit}.", machine.name));
+        }
         if let Some(version) = machine.offered.take() {
             machine.installed = Some(version);
             self.steps.extend([(n, Step::Send), (n, Step::Install)]);

@@ -30,6 +30,9 @@ const REFUSALS: &[(&str, Event)] = &[
     ("dataDir concerns the identity", |_, wish| set(wish, "zookeeper:dataDir", "/srv")),
     ("metrics.http.host concerns", |_, wish| set(wish, "metrics.http.host", "10.0.0.1")),
     ("ssl.client.auth belongs to --secure", |_, wish| set(wish, "ssl.client.auth", "none")),
+    ("belongs to --secure", |_, wish| set(wish, "listener.name.ssl.ssl.client.auth", "none")),
+    ("belongs to --secure", |_, wish| set(wish, "zookeeper:ssl.clientAuth", "none")),
+    ("belongs to --secure", |_, wish| set(wish, "allow.everyone.if.no.acl.found", "true")),
     ("would refuse each other", |_, wish| set(wish, "super.users", "User:CN=me")),
     ("needs 4 brokers", |_, wish| set(wish, "min.insync.replicas", "4")),
     ("Add --unset log.retention.ms", |world, wish| {

@@ -47,7 +47,7 @@ done
 dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
 # The options for the planner, and those that add-client.sh needs too.
 wishes=() changes=() repeated_options=
-backup='' backup_option='' changed_keys=' '
+is_recalled=no backup='' backup_option='' changed_keys=' '
 
 add_change() { # --set|--unset, its value
   local key=${2%%=*}
@@ -111,6 +111,7 @@ esac
 if [ ${#names[@]} = 0 ] && [ "$backup_option" = --restore ]; then
   while IFS= read -r target; do add_machine "$target" stays; done < "$last_run/targets"
 elif [ ${#names[@]} = 0 ]; then
+  is_recalled=yes
   recall_machines "${joining[@]}" "${leaving[@]}"
   for n in "${!leaving[@]}"; do leaving[n]=$(recall_target "${leaving[n]}"); done
 fi
@@ -122,6 +123,8 @@ for target in "${leaving[@]}"; do add_machine "$target" leaves; done
 
 is_wished() { [[ " ${wishes[*]} " == *" $1 "* ]]; }
 is_removal() { is_wished --back-to-apache || is_wished --uninstall; }
+# The names may be missing only because a variable of the caller is empty.
+! is_removal || [ $is_recalled = no ] || fail "--back-to-apache and --uninstall need the names of the machines: ${targets[*]}" 2
 [[ $wait_seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail "--wait needs a number of seconds, such as 900" 2
 for option in --close-plaintext --new-authority --drop-old-authority; do
   ! is_wished $option || is_wished --secure || fail "$option needs --secure" 2
@@ -169,7 +172,7 @@ status=0
 print_verdict || status=1
 print_addresses
 if is_wished --restore; then
-  [ $has_missed_records = no ] || fail "the cluster serves the backup of $(< "$last_run/time"), but that backup has missed records"
+  [ $has_missed_records = no ] || fail "the cluster serves the backup of $(< "$last_run/time"), but that backup has missed records: see above"
   heading "The backup of $(< "$last_run/time") is restored"
 fi
 [ ! -s "$work/clients" ] || { print_clients; exit 3; }

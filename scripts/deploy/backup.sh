@@ -29,6 +29,19 @@ lock_backup() { # --shared|--exclusive
 
 records_checksum() { [ ! -e "$backup/kafka/manifest.json" ] || sha256sum < "$backup/kafka/manifest.json"; }
 
+# Prints the name and the id of each topic of a log directory. An old topic has no id.
+list_topic_ids() { # folder
+  local partition name
+  for partition in "$1"/{,.}*-0; do
+    [ -d "$partition" ] || continue
+    name=${partition##*/}
+    echo "${name%-0} $(grep -s topic_id "$partition/partition.metadata" || true)"
+  done | sort
+}
+
+# Prints the topics that the znodes of a run have.
+list_topics_of() { sed 's/.* //; s/-[0-9]*$//' "$1/replicas" | sort -u; }
+
 # The tool draws its own progress. It runs in the background, so that the end of this script ends it too.
 run_kafka_backup() { # option...
   local status=0
@@ -52,6 +65,7 @@ begin_backup() { # the planner's description of the cluster
   next_run=$backup/runs/next
   rm -rf "$next_run"
   mkdir "$next_run" "$next_run/machines"
+  [[ $(stat -c %a "$next_run") == *00 ]] || say "Warning: The disk of $backup keeps no permissions, so other users can read the keys and records."
   printf '%s\n' "$1" > "$next_run/cluster.json"
   printf '%s\n' "${targets[@]}" > "$next_run/targets"
 }
@@ -65,7 +79,9 @@ save_files() { # number
   is_touched[$1]=yes
 
   unsaved=$(call "$1" list_unsaved_files) || stop_rollout "${names[$1]} does not list its files"
-  [ -z "$unsaved" ] || say "Note: ${names[$1]}: a backup has no units and no links. Keep your own copy of ${unsaved//$'\n'/, }"
+  [ -n "$unsaved" ] || return 0
+  echo "${names[$1]}: ${unsaved//$'\n'/, }" >> "$next_run/unsaved"
+  say "Note: ${names[$1]}: a backup has no units and no links. Keep your own copy of ${unsaved//$'\n'/, }"
 }
 
 save_records() { # addresses, whether they have TLS
@@ -105,7 +121,7 @@ save_znodes() { # number
 check_saved_topics() { # the topics from before the run...
   local missing
   run_kafka_backup --from "$backup/kafka" --list || stop_rollout "the backup of the records cannot be read"
-  missing=$(comm -12 <(printf '%s\n' "$@" | sort) <(sed 's/.* //; s/-[0-9]*$//' "$next_run/replicas" | sort -u) |
+  missing=$(comm -12 <(printf '%s\n' "$@" | sort) <(list_topics_of "$next_run") |
     comm -23 - <(sed '/ since/d; s/ .*//' "$work/tool.output" | sort))
   [ -n "$missing" ] || return 0
   report records "these topics are missing: ${missing//$'\n'/ }"
@@ -117,6 +133,7 @@ end_backup() { # topic...
   check_saved_topics "$@"
   [ $has_missed_records = no ] || : > "$next_run/incomplete"
   records_checksum > "$next_run/records"
+  list_topic_ids "$backup/kafka/logs" > "$next_run/topics"
   date '+%F %T %z' > "$next_run/time"
   list_checksums "$next_run" > "$work/checksums"
   cp "$work/checksums" "$next_run/checksums"

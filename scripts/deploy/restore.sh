@@ -13,7 +13,6 @@ open_backup() {
 }
 
 verify_backup() {
-  local unknown
   find_local_tools
   [ ! -e "$backup/runs/lock" ] || lock_backup --shared
   verify_znodes "$last_run" || stop_rollout "the backup of the znodes is damaged"
@@ -28,8 +27,23 @@ verify_backup() {
   [ ! -e "$last_run/incomplete" ] || has_missed_records=yes
   list_checksums "$staging" > "$work/records"
 
-  [ "$(records_checksum)" != "$(< "$last_run/records")" ] || return 0
-  say "Note: A later backup has added records, and has not ended. Topics, settings and ACLs are those of $(< "$last_run/time")."
+  say "The backup is of $(< "$last_run/time")."
+  [ ! -e "$last_run/unsaved" ] ||
+    say "Warning: It does not have these files. If one turns logins on, put it back before the servers start:" "$(< "$last_run/unsaved")"
+  [ "$(records_checksum)" = "$(< "$last_run/records")" ] || compare_topics
+}
+
+# Names the topics in which records and znodes differ, after a later run has changed only the records.
+compare_topics() {
+  local topic unknown
+  while read -r topic; do
+    say "Warning: The topic $topic was deleted after this backup, and starts empty. Get its records with: kafka-backup.sh --restore $topic --as NAME"
+    has_missed_records=yes
+    # The logs of a later topic with this name do not fit the znodes.
+    sed -i "\\#  [.]/${topic//./[.]}-[0-9]*/#d" "$work/records"
+  done < <(list_topic_ids "$staging" | comm -13 - "$last_run/topics" | cut -d' ' -f1 | sort | comm -12 - <(list_topics_of "$last_run"))
+
+  say "Note: A later backup has added records. Topics, settings and ACLs are those of $(< "$last_run/time")."
   unknown=$(comm -23 <(find "$staging" -mindepth 1 -type d -printf '%f\n' | sort) <(cut -d' ' -f2 "$last_run/replicas" | sort) |
     sed 's/-[0-9]*$//' | sort -u)
   [ -z "$unknown" ] || say "Note: Newer partitions of ${unknown//$'\n'/ } are left out. kafka-backup.sh --restore brings such a topic back."

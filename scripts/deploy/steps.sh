@@ -76,7 +76,11 @@ run_plan() {
       say) if [ "$dry_run" = yes ]; then say "$rest"; else detail "$rest"; fi ;;
       summary) summarize "$rest" ;;
       finished) finish_machine "$n" ;;
-      takeover) is_takeover=yes ;;
+      takeover)
+        [ "$is_recalled" = no ] || [ $has_begun = yes ] || is_wished --backup ||
+          fail "Apache's servers run there. To replace them, name the machines: ${targets[*]}"
+        is_takeover=yes
+        ;;
       progress) progress "$n" "$rest" ;;
       begin)
         [ "$dry_run" = no ] || exit 0

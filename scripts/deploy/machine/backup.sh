@@ -19,7 +19,14 @@ list_unsaved_files() {
   for service in zookeeper kafka; do
     find "${default_config[$service]%/*}/" -type l ! -path "${default_config[$service]}"
     find $units -type f -path "$units/$service.service*" ! -name deploy.conf ! -path '*.before-deploy*'
+    # A restore writes the lines about folders, user and file again, but no others.
+    grep -lsvE '^(#|\[|$|(RequiresMountsFor|ReadWritePaths|User|CapabilityBoundingSet|ExecStart)=)' $units/$service.service.d/deploy.conf || true
   done
+}
+
+# A file may be private only because of its folder, which a restore does not repeat.
+keep_private() { # original copy
+  runuser -u nobody -- test -r "$1" || chmod o= "$2"
 }
 
 # Prints a tar with SERVICE.config, the file of each server, and SERVICE/, the user's other files in the package's folder.
@@ -31,12 +38,22 @@ pack_settings() {
     file=${server[$service.config]} folder=${default_config[$service]%/*}
     read_file "$file" > $service.config
     chmod --reference="$file" $service.config
+    keep_private "$file" $service.config
 
     (enter_folder "$folder" && cp -a . "$given/$service")
     rm -f "$service/${default_config[$service]##*/}"
     while IFS= read -r -d '' file; do
-      ! is_sample "$folder/$file" || rm "$service/$file"
+      if is_sample "$folder/$file"; then rm "$service/$file"; else keep_private "$folder/$file" "$service/$file"; fi
     done < <(find $service -type f -printf '%P\0')
+  done
+
+  # ZooKeeper reads its options, such as those for logins, from the folder of its file.
+  for file in "${server[zookeeper.config]%/*}"/{java.env,zookeeper-env.sh}; do
+    rm -f "zookeeper/${file##*/}"
+    [ -e "$file" ] || continue
+    read_file "$file" > "zookeeper/${file##*/}"
+    chown --reference="$file" "zookeeper/${file##*/}"
+    keep_private "$file" "zookeeper/${file##*/}"
   done
   find . -type f -print0 | tar -c --hard-dereference --null -T -
 }

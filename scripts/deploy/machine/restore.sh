@@ -41,9 +41,11 @@ restore_file() ( # service source target
   target=$(resolve_path "$3") && enter_folder "${target%/*}" || exit
   name=./${target##*/}
 
-  # The former machine may have had other users. Only root's files stay root's, and the service can read each file.
-  if [ "$(stat -c %u "$2")" = 0 ]; then chgrp "$(id -g "${server[$1.user]}")" "$2"; else chown "${server[$1.user]}:" "$2"; fi
-  [ "$(stat -c %u "$2")" != 0 ] || [[ $2 != *.config ]] || chmod g+r "$2"
+  # The service may read the files of the former machine's users, and write only its own. Root runs some of the others.
+  owner=$(stat -c %U "$2")
+  [[ $owner = root && $2 != *.config ]] || [ "$owner" = "${server[$1.user]}" ] || chmod g+r "$2"
+  [ "$owner" = "${server[$1.user]}" ] || owner=root
+  chown "$owner:$(id -g "${server[$1.user]}")" "$2" && chmod g-w "$2"
 
   # Premise: a file of the user that is replaced has a copy.
   is_sample "$target" || cmp -s "$2" "$name" || cp -pPT --backup=numbered "$name" "$name.before-restore"

@@ -114,16 +114,32 @@ fn backup_reports_missed_records_and_restores_only_onto_a_blank_machine() {
 #[ignore = "further ways through deploy.sh"]
 fn backup_that_has_not_ended_is_restored_with_keys_in_another_folder() {
     let Some(mut life) = Life::begin(3, 3, true) else { return };
+    for topic in ["deleted", "recreated"] {
+        life.tool(&format!("kafka-topics --create --topic {topic}"));
+    }
+    life.pis.on(
+        0,
+        "cd /opt/kafka/config; mkdir -m 700 secrets; install -o pi -m 644 /etc/hosts secrets",
+    );
     life.back_up();
+    life.tool("kafka-topics --delete --topic deleted,recreated");
     // The restarts give the later records leader epochs that the saved znodes do not have.
     life.change_settings();
     life.stop_producer();
     life.tool("kafka-topics --create --topic later");
+    life.tool("kafka-topics --create --topic recreated");
     life.tool("kafka-backup --to backup/kafka");
 
     (0..3).for_each(|n| life.pis.replace_disk(n));
     fs::remove_dir_all(life.pis.path("keys")).unwrap();
-    let log = life.pis.deploy_line("--packages 1 --restore backup --keys moved", 0);
+    let log = life.pis.deploy_line("--packages 1 --restore backup --keys moved", 1);
+    assert!(
+        log.contains("topic deleted was deleted") && log.contains("topic recreated was deleted")
+    );
+    assert_eq!(
+        life.pis.on(0, "stat -c '%U %G %a' /opt/kafka/config/secrets/hosts"),
+        "root kafka 640\n"
+    );
     assert!(log.contains("Newer partitions of later are left out"));
     assert_all_stored(
         &life.pis,

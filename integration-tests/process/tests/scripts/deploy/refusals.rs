@@ -197,4 +197,8 @@ fn machines_are_remembered_only_for_a_single_cluster() {
         let printed = run_with_program(dir.path(), "ssh", "exit 255", &["--remove", "a"]);
         assert!(printed.contains(expected), "{printed}");
     }
+
+    fs::write(dir.path().join(".clusters"), " a \n").unwrap();
+    let printed = run_with_program(dir.path(), "ssh", "exit 255", &["--uninstall"]);
+    assert!(printed.contains("need the names of the machines"), "{printed}");
 }

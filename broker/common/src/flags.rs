@@ -125,6 +125,7 @@ impl Flag {
                 (arg.num_args(0..=1).default_missing_value(default), value)
             }
         };
+
         arg.value_name(value).value_hint(match value {
             "FILE" | "FILES" => ValueHint::FilePath,
             "DIR" => ValueHint::DirPath,
@@ -278,6 +279,7 @@ impl ParsedArgs {
                 }
             }
         }
+
         values.sort_by_key(|(index, _)| *index);
         Ok(Self {
             values: values.into_iter().map(|(_, value)| value).collect(),
@@ -287,8 +289,7 @@ impl ParsedArgs {
 
     /// Names of options with each of their values.
     pub fn values(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.values.iter();
-        all.map(|(name, value)| (name.as_str(), value.as_str()))
+        self.values.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub fn has(&self, name: &str) -> bool {
@@ -348,14 +349,25 @@ fn java_error(flags: &[Flag], error: &clap::Error) -> UsageError {
 /// The option of that name, or the only one whose name begins so.
 fn find<'a>(flags: &'a [Flag], typed: &str) -> Option<&'a Flag> {
     let exact = flags.iter().find(|flag| flag.names().any(|name| name == typed));
-    let mut begin = flags.iter().filter(|flag| flag.names().any(|name| name.starts_with(typed)));
-    exact.or_else(|| begin.next().filter(|_| begin.next().is_none()))
+    if exact.is_some() {
+        return exact;
+    }
+
+    let mut candidates =
+        flags.iter().filter(|flag| flag.names().any(|name| name.starts_with(typed)));
+    let first = candidates.next()?;
+    let is_unambiguous = candidates.next().is_none();
+    is_unambiguous.then_some(first)
 }
 
 fn unknown_option_error(flags: &[Flag], typed: &str) -> UsageError {
     let mut text = format!("{typed} is not a recognized option");
     if typed == "broker-list" && find(flags, "bootstrap-server").is_some() {
         text.push_str(": this tool has --bootstrap-server for it");
+    }
+    // As a known option it would make the abbreviation `--bootstrap` ambiguous.
+    if typed == "bootstrap-controller" && find(flags, "bootstrap-server").is_some() {
+        text.push_str(": only KRaft has controllers, so name a broker with --bootstrap-server");
     }
     if let Some(stray) = Stray::find(typed) {
         text.push_str(&format!(": it has {stray}"));

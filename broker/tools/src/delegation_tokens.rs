@@ -64,17 +64,21 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             "Command must include exactly one action: --create, --renew, --expire or --describe",
         ));
     };
+
     if let Some(missing) = options.missing_with(action) {
         return Err(Failure(format!("Missing required argument \"[{missing}]\"")));
     }
+
     if let Some(unfit) = options.unfit_with(action) {
         return Err(Failure(format!(
             "Option \"[{action}]\" can't be used with option \"[{unfit}]\""
         )));
     }
+
     let owners = parse_principals(&options.owner_principal)?;
     let renewers = parse_principals(&options.renewer_principal)?;
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
     let broker = cluster.connect_any().await?;
     match action {
@@ -139,6 +143,7 @@ async fn create(
         "Calling create token operation with renewers :{} , max-life-time-period :{max_lifetime_ms}",
         list(renewers.iter().map(Principal::to_string))
     );
+
     let renewer = |renewer: &Principal| CreatableRenewers {
         principal_type: renewer.kind().into(),
         principal_name: renewer.name().into(),
@@ -153,6 +158,7 @@ async fn create(
         request.owner_principal_type = Some(owner.kind().into());
         request.owner_principal_name = Some(owner.name().into());
     }
+
     let created = broker.call(&request).await?;
     check(created.error_code)?;
     println!("Created delegation token with tokenId : {}", created.token_id);
@@ -161,6 +167,7 @@ async fn create(
         principal_name: renewer.principal_name,
         ..Default::default()
     };
+
     print_tokens(&[DescribedDelegationToken {
         principal_type: created.principal_type,
         principal_name: created.principal_name,
@@ -186,8 +193,10 @@ async fn renew_or_expire(
     let hmac = STANDARD.decode(text);
     let hmac = hmac.map_err(|_| Failure::new("--hmac is not base64: copy it from --describe"))?;
     let period = options.renew_time_period.or(options.expiry_time_period);
-    let (hmac, period) = (hmac.into(), period.unwrap_or(-1));
+    let hmac = hmac.into();
+    let period = period.unwrap_or(-1);
     println!("Calling {action} token operation with hmac :{text} , {action}-time-period :{period}");
+
     let (code, expiry) = if options.renew {
         let request =
             RenewDelegationTokenRequest { hmac, renew_period_ms: period, ..Default::default() };
@@ -215,6 +224,7 @@ async fn describe(broker: &Connection, owners: &[Principal]) -> Result<(), Failu
             list(owners.iter().map(Principal::to_string))
         ),
     }
+
     let owner = |owner: &Principal| DescribeDelegationTokenOwner {
         principal_type: owner.kind().into(),
         principal_name: owner.name().into(),
@@ -246,6 +256,7 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
         "EXPIRYDATE",
         "MAXDATE",
     ]);
+
     for token in tokens {
         let owner = Principal::new(&token.principal_type, &token.principal_name);
         // brokers before 3.3 name no requester
@@ -253,8 +264,11 @@ fn print_tokens(tokens: &[DescribedDelegationToken]) -> Result<(), Failure> {
             "" => owner.clone(),
             kind => Principal::new(kind, &token.token_requester_principal_name),
         };
-        let renewers = token.renewers.iter();
-        let renewers = renewers.map(|one| format!("{}:{}", one.principal_type, one.principal_name));
+
+        let renewers = token
+            .renewers
+            .iter()
+            .map(|one| format!("{}:{}", one.principal_type, one.principal_name));
         row([
             token.token_id.as_str(),
             &STANDARD.encode(&token.hmac),

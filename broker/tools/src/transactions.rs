@@ -7,6 +7,7 @@ use broker_common::arguments::asks_for_help;
 use broker_common::flags::{Table, options, takes_value, usage};
 use broker_common::names::TRANSACTIONS_TOPIC;
 use broker_common::names::TopicPartition;
+use broker_common::patterns;
 use clap::{Arg, Command};
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
@@ -22,6 +23,7 @@ use proto::kafka::messages::write_txn_markers::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::admin::retry::Patience;
+use proto_client::kafka_client::transactions::{TransactionOptions, Transactions};
 use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::process::clock::now_ms;
 
@@ -35,7 +37,7 @@ use crate::shared::options::{
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
                      This tool is used to analyze the transactional state of producers in the cluster. It can be used to \
                      detect and recover from hanging transactions.\n\n\
-                     commands: list, describe, describe-producers, abort, find-hanging";
+                     commands: list, describe, describe-producers, abort, find-hanging, forceTerminateTransaction";
 
 const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: on_standard_error };
 
@@ -44,11 +46,13 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Partitions in one request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;
 
-const DESCRIBE: &[&str] = &["describe"];
+const TERMINATE: &str = "forceTerminateTransaction";
+const OF_TRANSACTION: &[&str] = &["describe", TERMINATE];
 const PRODUCERS: &[&str] = &["describe-producers", "find-hanging"];
 const OF_PARTITION: &[&str] = &["describe-producers", "find-hanging", "abort"];
 const ABORT: &[&str] = &["abort"];
-const COMMANDS: [&str; 5] = ["list", "describe", "describe-producers", "abort", "find-hanging"];
+const COMMANDS: [&str; 6] =
+    ["list", "describe", "describe-producers", "abort", "find-hanging", TERMINATE];
 
 options! {
     Options {
@@ -58,7 +62,14 @@ options! {
             "MS",
             "With list, print only transactions that have run longer than this",
         ).only_with(&["list"]),
-        transactional_id: Option<String> = takes_value("ID", "Transactional id for describe").needed_with(DESCRIBE),
+        transactional_id: Option<String> = takes_value(
+            "ID",
+            "Transactional id for describe and forceTerminateTransaction. Also named --transactionalId",
+        ).or_named("transactionalId").needed_with(OF_TRANSACTION),
+        transactional_id_pattern: Option<String> = takes_value(
+            "REGEX",
+            "With list, print only transactions whose whole id matches this pattern",
+        ).only_with(&["list"]),
         topic: Option<String> = takes_value(
             "TOPIC",
             "Topic for describe-producers, abort and find-hanging",
@@ -95,6 +106,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         println!("{ABOUT}\n{}", usage(&Options::flags()));
         return 0;
     }
+
     let (options, words): (Options, _) = match parse_with_words(&TOOL, args) {
         Ok(parsed) => parsed,
         Err(code) => return code,
@@ -110,6 +122,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         }
         [_, stray, ..] => return on_standard_error(&format!("unrecognized arguments: '{stray}'")),
     };
+
     let needs_partition = ["describe-producers", "abort"].contains(&command);
     let missing = [
         ("bootstrap-server", options.bootstrap_server.is_none()),
@@ -124,6 +137,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     if let Some(unfit) = options.unfit_with(command) {
         return on_standard_error(&format!("unrecognized arguments: '--{unfit}'"));
     }
+
     match execute(command, &options).await {
         Ok(()) => 0,
         Err(failure) => on_standard_error(&failure.0),
@@ -138,6 +152,7 @@ async fn execute(command: &str, options: &Options) -> Result<(), Failure> {
         "describe" => describe(&mut cluster, options).await,
         "describe-producers" => describe_producers(&mut cluster, options).await,
         "abort" => abort(&mut cluster, options).await,
+        TERMINATE => terminate(&mut cluster, options).await,
         _ => find_hanging(&mut cluster, options).await,
     }
 }
@@ -189,7 +204,21 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
         duration_filter: options.duration_filter.unwrap_or(-1),
         ..ListTransactionsRequest::default()
     };
-    let rows = list_transactions(cluster, &request).await?.into_iter().map(|(broker, one)| {
+    let mut listed = list_transactions(cluster, &request).await?;
+
+    // Brokers in ZooKeeper mode do not take a pattern.
+    if let Some(pattern) =
+        options.transactional_id_pattern.as_deref().filter(|text| !text.is_empty())
+    {
+        let ids = listed.iter().map(|(_, one)| one.transactional_id.to_string()).collect();
+        let matching = patterns::matching(pattern, ids).map_err(|why| {
+            failure_with_cause(&format!("The pattern `{pattern}` is invalid"), why)
+        })?;
+        let matching = BTreeSet::from_iter(matching);
+        listed.retain(|(_, one)| matching.contains(one.transactional_id.as_str()));
+    }
+
+    let rows = listed.into_iter().map(|(broker, one)| {
         vec![
             one.transactional_id.to_string(),
             broker.to_string(),
@@ -223,6 +252,7 @@ async fn fetch_state(
             break (coordinator, state);
         }
     };
+
     match state.error_code {
         ErrorCode::NONE => Ok(Some((cluster.broker_id_of(&coordinator), state))),
         ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => Ok(None),
@@ -231,10 +261,8 @@ async fn fetch_state(
 }
 
 fn partitions_of(state: &TransactionState) -> Vec<TopicPartition> {
-    let topics = state.topics.iter();
-    let each = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|partition| TopicPartition::new(&topic.topic, *partition))
+    let each = state.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| TopicPartition::new(&topic.topic, *partition))
     });
     each.collect()
 }
@@ -249,6 +277,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         );
         return Err(failure_with_cause(&what, why));
     };
+
     let begun = Some(state.transaction_start_time_ms).filter(|begun| *begun >= 0);
     let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
     let partitions: Vec<String> = partitions_of(&state).iter().map(ToString::to_string).collect();
@@ -263,6 +292,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         or_none(begun.map(|begun| now_ms() - begun)),
         partitions.join(","),
     ];
+
     let headers = [
         "CoordinatorId",
         "TransactionalId",
@@ -275,6 +305,21 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         "TopicPartitions",
     ];
     print_table(&headers, &[row]);
+    Ok(())
+}
+
+/// Aborts the open transaction of an id and fences its producer, as the start of its next producer would.
+async fn terminate(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+    let id = options.transactional_id.as_deref().unwrap_or_default();
+    let mut successor = Transactions::new(TransactionOptions {
+        transactional_id: id.into(),
+        transaction_timeout: COORDINATOR_TIMEOUT,
+        retry_backoff: Duration::from_millis(100),
+        max_block: COORDINATOR_TIMEOUT,
+    });
+
+    let what = format!("Failed to force terminate transactionalId `{id}`");
+    successor.init(cluster).await.map_err(|why| failure_with_cause(&what, why))?;
     Ok(())
 }
 
@@ -293,12 +338,14 @@ async fn choose_broker(
     if let Some(named) = named {
         return Ok(named);
     }
+
     let known = cluster.fetch_metadata(Some(&[&*of.topic])).await?;
     let topic = known.topics.iter().find(|topic| topic.name.as_deref() == Some(&*of.topic));
     let error = topic.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |topic| topic.error_code);
     if error.is_some() {
         return Err(Failure(errors::message(error, None)));
     }
+
     let mut partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
     match partitions.find(|one| one.partition_index == of.partition) {
         Some(one) if one.leader_id >= 0 => Ok(one.leader_id),
@@ -317,6 +364,7 @@ async fn fetch_producers(
     for one in partitions {
         topics.entry(&one.topic).or_default().push(one.partition);
     }
+
     let topics = topics.into_iter().map(|(name, partition_indexes)| TopicRequest {
         name: name.into(),
         partition_indexes,
@@ -328,6 +376,7 @@ async fn fetch_producers(
     };
     let answer = cluster.connect_broker(broker).await?.call(&request).await?;
     let mut all = Vec::new();
+
     for topic in answer.topics {
         for one in topic.partitions {
             if one.error_code.is_some() {
@@ -353,6 +402,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
             why,
         )
     })?;
+
     let rows = found.into_iter().map(|(_, state)| {
         let begun = Some(state.current_txn_start_offset).filter(|begun| *begun >= 0);
         vec![
@@ -364,6 +414,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
             begun.map_or("None".to_owned(), |begun| begun.to_string()),
         ]
     });
+
     let headers = [
         "ProducerId",
         "ProducerEpoch",
@@ -414,6 +465,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
             (state.producer_id, epoch, state.coordinator_epoch)
         }
     };
+
     let marker = WritableTxnMarker {
         producer_id,
         producer_epoch,
@@ -427,6 +479,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
         coordinator_epoch: coordinator_epoch.max(0),
         ..WritableTxnMarker::default()
     };
+
     let request =
         WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
     let answer = cluster.connect_broker(leader).await?.call(&request).await?;
@@ -473,9 +526,11 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
         ));
     }
+
     if options.partition.is_some() && options.topic.is_none() {
         return Err(Failure::new("The --partition argument requires --topic to be provided"));
     }
+
     let longest = options.max_transaction_timeout.unwrap_or(15).saturating_mul(60_000);
     let mut open = Vec::new();
     for (broker, partitions) in partitions_to_search(cluster, options).await? {
@@ -489,12 +544,14 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
                     why,
                 )
             })?;
+
             let now = now_ms();
             open.extend(active.into_iter().filter(|(_, state)| {
                 state.current_txn_start_offset >= 0 && now - state.last_timestamp > longest
             }));
         }
     }
+
     let expected = known_transactions(cluster, &open).await?;
     open.retain(|(partition, state)| !expected.contains(&(state.producer_id, partition.clone())));
     let rows = open.iter().map(|(partition, state)| {
@@ -509,6 +566,7 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
             ((now_ms() - state.last_timestamp) / 60_000).to_string(),
         ]
     });
+
     let headers = [
         "Topic",
         "Partition",
@@ -533,6 +591,7 @@ async fn known_transactions(
     if ids.is_empty() {
         return Ok(expected);
     }
+
     let request = ListTransactionsRequest {
         producer_id_filters: ids.into_iter().collect(),
         ..ListTransactionsRequest::default()

@@ -52,19 +52,22 @@ pub fn main() -> ExitCode {
     if !geteuid().is_root() || getuid().is_root() || use_up_turn().is_err() {
         return ExitCode::FAILURE;
     }
+
     let claim = Claim {
         uid: getuid(),
         gid: getgid(),
         groups: getgroups().unwrap_or_default(),
         mounts: Mounts::read(),
     };
+
     let mut code = ExitCode::SUCCESS;
     for folder in std::env::args_os().skip(1) {
         let folder = Path::new(&folder);
         match claim.take_folder(folder) {
             Ok(None) => {}
             Ok(Some(former)) => {
-                let (folder, uid) = (folder.display(), claim.uid.as_raw());
+                let folder = folder.display();
+                let uid = claim.uid.as_raw();
                 let note =
                     format!("The user {uid} has taken over {folder} from the user {former}.");
                 let _ = writeln!(io::stdout(), "{note}");
@@ -116,11 +119,13 @@ fn select_data(entries: Entries, is_on_volume: bool, is_readable: bool) -> Resul
     let (data, others): (Entries, Entries) = entries
         .into_iter()
         .partition(|(name, _)| is_of_broker || has_data && is_one_of(name, ZOOKEEPER_NAMES));
+
     let may_stay = |(name, found): &(OsString, Stat)| {
-        let is_harmless = match name.as_bytes().starts_with(b".") {
-            true => is_one_of(name, PLACEHOLDERS),
+        let is_harmless = if name.as_bytes().starts_with(b".") {
+            is_one_of(name, PLACEHOLDERS)
+        } else {
             // Docker also creates the bind folders of other services, which may be inside this one.
-            false => kind_of(found) == FileType::Directory,
+            kind_of(found) == FileType::Directory
         };
         (is_readable || name == "lost+found") && (has_data || is_on_volume && is_harmless)
     };
@@ -140,7 +145,9 @@ impl Claim {
         if !is_allowed(path, &self.mounts) {
             return Err(Errno::PERM);
         }
-        let (mut folder, mut is_new) = (open_folder(CWD, OsStr::new("/"))?, false);
+
+        let mut folder = open_folder(CWD, OsStr::new("/"))?;
+        let mut is_new = false;
         for name in path.iter().skip(1) {
             if !self.owns_or_has_access(&fstat(&folder)?, ENTER) {
                 return Err(Errno::ACCESS);
@@ -148,18 +155,20 @@ impl Claim {
             is_new = mkdirat(&folder, name, Mode::from_raw_mode(0o755)).is_ok();
             folder = open_folder(&folder, name)?;
         }
+
         let found = fstat(&folder)?;
         let is_on_volume = self.mounts.covering(path).is_some();
         let is_readable = self.owns_or_has_access(&found, READ | ENTER);
         // Premise: the folder whose owner changes holds this server's data, or nothing.
         let entries = select_data(list(&folder)?, is_on_volume, is_readable)?;
         let mut former = self.take_entries(&folder, path, entries, MAX_DEPTH)?;
+
         // The user may have the rights without being the owner, as in `/tmp` or on a volume of Kubernetes.
         if self.is_taken(&found) && !self.has_access(&found, READ | WRITE | ENTER) {
             fchown(&folder, Some(self.uid), Some(self.gid))?;
             former = former.or(Some(found.st_uid));
         }
-        Ok(former.filter(|_| !is_new))
+        Ok(if is_new { None } else { former })
     }
 
     /// Also enters the user's own folders, in which another image may have written meanwhile.
@@ -177,6 +186,7 @@ impl Claim {
             if !is_taken && found.st_uid != self.uid.as_raw() || self.mounts.is_point(&path) {
                 continue;
             }
+
             match kind_of(&found) {
                 FileType::Directory if depth > 0 => {
                     let inner = open_folder(folder, &name)?;
@@ -187,8 +197,10 @@ impl Claim {
                 FileType::RegularFile if found.st_nlink == 1 => {}
                 _ => continue,
             }
+
             if is_taken {
-                let (uid, gid) = (Some(self.uid), Some(self.gid));
+                let uid = Some(self.uid);
+                let gid = Some(self.gid);
                 chownat(folder, &*name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
                 former = Some(found.st_uid);
             }
@@ -272,9 +284,10 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             for name in names.split_whitespace() {
-                match name.ends_with('/') {
-                    true => fs::create_dir(dir.path().join(name)).unwrap(),
-                    false => fs::write(dir.path().join(name), "").unwrap(),
+                if name.ends_with('/') {
+                    fs::create_dir(dir.path().join(name)).unwrap()
+                } else {
+                    fs::write(dir.path().join(name), "").unwrap()
                 }
             }
             let entries = list(&open_folder(CWD, dir.path().as_os_str()).unwrap()).unwrap();

@@ -74,6 +74,7 @@ fn acceptor(
     if settings.client_auth == ClientAuth::Need && settings.trust_store.is_none() {
         return Err(PortTlsError::NoTrustStore { place, prefix });
     }
+
     Acceptor::new(name, settings.clone(), HANDSHAKE_SILENCE, None).map_err(|error| {
         PortTlsError::Https {
             place: key_places.place_of(&error, port_line),
@@ -92,12 +93,10 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
             set.describe_key("admin.needClientAuth")
         ));
     }
+
     let key =
         ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| set.bool(key))?;
-    let client_auth = match needs_certificate {
-        true => ClientAuth::Need,
-        false => ClientAuth::None,
-    };
+    let client_auth = if needs_certificate { ClientAuth::Need } else { ClientAuth::None };
     Some(AdminTls {
         is_unified: !is_forced,
         settings: TlsSettings { client_auth, ..quorum.clone() },
@@ -109,23 +108,29 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
 pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, ConfigError> {
     const PLAIN: &str = "metricsProvider.httpPort";
     const SECURE: &str = "metricsProvider.httpsPort";
+
     let secure = match set.int(SECURE) {
         -1 => None,
         _ => Some(read_port(set, SECURE)?),
     };
+
     // The default of the plain port applies only without TLS.
-    let plain = match secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
-        true => None,
-        false => Some(read_port(set, PLAIN)?),
+    let plain = if secure.is_some() && (set.value(PLAIN).is_none() || set.int(PLAIN) == -1) {
+        None
+    } else {
+        Some(read_port(set, PLAIN)?)
     };
+
     let mut settings = read_tls_settings(set, METRICS_PREFIX, ClientAuth::Need)?;
     if !set.bool("metricsProvider.ssl.need.client.auth") {
         let is_wanted = set.bool("metricsProvider.ssl.want.client.auth");
-        settings.client_auth = match is_wanted && settings.trust_store.is_some() {
-            true => ClientAuth::Want,
-            false => ClientAuth::None,
+        settings.client_auth = if is_wanted && settings.trust_store.is_some() {
+            ClientAuth::Want
+        } else {
+            ClientAuth::None
         };
     }
+
     Ok(MetricsPorts {
         plain,
         secure,

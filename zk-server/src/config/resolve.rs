@@ -125,6 +125,7 @@ impl Settings {
             .filter(|(name, value)| value.is_some() || DEFAULTS.contains(name))
             .map(|(name, value)| line(name, value))
             .collect();
+
         let is_family = |name: &str| keys::find(name).is_some_and(|key| key.name.ends_with('*'));
         let names = self.cfg.iter().map(|property| trim(&property.key));
         let families = names.filter(|name| is_family(name));
@@ -159,6 +160,7 @@ impl Settings {
         for (name, value, _) in self.flags.properties() {
             set(name.to_owned(), value);
         }
+
         for property in self.cfg.iter() {
             let key = keys::find(trim(&property.key));
             if key.is_none() && secrets::may_be_slipped(&self.cfg, &property.key) {
@@ -172,6 +174,7 @@ impl Settings {
                 set(name, trim(&property.value));
             }
         }
+
         all.sort();
         all
     }
@@ -202,6 +205,7 @@ impl Settings {
             let Some(key) = keys::find(name) else {
                 continue;
             };
+
             let read = match key.place {
                 ReadFrom::Cfg => false,
                 ReadFrom::CfgOrProperty | ReadFrom::Property => property != name,
@@ -210,10 +214,12 @@ impl Settings {
             if !read || key.place != ReadFrom::Bare && self.cfg.get(name).is_some() {
                 continue;
             }
+
             if let Some(value) = self.flag_value(&property) {
                 self.check_value(key, name, &value)?;
             }
         }
+
         let ignored = self.flags.ignored();
         if !ignored.is_empty() {
             self.notes.push(format!(
@@ -221,6 +227,7 @@ impl Settings {
                 java_options::without_values(ignored.iter().map(String::as_str))
             ));
         }
+
         let jmx = |(name, ..): (&str, &str, &str)| name.starts_with("com.sun.management.jmxremote");
         let agent = |option: &String| option.starts_with("-javaagent:");
         if self.flags.properties().any(jmx) || ignored.iter().any(agent) {
@@ -246,6 +253,7 @@ impl Settings {
             }
             Status::Warned { .. } | Status::Refused { .. } => {}
         }
+
         if key.place.in_cfg() && !key.name.ends_with('*') {
             self.check_strict(key, name, value)?;
         }
@@ -259,7 +267,8 @@ impl Settings {
         for property in file.iter() {
             let meant = intended_key(property).filter(|key| keys::find(key).is_some());
             if let Some(key) = meant {
-                let (source, line) = (file.source(), property.line);
+                let source = file.source();
+                let line = property.line;
                 let what = invisible_key_warning(property, &key);
                 self.warn(format!("{source}, line {line}: {what}."));
             }
@@ -278,6 +287,7 @@ impl Settings {
             Kind::Bool => (parse_strict_bool(text).is_some(), "false"),
             _ => (words.contains(&text.as_str()), key.default),
         };
+
         if !known {
             let [on, off] = words;
             self.warn(format!(
@@ -309,11 +319,10 @@ impl Settings {
             }
             _ => return Ok(()),
         };
+
         // to Java it is part of the value too
-        let comment = match text.contains('#') {
-            true => ", and the comment on a line of its own",
-            false => "",
-        };
+        let comment =
+            if text.contains('#') { ", and the comment on a line of its own" } else { "" };
         Err(ConfigError::invalid(format!(
             "{}: {name}={text}: {problem}{}{comment}{}.",
             value.place,
@@ -326,11 +335,13 @@ impl Settings {
         let property = self.cfg.iter().find(|p| trim(&p.key) == name);
         let meant = property.and_then(|p| Some((p, intended_key(p)?)));
         if let Some((property, key)) = meant.filter(|(_, key)| keys::find(key).is_some()) {
-            let (source, line) = (self.cfg.source(), property.line);
+            let source = self.cfg.source();
+            let line = property.line;
             let what = invisible_key_warning(property, &key);
             self.warn(format!("{source}, line {line}: {what}."));
             return;
         }
+
         let place = self
             .cfg
             .location_of(name)
@@ -338,6 +349,7 @@ impl Settings {
         let bare = name.strip_prefix("zookeeper.").unwrap_or(name);
         let intended = keys::all().find(|key| key.name.eq_ignore_ascii_case(bare));
         let names = keys::all().map(|key| key.name);
+
         match intended {
             Some(key) => self.warn(ProblemKind::Typo.in_file(format!(
                 "{place}: {name} is not a key of zoo.cfg and has no effect: write {}.",
@@ -376,6 +388,7 @@ impl Settings {
         let Some(value) = self.value(name) else {
             return fallback;
         };
+
         let read = if keys::find(name).is_some_and(|key| key.place.in_cfg()) {
             value.text.parse().ok()
         } else {
@@ -454,11 +467,9 @@ pub(super) fn lint_warnings(file: &Properties) -> Vec<String> {
         if is_secret(name) || keys::find(name).filter(is_text).is_none() {
             continue;
         }
-        let shape = match LISTS.contains(&name) {
-            true => Shape::Words,
-            false => Shape::One,
-        };
-        let (source, line) = (file.source(), property.line);
+        let shape = if LISTS.contains(&name) { Shape::Words } else { Shape::One };
+        let source = file.source();
+        let line = property.line;
         let found = lint_value(property, shape).into_iter();
         warnings.extend(found.map(|what| format!("{source}, line {line}: {what}.")));
     }
@@ -475,6 +486,7 @@ fn repeated_key_warnings(file: &Properties) -> Vec<String> {
             repeated.used
         )
     };
+
     let is_named = |one: &&Repeated| {
         keys::find(&one.key).is_some() || !secrets::may_be_slipped(file, &one.key)
     };

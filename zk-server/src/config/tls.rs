@@ -48,6 +48,7 @@ impl KeyPlaces {
             (Setting::TrustStorePassword, "trustStore.password"),
             (Setting::CipherSuites, "ciphersuites"),
         ];
+
         let of_lists = has_lists(prefix).then_some((Setting::CrlFile, "crl.location"));
         let places = keys.into_iter().chain(of_lists).filter_map(|(setting, name)| {
             let key = format!("{prefix}{name}");
@@ -179,9 +180,10 @@ fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revoca
         revocation.file = (!file.is_empty()).then(|| file.into());
         revocation.uses_distribution_points = set.bool(&format!("{prefix}crl"));
     }
+
     let property = |name: &str| {
-        let (value, variable) = set.flags().get(name).filter(|_| has_tls)?;
-        Some((value.to_owned(), variable))
+        let (value, variable) = set.flags().get(name)?;
+        has_tls.then(|| (value.to_owned(), variable))
     };
     let revocation = revocation.with_java_options(property);
     revocation.map_err(|why| ConfigError::security(format!("{why}.")))
@@ -198,10 +200,8 @@ pub(super) fn read_quorum_tls(
     is_member: bool,
 ) -> Result<QuorumTls, ConfigError> {
     let is_dialled = set.bool("sslQuorum");
-    let asking = match is_dialled {
-        true => "sslQuorum",
-        false => "portUnification",
-    };
+    let asking = if is_dialled { "sslQuorum" } else { "portUnification" };
+
     // fips-mode does not count: it turns the check off in Apache's 3.9.1 to 3.9.5, which is CVE-2026-59969.
     let checks_names = set.bool("ssl.quorum.hostnameVerification");
     let incoming = "ssl.quorum.clientHostnameVerification";
@@ -209,6 +209,7 @@ pub(super) fn read_quorum_tls(
         allows_lookups: set.bool("ssl.quorum.allowReverseDnsLookup"),
         knows_script: set.value(incoming).is_none() || !set.bool(incoming),
     };
+
     // A file that asks for the check of dialled servers gets it without the exception for `secure.sh`.
     let asks_for_check = set.value("ssl.quorum.hostnameVerification").is_some()
         || set.value("fips-mode").is_some() && !set.bool("fips-mode");
@@ -222,9 +223,11 @@ pub(super) fn read_quorum_tls(
         silence_ms: silence_ms(set, "ssl.quorum.handshakeDetectionTimeoutMillis"),
         place: set.describe_key(asking),
     };
+
     if !is_member || !(tls.is_dialled || tls.is_unified) {
         return Ok(tls);
     }
+
     for (store, key) in [
         (&tls.settings.key_store, "ssl.quorum.keyStore.location"),
         (&tls.settings.trust_store, "ssl.quorum.trustStore.location"),
@@ -270,6 +273,7 @@ fn check_complete(set: &mut Settings, tls: &ClientTls) -> Result<(), ConfigError
             tls.config_line()
         )));
     }
+
     let shown = match tls.settings.client_auth {
         ClientAuth::None => return Ok(()),
         ClientAuth::Want => "that show a certificate ",
@@ -297,14 +301,13 @@ fn read_secure_port(set: &mut Settings) -> Result<Option<ClientPort>, ConfigErro
             None => Ok(None),
         };
     };
+
     let backlog = u32::try_from(set.int("clientPortListenBacklog")).ok();
     Ok(Some(ClientPort {
         key: "secureClientPort",
         // To Java no name is the name of the loopback address.
-        host: host.map(|value| match value.text.is_empty() {
-            true => "localhost".to_owned(),
-            false => value.text,
-        }),
+        host: host
+            .map(|value| if value.text.is_empty() { "localhost".to_owned() } else { value.text }),
         port: read_port(set, "secureClientPort")?,
         backlog: backlog.filter(|&backlog| backlog > 0),
         place: port.place,
@@ -335,6 +338,7 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
             _ => (true, true),
         });
     }
+
     let names: Vec<&str> = text.split(',').map(trim).collect();
     let served = (names.contains(&"TLSv1.2"), names.contains(&"TLSv1.3"));
     let place = set.describe_key(key);
@@ -343,6 +347,7 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
             "{place}: TLSv1.2 and TLSv1.3 are served: write one or both, with a comma."
         )));
     }
+
     let others = names.iter().filter(|name| !matches!(**name, "TLSv1.2" | "TLSv1.3"));
     let others: Vec<&str> = others.copied().collect();
     if !others.is_empty() {

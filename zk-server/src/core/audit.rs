@@ -62,6 +62,7 @@ impl Fields<'_> {
                 let _ = write!(text, "\t{name}={value}");
             }
         }
+
         let result = if self.failed { "failure" } else { "success" };
         let _ = write!(text, "\tresult={result}");
         Event::Audit { text, failed: self.failed }
@@ -83,7 +84,8 @@ fn create_mode_name(flags: i32) -> &'static str {
 
 fn acl_text(acl: &[Acl<'_>]) -> String {
     let entry = |acl: &Acl<'_>| {
-        let (scheme, id) = (acl.id.scheme, acl.id.id);
+        let scheme = acl.id.scheme;
+        let id = acl.id.id;
         format!("{scheme}:{id}:{}", format_permissions(acl.perms))
     };
     acl.iter().map(entry).collect()
@@ -109,7 +111,9 @@ impl Server {
         self.settings.audit.as_ref()?;
         let operation = operation_name(write.op().code())?;
         let conn = self.conns.get(slot)?;
-        let (mut path, mut acl, mut modes) = (None, None, Vec::new());
+        let mut path = None;
+        let mut acl = None;
+        let mut modes = Vec::new();
         match write {
             Write::Create(create) => {
                 path = Some(create.path);
@@ -131,6 +135,7 @@ impl Server {
             })),
             _ => {}
         }
+
         Some(Box::new(Asked {
             session: conn.session,
             user: self.user_names(conn),
@@ -158,6 +163,7 @@ impl Server {
             address: &asked.address,
             ..Fields::default()
         };
+
         let mode_of = |path: &str| {
             let of_path = asked.modes.iter().find(|(created, _)| created == path);
             of_path.map_or("", |(_, mode)| *mode)
@@ -174,15 +180,14 @@ impl Server {
                     self.write_audit(&Fields { operation, path: sub.path, mode, ..all });
                 }
             }
+
             if failed {
                 self.write_audit(&Fields { operation: asked.operation, failed, ..all });
             }
             return;
         }
-        let path = match refused {
-            true => asked.path.as_deref().unwrap_or_default(),
-            false => applied.path,
-        };
+
+        let path = if refused { asked.path.as_deref().unwrap_or_default() } else { applied.path };
         self.write_audit(&Fields {
             operation: asked.operation,
             path,

@@ -65,6 +65,7 @@ impl ConnStats {
         if xid >= 0 {
             self.last_cxid = xid.into();
         }
+
         let latency = now_us.saturating_sub(from_us);
         self.last_zxid = zxid;
         self.last_op = op;
@@ -107,7 +108,7 @@ pub struct Conn {
     /// requests from here on wait for the throttle
     pub throttled: bool,
     /// it has as many replies as it can take now; `Input::Drained` ends that
-    pub choked: bool,
+    pub has_backpressure: bool,
     pub paused: bool,
     /// counts as one on which requests wait
     pub waits: bool,
@@ -143,7 +144,7 @@ impl Conn {
             looked_at: 0,
             queue: Queue::default(),
             throttled: false,
-            choked: false,
+            has_backpressure: false,
             paused: false,
             waits: false,
             ending: false,
@@ -242,6 +243,7 @@ impl Conns {
         if out.len() > self.replies.max_shared_len() {
             return Some((conn.id, out.into()));
         }
+
         let bytes = self.replies.copy(&out);
         out.clear();
         if out.capacity() > 0 && self.spare.len() < SPARE_BUFFERS {
@@ -264,7 +266,8 @@ mod tests {
         assert!(conns.take_output(slots[0]).is_none());
         let mut sent = Vec::new();
         for n in 0..3000usize {
-            let (slot, id) = (slots[n % 2], ConnId(n as u64 % 2 + 1));
+            let slot = slots[n % 2];
+            let id = ConnId(n as u64 % 2 + 1);
             let length = if n % 500 == 0 { 9000 } else { n % 200 + 1 };
             let conn = conns.get_for_write(slot).unwrap();
             conn.out.resize(length, n as u8);

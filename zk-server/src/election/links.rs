@@ -249,6 +249,7 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return out.push(Order::Close { wire });
         };
+
         peer.dialling = false;
         peer.mark_reached(server, now, out);
         if server > self.me {
@@ -276,11 +277,15 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         peer.dialling = false;
         if peer.wire.is_some() {
             return;
         }
-        if let Some((wire, remote)) = peer.offered.filter(|_| server < self.me) {
+
+        // The dial back has failed, so the connection that the lower id has made is used.
+        let offered = if server < self.me { peer.offered } else { None };
+        if let Some((wire, remote)) = offered {
             if is_due(&mut peer.one_way_warned_at, now) {
                 out.push(Order::Warn(format!(
                     "Cannot open channel to {server} at election address {reason}. The connection that server {server} has made is used. Let the other servers reach its ports: it cannot lead otherwise"
@@ -288,6 +293,7 @@ impl Links {
             }
             return self.adopt_connection(server, wire, remote, now, out);
         }
+
         peer.offering_since = None;
         peer.has_login_failed = failure == DialFailure::Login;
         let refused = failure == DialFailure::Refused;
@@ -306,11 +312,13 @@ impl Links {
                 peer.failures + 1
             )));
         }
+
         reason.clone_into(&mut peer.why);
         if refused && !peer.gone {
             peer.gone = true;
             out.push(Order::Reach { server, gone: true });
         }
+
         let pause = (FIRST_PAUSE_US << peer.failures.min(10)).min(LONGEST_PAUSE_US);
         peer.failures = peer.failures.saturating_add(1);
         peer.retry_at = peer.wanted.then_some(now.mono_us + pause);
@@ -329,10 +337,12 @@ impl Links {
         if server == self.me {
             return self.reject_own_id(wire, remote, &initial, now, out);
         }
+
         if server == ANY_OBSERVER {
             server = self.next_observer;
             self.next_observer = ServerId(server.0 - 1);
         }
+
         if !self.has_room_for(server) {
             out.push(Order::Close { wire });
             if is_due(&mut self.non_members_warned_at, now) {
@@ -342,6 +352,7 @@ impl Links {
             }
             return;
         }
+
         self.warn_of_id_clash(server, remote, &initial, now, out);
         let peer = self.peers.entry(server).or_default();
         peer.announced = initial.addresses;
@@ -350,13 +361,16 @@ impl Links {
             peer.mark_reached(server, now, out);
             return self.adopt_connection(server, wire, remote, now, out);
         }
+
         // It runs; whether it can be reached shows when it is dialled back.
         peer.report_reachable(server, out);
         peer.hold_offered(server, wire, remote, out);
+
         // The open connection may be dead: that server would not dial otherwise.
         if let Some(old) = peer.wire.take() {
             out.push(Order::Close { wire: old });
         }
+
         peer.retry_at = None;
         peer.wanted = true;
         self.connect(server, now, out);
@@ -370,14 +384,14 @@ impl Links {
     /// A connection is gone, for the other machine has acknowledged nothing for a while. The next question needs a new one as
     /// soon as there can be one.
     pub fn on_unanswered(&mut self, wire: Wire, now: Now, out: &mut Vec<Order>) {
-        let mut peers = self.peers.iter();
-        let Some((&server, _)) = peers.find(|(_, peer)| peer.wire == Some(wire)) else {
+        let Some((&server, _)) = self.peers.iter().find(|(_, peer)| peer.wire == Some(wire)) else {
             return;
         };
         out.push(Order::Reach { server, gone: true });
         self.on_closed(wire, now, out);
         if let Some(peer) = self.peers.get_mut(&server) {
-            (peer.gone, peer.wanted) = (true, true);
+            peer.gone = true;
+            peer.wanted = true;
             self.connect(server, now, out);
         }
     }
@@ -391,10 +405,12 @@ impl Links {
             peer.retry_at = peer.retry_at.map(|at| at.min(retry_at));
             return;
         }
+
         let by_wire = |(_, peer): &(&ServerId, &mut Peer)| peer.wire == Some(wire);
         let Some((&server, peer)) = self.peers.iter_mut().find(by_wire) else {
             return;
         };
+
         peer.wire = None;
         peer.on_connection_ended(server, self.me, now, out);
         if !self.known.contains_key(&server) {
@@ -414,10 +430,11 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         peer.last_message_at = Some(now.mono_us);
         peer.mark_reached(server, now, out);
-        let offered = peer.offered.filter(|(offered, _)| *offered == wire);
-        if let Some((_, remote)) = offered.filter(|_| server > self.me) {
+        let offered = if server > self.me { peer.offered } else { None };
+        if let Some((_, remote)) = offered.filter(|(offered, _)| *offered == wire) {
             // It can't dial back, and uses this one.
             self.adopt_connection(server, wire, remote, now, out);
         }
@@ -450,19 +467,23 @@ impl Links {
         let Some(peer) = self.peers.get_mut(&server) else {
             return;
         };
+
         let waits = peer.retry_at.is_some_and(|at| at > now.mono_us);
         if peer.wire.is_some() || peer.dialling || waits {
             return;
         }
+
         let mut addresses = known.cloned().unwrap_or_default();
         for address in &peer.announced {
             if !addresses.contains(address) && !is_wildcard(&address.host) {
                 addresses.push(address.clone());
             }
         }
+
         if addresses.is_empty() {
             return;
         }
+
         peer.dialling = true;
         out.push(Order::Dial { server, addresses });
     }
@@ -479,10 +500,12 @@ impl Links {
         if let Some(old) = peer.wire.replace(wire) {
             out.push(Order::Close { wire: old });
         }
+
         let offered = peer.offered.take().filter(|(offered, _)| *offered != wire);
         if let Some((unused, _)) = offered {
             out.push(Order::Close { wire: unused });
         }
+
         peer.offering_since = None;
         peer.remote = Some(remote);
         peer.since = now.mono_us;
@@ -531,11 +554,13 @@ impl Links {
         let Some(peer) = self.peers.get(&server) else {
             return;
         };
+
         let fresh = peer.wire.is_some() && now.mono_us < peer.since + CLASH_US;
         let elsewhere = peer.remote.filter(|known| *known != remote && fresh);
         let Some(other) = elsewhere else {
             return;
         };
+
         if self.clashes.len() < MAX_NON_MEMBERS && self.clashes.insert((server, remote)) {
             out.push(Order::Warn(format!(
                 "Two hosts say that they are server {server}: {other} ({}) and {remote} ({}). Give each server its own number, in its file myid and in its line server.N",
@@ -580,11 +605,13 @@ impl Peer {
         let short = now.mono_us < self.since + CLASH_US;
         self.short = if short { self.short + 1 } else { 0 };
         if self.short >= SHORT_LINKS_IN_A_ROW && is_due(&mut self.short_warned_at, now) {
-            let reason = match self.is_heard {
-                true => format!(
+            let reason = if self.is_heard {
+                format!(
                     "It may have trouble of its own, or another server may have the number of this one, {me}: no two files myid may hold the same"
-                ),
-                false => "It has sent nothing: it may be down, and a proxy or a tunnel accepts in its place".to_owned(),
+                )
+            } else {
+                "It has sent nothing: it may be down, and a proxy or a tunnel accepts in its place"
+                    .to_owned()
             };
             out.push(Order::Warn(format!(
                 "Server {server} has closed {} connections in a row within seconds: see its log. {reason}",
@@ -611,8 +638,5 @@ fn is_due(last_warning: &mut Option<u64>, now: Now) -> bool {
 
 fn format_addresses(addresses: &[Address]) -> String {
     let all: Vec<_> = addresses.iter().map(Address::to_string).collect();
-    match all.is_empty() {
-        true => "no address".to_owned(),
-        false => all.join("|"),
-    }
+    if all.is_empty() { "no address".to_owned() } else { all.join("|") }
 }

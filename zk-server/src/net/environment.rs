@@ -38,6 +38,7 @@ const NAME_TIMEOUT: Duration = Duration::from_millis(500);
 /// The canonical name of this machine, or its local host name if the lookup fails.
 pub fn host_name() -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
+
     NAME.get_or_init(|| {
         let (sender, receiver) = mpsc::channel();
         let thread = std::thread::Builder::new().name("names".to_owned());
@@ -69,6 +70,7 @@ pub fn entries() -> Vec<(&'static str, String)> {
         "x86_64" => "amd64",
         arch => arch,
     };
+
     vec![
         ("zookeeper.version", full_version().to_owned()),
         ("host.name", host_name().to_owned()),
@@ -109,7 +111,8 @@ pub struct Memory {
 impl Memory {
     pub fn read() -> Self {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let (machine, process) = (read("/proc/meminfo"), read("/proc/self/status"));
+        let machine = read("/proc/meminfo");
+        let process = read("/proc/self/status");
         Self {
             total: parse_kb_field(&machine, "MemTotal:"),
             available: parse_kb_field(&machine, "MemAvailable:"),

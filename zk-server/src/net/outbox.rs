@@ -38,7 +38,7 @@ pub struct Conn {
     /// the core asked not to read
     paused: AtomicBool,
     /// the core waits until few bytes are left to write
-    choked: AtomicBool,
+    has_backpressure: AtomicBool,
     /// something changed that the connection's task must look at
     pub wake: Notify,
 }
@@ -82,7 +82,7 @@ impl Conn {
             write,
             out: Mutex::new(out),
             paused: AtomicBool::new(false),
-            choked: AtomicBool::new(false),
+            has_backpressure: AtomicBool::new(false),
             wake: Notify::new(),
         }
     }
@@ -97,6 +97,7 @@ impl Conn {
         if out.broken || out.closing || bytes.is_empty() {
             return;
         }
+
         let waiting = out.bytes + bytes.len();
         let unfinished = out.unfinished;
         out.set(waiting, unfinished);
@@ -110,6 +111,7 @@ impl Conn {
         } else {
             out.more.push_back(bytes);
         }
+
         if out.blocked {
             self.enforce_backlog_limit(BACKLOG, &mut out);
         }
@@ -167,15 +169,15 @@ impl Conn {
         self.wake.notify_one();
     }
 
-    pub fn choke(&self) {
-        self.choked.store(true, Ordering::Relaxed);
+    pub fn apply_backpressure(&self) {
+        self.has_backpressure.store(true, Ordering::Relaxed);
         self.wake.notify_one();
     }
 
     /// Whether the core must be notified that the bytes it waited for have left.
     pub fn take_drained(&self) -> bool {
         let few = self.out().bytes < HIGH_WATER;
-        few && self.choked.swap(false, Ordering::Relaxed)
+        few && self.has_backpressure.swap(false, Ordering::Relaxed)
     }
 
     pub fn is_paused(&self) -> bool {
@@ -217,6 +219,7 @@ impl Conn {
                 }
                 self.write.try_write_vectored(&slices[..count])
             };
+
             match written {
                 Ok(n) => out.consume_written(n),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -238,7 +241,7 @@ impl Conn {
         let out = self.out();
         Todo {
             read: !self.is_paused()
-                && !self.choked.load(Ordering::Relaxed)
+                && !self.has_backpressure.load(Ordering::Relaxed)
                 && out.bytes < HIGH_WATER
                 && !out.closing,
             write: out.blocked,
@@ -256,7 +259,8 @@ impl Outbox {
 
     fn set(&mut self, bytes: usize, unfinished: usize) {
         let before = self.counted_backlog();
-        (self.bytes, self.unfinished) = (bytes, unfinished);
+        self.bytes = bytes;
+        self.unfinished = unfinished;
         // Wraps around zero where this part of the backlog shrinks.
         let change = self.counted_backlog().wrapping_sub(before);
         if change != 0 {
@@ -277,7 +281,8 @@ impl Outbox {
 
     fn abort(&mut self) {
         self.broken = true;
-        (self.first, self.written) = (Bytes::new(), 0);
+        self.first = Bytes::new();
+        self.written = 0;
         self.more.clear();
         self.set(0, 0);
     }

@@ -1,4 +1,4 @@
-//! Notices that a leader which reads no fingerprint (`zab/fingerprint.rs`) has another history with the same zxids.
+//! Notices that a leader which reads no fingerprint (`extensions/fingerprint.rs`) has another history with the same zxids.
 //!
 //! After DIFF or TRUNC, the digests in the leader's transactions must be those of this server's tree: in the synchronization
 //! and at the first commit. Otherwise the server ends its role, and asks that leader for a snapshot. After a snapshot nothing
@@ -37,6 +37,7 @@ impl Peer {
         if !self.divergence.is_checking || self.digest_mismatches() == before {
             return None;
         }
+
         let epoch = self.learner().map(Learner::epoch)?;
         // That leader has lost its quorum without this server, and so would each later one. Java's learner serves too.
         if self.divergence.found_in.replace(epoch).is_some_and(|former| former != epoch) {
@@ -48,6 +49,7 @@ impl Peer {
             );
             return None;
         }
+
         Some(format!(
             "the digest of the leader's transaction 0x{zxid:x} shows that the leader has another history. This server asks \
              for a snapshot, and keeps a copy of the znodes that it loses"

@@ -5,14 +5,15 @@ use bytes::Bytes;
 
 use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
+use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::store::dropped::Replacement;
 use crate::store::orders::DiskOrder;
+use crate::tree::Database;
 use crate::tree::txn::Record;
 use crate::zab::{self, Effect, Learner};
-use crate::zab::{COVERED, DISK_FULL};
 
 use super::events::PeerEvent;
 use super::io::{PeerOutput, Port};
@@ -26,7 +27,7 @@ pub(super) enum ToZab {
 }
 
 impl Peer {
-    /// Until nothing is left to do.
+    /// Carries out ZAB's effects, and gives it the server's outputs, until both queues are empty.
     pub(super) fn drain_effects(&mut self, out: &mut Vec<PeerOutput>) {
         loop {
             if let Some(effect) = self.effects.pop_front() {
@@ -65,17 +66,7 @@ impl Peer {
                 self.send_disk_order(order, out);
             }
             Effect::Apply { zxid, record } => self.apply(zxid, record, out),
-            Effect::Install(database) => {
-                if !self.has_data() {
-                    let zxid = database.last_zxid();
-                    self.events.push(PeerEvent::Refilled { zxid });
-                }
-                self.note_restore(&database);
-                self.divergence.found_in = None;
-                self.last_appended = database.last_zxid();
-                self.db_owner = DatabaseOwner::Idle(database);
-                self.set_commit_log_limit();
-            }
+            Effect::Install(database) => self.install_database(database),
             Effect::InstallRestored { zxid } => self.install_restored(zxid, out),
             Effect::PersistRestored { epoch } => self.persist_restored(epoch, out),
             Effect::Serve { epoch } => self.serve(epoch, out),
@@ -100,7 +91,7 @@ impl Peer {
             Effect::Renew { observer, is_urgent } => self.report(None, Some(observer), is_urgent),
             Effect::Renewed { age_us } => self.notify_server(FromQuorum::Renewed { age_us }, out),
             Effect::Confirmed { at_us } => self.notify_server(FromQuorum::Confirmed { at_us }, out),
-            Effect::RoomChanged => self.update_growth_refusal(),
+            Effect::FreeSpaceChanged => self.update_growth_refusal(),
             Effect::Revalidated { session, valid } => {
                 self.notify_server(FromQuorum::Revalidated { session, valid }, out);
             }
@@ -116,34 +107,51 @@ impl Peer {
                 self.activate_config(view, out);
             }
             Effect::Log(zab::Event::TurnedAway { .. }) if !self.retries.should_log() => {}
-            Effect::Log(event) => {
-                if let zab::Event::Receiving { sync, .. } = event {
-                    self.divergence.on_sync(sync);
-                }
-                let moved = matches!(
-                    event,
-                    zab::Event::LearnerSynced { .. } | zab::Event::LearnerClosed { .. }
-                );
-                self.events.push(PeerEvent::Zab(event));
-                if moved {
-                    self.notify_synced(out);
-                }
-            }
+            Effect::Log(event) => self.on_zab_event(event, out),
             Effect::Abandon { reason } => self.abandon_role(reason, out),
         }
     }
 
-    /// A committed transaction while no server runs.
+    /// Replaces the database after a leader's SNAP or TRUNC.
+    fn install_database(&mut self, database: Box<Database>) {
+        if !self.has_data() {
+            let zxid = database.last_zxid();
+            self.events.push(PeerEvent::Refilled { zxid });
+        }
+        self.note_restore(&database);
+
+        self.divergence.found_in = None;
+        self.last_appended = database.last_zxid();
+        self.db_owner = DatabaseOwner::Idle(database);
+        self.set_commit_log_limit();
+    }
+
+    fn on_zab_event(&mut self, event: zab::Event, out: &mut Vec<PeerOutput>) {
+        if let zab::Event::Receiving { sync, .. } = event {
+            self.divergence.on_sync(sync);
+        }
+
+        let have_learners_changed =
+            matches!(event, zab::Event::LearnerSynced { .. } | zab::Event::LearnerClosed { .. });
+        self.events.push(PeerEvent::Zab(event));
+        if have_learners_changed {
+            self.notify_synced(out);
+        }
+    }
+
+    /// Applies and logs a committed transaction during the synchronisation, while no server runs.
     fn apply(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<PeerOutput>) {
         // With a transaction in its log that can't be applied this server would not start again.
         if let Err(error) = Record::check(&record) {
             let reason = format!("transaction 0x{zxid:x} of the leader: {error}");
             return self.effects.push_front(Effect::Abandon { reason });
         }
+
         let mismatches = self.digest_mismatches();
         let DatabaseOwner::Idle(database) = &mut self.db_owner else {
             return self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         };
+
         match database.apply_logged(&record) {
             Ok(_) if mutants::is_active(Mutant::HoleInCommittedLog) => {}
             Ok(_) => database.committed_mut().push(zxid, record.clone()),
@@ -151,6 +159,7 @@ impl Peer {
                 reason: format!("transaction 0x{zxid:x} of the leader: {error}"),
             }),
         }
+
         // A transaction of another history stays out of the log, so the files still have this server's own tree.
         if let Some(reason) = self.detect_divergence(zxid, mismatches) {
             self.retire(reason, out);
@@ -175,7 +184,11 @@ impl Peer {
             DiskOrder::Truncate { zxid } => Replacement::Truncation(*zxid),
             _ => return,
         };
-        if let Some(db) = self.database().filter(|_| self.has_data()) {
+        if !self.has_data() {
+            return;
+        }
+
+        if let Some(db) = self.database() {
             let ours = db.image();
             self.send_disk_order(DiskOrder::SetAside { ours, replacement }, out);
         }
@@ -204,18 +217,22 @@ impl Peer {
         if let Some(leader) = self.learner().map(Learner::leader) {
             self.election.on_leader_reached(leader);
         }
+
         for (zxid, record) in std::mem::take(&mut self.pending) {
             self.notify_server(FromQuorum::Pending { zxid, record }, out);
         }
+
         if mode == Mode::Leading {
             self.notify_views(out);
         } else if self.learner().is_some_and(Learner::serves_observers) {
             out.push(PeerOutput::Listen(Some(Port::Observers)));
         }
+
         self.admit_early_clients(out);
         self.election.set_epoch(self.current_epoch);
         self.events.push(PeerEvent::Serving { epoch });
-        self.has_restored();
+        self.finish_restore();
+
         // A learner's first report also begins its lease.
         self.report_disk_state();
     }
@@ -226,14 +243,17 @@ impl Peer {
                 let view = &self.active;
                 database.set_config(view.text(), view.version(), self.now.wall_ms);
                 let mut settings = self.settings.server.clone();
+
                 // As in Java: all learners together may have as many requests outstanding as a leader.
                 let others = view.voters().len().saturating_sub(1);
                 if mode != Mode::Observing && others > 1 {
                     settings.global_outstanding_limit /= others;
                 }
                 if !self.keeps_log() {
-                    (settings.snap_count, settings.snap_size_bytes) = (u64::MAX, 0);
+                    settings.snap_count = u64::MAX;
+                    settings.snap_size_bytes = 0;
                 }
+
                 let mut server = Server::serve(settings, mode, *database, epoch, self.now);
                 server.set_stats(std::mem::take(&mut self.stats));
                 DatabaseOwner::Serving(Box::new(server))
@@ -242,8 +262,8 @@ impl Peer {
         };
     }
 
-    /// A configuration is proposed: it comes to its file before its transaction comes to the log. A server
-    /// that starts again with the one and without the other would count the old quorum alone.
+    /// Writes a proposed configuration to its file, before its transaction is logged. A server that restarts with the
+    /// transaction but without the file would count only the old quorum.
     fn on_config_proposed(&mut self, view: View, out: &mut Vec<PeerOutput>) {
         if self.seen.version() == view.version() {
             return;
@@ -283,6 +303,7 @@ impl Peer {
         let DatabaseOwner::Serving(server) = &mut self.db_owner else {
             return;
         };
+
         let mut outputs = std::mem::take(&mut self.outputs);
         server.handle(self.now, input, &mut outputs);
         let mut proposed = None;
@@ -332,10 +353,12 @@ impl Peer {
         else {
             return;
         };
+
         let mut touched = server.take_report(self.now.mono_us);
         touched.extend(reports_disk.then_some(DISK_FULL));
         let covered = std::mem::take(&mut self.vouches.covered);
         touched.extend(covered.into_iter().map(|server| (SessionId(server.0), COVERED)));
+
         let mut effects = std::mem::take(&mut self.spare);
         learner.answer_ping(ping.unwrap_or(learner.applied()), touched, &mut effects);
         learner.renew(observer, is_urgent, self.now, &mut effects);
@@ -347,12 +370,14 @@ impl Peer {
         if self.seen.version() < view.version() {
             self.seen = view.clone();
         }
+
         let next = Some(self.seen.clone()).filter(|seen| seen.version() > view.version());
         self.election.set_views(view.clone(), next.clone());
         self.notify_views(out);
         out.push(PeerOutput::Configured { view, active: true });
-        // That takes the file of a proposed one away. A newer one, proposed while a learner was brought up to
-        // date, has yet to be logged.
+
+        // The activation removes the file of the proposed configuration. So a newer one, which was proposed during this
+        // learner's synchronisation, is written again.
         if !mutants::is_active(Mutant::ForgetProposedConfig) {
             out.extend(next.map(|view| PeerOutput::Configured { view, active: false }));
         }
@@ -363,6 +388,7 @@ impl Peer {
         let Role::Leading(leader) = &mut self.role else {
             return;
         };
+
         let view = match self.reconfig.take() {
             Some((of, view)) if of == zxid => Some(view),
             other => {
@@ -370,6 +396,7 @@ impl Peer {
                 None
             }
         };
+
         let mut effects = std::mem::take(&mut self.spare);
         leader.on_txn_appended(zxid, record, view, self.now, &mut effects);
         self.queue_effects(effects);

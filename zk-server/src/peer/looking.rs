@@ -46,14 +46,16 @@ impl Peer {
     }
 
     pub(super) fn begin_election(&mut self, out: &mut Vec<PeerOutput>) {
-        // An observer without a log has got a vote: what it would log from now on has a hole before it, which a restart does
-        // not see. So it begins with what is on its disk.
+        // An observer that kept no log has become a voter. Its next records would follow a hole that a restart cannot see, so
+        // it first returns to the state on its disk.
         if self.is_log_missing && self.keeps_log() {
-            (self.is_log_missing, self.observed) = (false, false);
+            self.is_log_missing = false;
+            self.observed = false;
             self.election.stop_looking();
             let _ = self.stop_server(out);
             return self.reload_database(out);
         }
+
         self.role = Role::Looking(Looking { begun: true, begin_us: 0 });
         self.looking_since_us = self.now.mono_us;
         self.events.push(PeerEvent::Looking);
@@ -61,6 +63,7 @@ impl Peer {
             self.election.designate_leader(leader, zxid);
             return self.begin_role(leader, out);
         }
+
         let basis = Basis { zxid: self.last_appended, epoch: self.current_epoch };
         let mut from_election = Vec::new();
         self.election.start_round(basis, self.now, &mut from_election);
@@ -79,7 +82,7 @@ impl Peer {
         self.check_backing();
     }
 
-    pub(super) fn set_reachable(
+    pub(super) fn set_unreachable(
         &mut self,
         server: ServerId,
         gone: bool,
@@ -101,10 +104,14 @@ impl Peer {
         out.push(PeerOutput::Probe { server, notification });
     }
 
-    /// A leader may have lost those that elected it.
+    /// Notifies the leader if the servers that elected it are no longer a quorum.
     pub(super) fn check_backing(&mut self) {
+        if self.election.is_backed() {
+            return;
+        }
+
         let mut effects = Vec::new();
-        if let (Role::Leading(leader), false) = (&mut self.role, self.election.is_backed()) {
+        if let Role::Leading(leader) = &mut self.role {
             leader.on_support_lost(&mut effects);
         }
         self.effects.extend(effects);
@@ -135,6 +142,7 @@ impl Peer {
                 self.begin_election(out);
             }
         }
+
         let mut from_election = Vec::new();
         self.election.tick(self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
@@ -202,10 +210,7 @@ impl Peer {
     /// After a role. An observer waits a little, so that not all of them come at once when a leader
     /// has gone.
     pub(super) fn start_looking(&mut self, out: &mut Vec<PeerOutput>) {
-        let longest = match self.observed {
-            true => self.settings.observer_election_delay_ms,
-            false => 0,
-        };
+        let longest = if self.observed { self.settings.observer_election_delay_ms } else { 0 };
         if longest == 0 {
             return self.begin_election(out);
         }
@@ -226,17 +231,20 @@ impl Peer {
     }
 
     fn begin_role(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {
-        // the one that served reads while there was no leader
+        // A read-only server may have run during the election.
         self.stop_server(out);
         if leader != self.settings.id {
-            self.end_restore(&format!("server {leader} was elected to lead"));
+            self.abort_restore(&format!("server {leader} was elected to lead"));
         }
+
         let took_us = self.now.mono_us - self.looking_since_us;
         self.election_us = Some(took_us);
-        let connects_us = match leader == self.settings.id {
-            true => self.now.mono_us,
-            false => self.retries.begin_attempt(self.now),
+        let connects_us = if leader == self.settings.id {
+            self.now.mono_us
+        } else {
+            self.retries.begin_attempt(self.now)
         };
+
         let start = Start {
             me: self.settings.id,
             active: self.active.clone(),
@@ -248,6 +256,7 @@ impl Peer {
             connects_us,
             takeover_timeout_us: self.takeover_timeout_us(leader),
         };
+
         let mut effects = Vec::new();
         let zab = self.settings.zab;
         if leader == self.settings.id {
@@ -265,6 +274,7 @@ impl Peer {
             } else {
                 PeerEvent::Following { leader, took_us }
             });
+
             let link = self.next_link;
             self.next_link = LinkId(link.0 + LINKS);
             let masters = self.observer_masters(leader);

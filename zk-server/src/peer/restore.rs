@@ -27,9 +27,9 @@ use super::machine::{DatabaseOwner, Peer, Role};
 #[derive(Debug)]
 pub(super) struct Restoring {
     step: Step,
-    /// when the snapshot was taken
+    /// the snapshot's own last zxid
     taken: Zxid,
-    /// the end of what it takes the place of
+    /// the last zxid of the history that it replaces
     ours: Zxid,
     /// until when this server has to be elected
     until_us: u64,
@@ -38,11 +38,11 @@ pub(super) struct Restoring {
 #[derive(Debug)]
 enum Step {
     /// for this server to be the leader of a new epoch
-    Waits(Box<Database>),
+    Waiting(Box<Database>),
     /// The snapshot is the database, and learners get it; `before` is the state of the files.
     Offered { before: Box<Database> },
     /// the files get it
-    Kept,
+    Persisting,
 }
 
 impl Peer {
@@ -51,6 +51,7 @@ impl Peer {
         if self.restoring.is_some() {
             return Some("another snapshot is being restored".to_owned());
         }
+
         match &self.role {
             Role::Leading(_) if self.last_in_epoch().is_none() => {
                 Some("the zxids of this epoch are used up: try again".to_owned())
@@ -78,14 +79,18 @@ impl Peer {
         (next.epoch() == last.epoch() && next.counter() != u32::MAX).then_some(next)
     }
 
+    /// Begins a restore: ends the leader's role, and prepares its election for a new epoch.
     pub(super) fn restore(&mut self, database: Box<Database>, out: &mut Vec<PeerOutput>) {
         if let Some(reason) = self.restore_obstacle() {
             self.events.push(PeerEvent::NotRestored { reason });
             return;
         }
-        let (ours, last) = (self.last_appended, self.last_in_epoch());
+
+        let ours = self.last_appended;
+        let last = self.last_in_epoch();
         let links = std::mem::take(&mut self.links);
         self.retire("a snapshot is restored".to_owned(), out);
+
         // Logs a transaction that changes nothing and that no other server has, so this server wins the election among
         // equals. No other log then has the end of this history. So a leader that has the snapshot already, even a Java one,
         // never assumes that this server needs only later transactions.
@@ -94,35 +99,41 @@ impl Peer {
             retiring.hold_until_logged(zxid, record.clone(), links);
             self.send_disk_order(DiskOrder::Append { zxid, record }, out);
         }
+
         self.send_disk_order(DiskOrder::Flush, out);
         self.restoring = Some(Restoring {
             taken: database.last_zxid(),
-            step: Step::Waits(database),
+            step: Step::Waiting(database),
             ours,
             until_us: self.now.mono_us + self.settings.zab.ticks_us(self.settings.zab.init_limit),
         });
     }
 
-    /// A quorum has accepted this leader's epoch.
+    /// Replaces the database in memory by the snapshot, once a quorum has accepted this leader's epoch.
     pub(super) fn install_restored(&mut self, zxid: Zxid, out: &mut Vec<PeerOutput>) {
-        // A leader that is to bring one has one, and no server runs before it is established.
+        // Both always hold: only a restoring leader asks for this, and it does not serve yet.
         let (Some(restoring), DatabaseOwner::Idle(idle)) =
             (&mut self.restoring, &mut self.db_owner)
         else {
             return;
         };
-        let Step::Waits(database) = &mut restoring.step else {
+
+        let Step::Waiting(database) = &mut restoring.step else {
             return;
         };
+
         database.restore_at(zxid);
         let view = &self.active;
         database.set_config(view.text(), view.version(), self.now.wall_ms);
         database.committed_mut().set_limit(self.settings.commit_log_count);
         std::mem::swap(idle, database);
-        let step = std::mem::replace(&mut restoring.step, Step::Kept);
-        if let Step::Waits(before) = step {
+
+        // After the swap the step holds the former database, which returns if the restore fails.
+        let step = std::mem::replace(&mut restoring.step, Step::Persisting);
+        if let Step::Waiting(before) = step {
             restoring.step = Step::Offered { before };
         }
+
         let taken = restoring.taken;
         self.events.push(PeerEvent::Offers { at: zxid, taken });
         self.inject_restore_bug(zxid, out);
@@ -141,27 +152,31 @@ impl Peer {
             self.send_disk_order(DiskOrder::WriteEpoch { which, value }, out);
             self.persist_restored(value, out);
         }
+
         if mutants::is_active(Mutant::RestoreUnheard) {
-            let (taken, ours) = (Zxid::ZERO, self.last_appended);
+            let taken = Zxid::ZERO;
+            let ours = self.last_appended;
             let replaced = Replaced { at: zxid, taken, ours };
             self.events.push(PeerEvent::Restored(replaced));
         }
     }
 
-    /// With this server's files a quorum has it.
+    /// Writes the snapshot and then the epoch to this server's files, which completes the quorum.
     pub(super) fn persist_restored(&mut self, epoch: Epoch, out: &mut Vec<PeerOutput>) {
         let (Some(restoring), DatabaseOwner::Idle(database)) =
             (&mut self.restoring, &self.db_owner)
         else {
             return;
         };
-        let step = std::mem::replace(&mut restoring.step, Step::Kept);
+
+        let step = std::mem::replace(&mut restoring.step, Step::Persisting);
         let image = database.image();
         self.last_appended = database.last_zxid();
         if let Step::Offered { before } = step {
             let replacement = Replacement::Snapshot(image.clone());
             self.send_disk_order(DiskOrder::SetAside { ours: before.image(), replacement }, out);
         }
+
         self.send_disk_order(DiskOrder::SaveSnapshot(image), out);
         let which = EpochFile::Current;
         let value = epoch;
@@ -169,7 +184,7 @@ impl Peer {
     }
 
     /// Ends the restore once a quorum has the state.
-    pub(super) fn has_restored(&mut self) {
+    pub(super) fn finish_restore(&mut self) {
         let at = self.last_appended;
         if let Some(Restoring { taken, ours, .. }) = self.restoring.take() {
             let replaced = Replaced { at, taken, ours };
@@ -178,19 +193,20 @@ impl Peer {
     }
 
     /// Gives up a restore whose state may not have reached a quorum.
-    pub(super) fn end_restore(&mut self, why: &str) {
+    pub(super) fn abort_restore(&mut self, why: &str) {
         let Some(restoring) = self.restoring.take() else {
             return;
         };
+
         let now = match restoring.step {
-            Step::Waits(_) => "nothing has changed: try again",
+            Step::Waiting(_) => "nothing has changed: try again",
             Step::Offered { before } => {
                 self.db_owner = DatabaseOwner::Idle(before);
                 "this server has what it had; if another had taken the snapshot already and is elected now, it \
                  is the ensemble's state all the same: look at the data before you try again. A member of \
                  Apache's keeps what it was given: let it begin again with an empty version-2"
             }
-            Step::Kept => {
+            Step::Persisting => {
                 "others have the snapshot, and no quorum says so: look at the data before you try again. A \
                  member of Apache's keeps what it was given: let it begin again with an empty version-2 if the \
                  ensemble goes on without the snapshot"
@@ -202,19 +218,18 @@ impl Peer {
 
     pub(super) fn restore_deadline(&self) -> Option<u64> {
         let restoring = self.restoring.as_ref()?;
-        let waits = matches!(restoring.step, Step::Waits(_));
+        let waits = matches!(restoring.step, Step::Waiting(_));
         // A leader has limits of its own.
         (waits && !matches!(self.role, Role::Leading(_))).then_some(restoring.until_us)
     }
 
     pub(super) fn tick_restoring(&mut self) {
         if self.restore_deadline().is_some_and(|at| at <= self.now.mono_us) {
-            self.end_restore("no quorum has elected this server in time (initLimit)");
+            self.abort_restore("no quorum has elected this server in time (initLimit)");
         }
     }
 
-    /// The leader's state takes the place of what is here: an operator's snapshot on either side is
-    /// something that operators must know.
+    /// Reports to the operator if the leader's `database` has a restore that this server missed, or undoes one that it had.
     pub(super) fn note_restore(&mut self, database: &Database) {
         let ours = self.last_appended;
         let here = self.db_owner.database().and_then(Database::last_restore);
@@ -223,6 +238,7 @@ impl Peer {
         if ours <= Zxid::ZERO || at == here {
             return;
         }
+
         self.events.push(if at > here {
             PeerEvent::Replaced(Replaced { at, taken, ours })
         } else {

@@ -16,8 +16,8 @@ use crate::ids::Zxid;
 
 const CHUNK: usize = 1 << 20;
 
-/// Cuts the file at `offset`; what stood there up to `used` is kept in the file whose name comes
-/// back. A file without a record left goes away whole.
+/// Truncates the file at `offset`, and returns the path of a copy of the bytes from there to `used`. A file without a
+/// remaining record is removed.
 pub fn cut_damaged_tail(
     disk: &dyn Disk,
     path: &Path,
@@ -27,7 +27,7 @@ pub fn cut_damaged_tail(
     cut_and_save_tail(disk, path, offset, used, DAMAGED)
 }
 
-/// The folder of a file, which may be named from within.
+/// Returns the folder of a file, or `.` for a bare name.
 pub fn folder_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
@@ -51,6 +51,7 @@ fn cut_and_save_tail(
     } else {
         None
     };
+
     if offset <= FILE_HEADER_LEN as u64 {
         disk.remove(path).map_err(StoreError::io("remove", path))?;
         disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
@@ -116,11 +117,13 @@ pub fn discard_from_damage(disk: &dyn Disk, path: &Path) -> Result<DiscardedTail
             }
         },
     };
+
     // newest first: what stays is a prefix even if this stops half-way
     let later = at.map_or(&[][..], |i| &logs[i + 1..]);
     for file in later.iter().rev() {
         done.copies.push(set_aside_file(disk, &file.path)?);
     }
+
     done.copies.extend(cut_damaged_tail(disk, path, offset, used)?);
     Ok(done)
 }
@@ -146,6 +149,7 @@ pub fn truncate(
             ),
         });
     }
+
     drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
     cut_logs(disk, log_dir, zxid)
 }
@@ -161,8 +165,8 @@ pub(super) fn has_newer(
     Ok(newer(list(disk, log_dir, LOG)?) || newer(list(disk, snap_dir, SNAPSHOT)?))
 }
 
-/// Gives an `installing.*` snapshot its place: what is newer than it goes away first. May be done
-/// again from any point.
+/// Sets aside all that is newer than an `installing.*` snapshot, and then gives it its final name. Can be repeated after a
+/// crash at any point.
 pub(super) fn finish_install(
     disk: &dyn Disk,
     log_dir: &Path,
@@ -174,6 +178,7 @@ pub(super) fn finish_install(
     let Some(zxid) = names::zxid_of(name, SNAPSHOT) else {
         return set_aside_file(disk, installing).map(|_| ());
     };
+
     let snapshots = list(disk, snap_dir, SNAPSHOT)?;
     drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
     cut_logs(disk, log_dir, zxid)?;
@@ -197,7 +202,10 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
     let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
         return Ok(());
     };
-    let (mut cut, mut end) = (None, FILE_HEADER_LEN as u64);
+
+    // `cut` is the offset of the first record after `zxid`, and `end` is the end of the bytes to keep a copy of.
+    let mut cut = None;
+    let mut end = FILE_HEADER_LEN as u64;
     loop {
         match reader.advance()? {
             Step::Entry => {}
@@ -208,11 +216,13 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
                 break;
             }
         }
+
         if cut.is_none() && reader.entry().zxid() > zxid {
             cut = Some(end);
         }
         end = reader.entry().end();
     }
+
     match cut {
         None => {}
         Some(cut) if cut <= FILE_HEADER_LEN as u64 => {
@@ -286,6 +296,7 @@ fn copy_bytes(
         target.write_at(&buf[..n], at - start).map_err(StoreError::io("write to", to))?;
         at += n as u64;
     }
+
     target.sync().map_err(StoreError::io("sync", to))?;
     Ok(())
 }

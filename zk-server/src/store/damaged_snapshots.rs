@@ -32,6 +32,7 @@ pub(super) fn all_damaged_error(
             log_dir.display()
         ),
     };
+
     Ok(StoreError::DamagedSnapshot {
         path: newest.path.clone(),
         why: why.to_owned(),
@@ -56,8 +57,8 @@ fn end_of_full_history(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Zxid>, 
     }
 }
 
-/// A damaged snapshot may have been the only place of what it held (one that a leader sent): then the
-/// logs do not lead from the whole one, `base`, up to it, and an older state would be served.
+/// Fails unless the logs lead from the loaded snapshot `base` to the newest damaged one. A snapshot from a leader may be the
+/// only copy of its transactions, and the server would otherwise serve an older state.
 pub(super) fn check_logs_cover(
     disk: &dyn Disk,
     log_dir: &Path,
@@ -67,6 +68,7 @@ pub(super) fn check_logs_cover(
     let Some((newest, why)) = damaged.first() else {
         return Ok(());
     };
+
     let mut scan = LogScan::new(disk, log_dir, base)?;
     let mut last_good = base;
     while scan.last() < newest.zxid {
@@ -77,11 +79,13 @@ pub(super) fn check_logs_cover(
             last_good = scan.last();
         }
     }
+
     // A snapshot of a transaction that no log has was a leader's.
-    let is_in_logs = scan.last() == newest.zxid || newest.zxid.0 & 0xffff_ffff == 0;
+    let is_in_logs = scan.last() == newest.zxid || newest.zxid.begins_epoch();
     if is_in_logs && scan.last() >= newest.zxid && scan.gaps().is_empty() {
         return Ok(());
     }
+
     let entries = disk.list(log_dir).map_err(StoreError::io("list", log_dir))?;
     let logs = names::sorted_by_zxid(log_dir, &entries, LOG);
     let snapshots = damaged.iter().map(|(file, _)| file);
@@ -89,11 +93,13 @@ pub(super) fn check_logs_cover(
     let commands: Vec<_> = later
         .filter(|file| file.zxid > last_good)
         .map(|file| {
-            let (path, aside) = (file.path.to_string_lossy(), damaged_path(&file.path));
+            let path = file.path.to_string_lossy();
+            let aside = damaged_path(&file.path);
             let aside = aside.to_string_lossy();
             format!("mv --backup=t {} {}", shell_word(&path), shell_word(&aside))
         })
         .collect();
+
     Err(StoreError::DamagedSnapshot {
         path: newest.path.clone(),
         why: why.clone(),

@@ -30,7 +30,7 @@ impl EpochFile {
 pub const MAX_EPOCH: Epoch = Epoch(i32::MAX as i64 - 1);
 
 /// There must be a later one: with any other number a server could neither lead nor follow.
-const POSSIBLE: std::ops::Range<Epoch> = Epoch(0)..MAX_EPOCH;
+const VALID_EPOCHS: std::ops::Range<Epoch> = Epoch(0)..MAX_EPOCH;
 
 /// `None` when the file is not there.
 pub fn read(disk: &dyn Disk, dir: &Path, file: EpochFile) -> Result<Option<Epoch>, StoreError> {
@@ -60,7 +60,7 @@ fn read_file(disk: &dyn Disk, path: PathBuf) -> Result<Option<Epoch>, StoreError
     };
     let text = String::from_utf8_lossy(&bytes);
     match text.lines().next().unwrap_or_default().trim().parse().map(Epoch) {
-        Ok(epoch) if POSSIBLE.contains(&epoch) => Ok(Some(epoch)),
+        Ok(epoch) if VALID_EPOCHS.contains(&epoch) => Ok(Some(epoch)),
         _ => Err(StoreError::BadEpoch { text: text.into_owned(), path }),
     }
 }
@@ -78,7 +78,7 @@ pub fn write_unfinished(disk: &dyn Disk, dir: &Path, value: Epoch) -> Result<(),
 
 const UNFINISHED: &str = "currentEpoch.tmp";
 
-/// Until it is written again a start goes by the last transaction's epoch.
+/// Removes `currentEpoch`. Until it is written again, a start uses the epoch of the last transaction.
 pub fn remove_current(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
     remove_durably(disk, dir, EpochFile::Current.file_name())
 }
@@ -115,6 +115,8 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             of_last
         }
     };
+
+    // The log is ahead of the epoch. Only an interrupted synchronisation explains that, and it leaves a file behind.
     if of_last > current {
         let unfinished = read_unfinished(disk, dir, EpochFile::Current);
         let value = match unfinished {
@@ -131,6 +133,7 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
         notes.push(interrupted_sync_message(value));
         current = value;
     }
+
     let accepted = match read(disk, dir, EpochFile::Accepted)? {
         Some(accepted) => accepted,
         None => {
@@ -143,9 +146,11 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
             value
         }
     };
+
     if accepted >= current {
         return Ok(Epochs { current, accepted, notes });
     }
+
     // A Java server that could not rename its file has gone on with the new epoch in memory.
     match read_unfinished(disk, dir, EpochFile::Accepted) {
         Ok(Some(accepted)) if accepted >= current => {

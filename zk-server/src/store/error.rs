@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use proto::escape::shell_word;
 
 use super::pairing::PAIRING;
+use super::reader::DamageKind;
 use crate::ids::{Epoch, Zxid};
 
 /// The way of a member that others can replace. Followed by a server alone, it loses nothing: the folder is kept.
@@ -41,7 +42,7 @@ pub enum StoreError {
         "{path} is damaged at offset {offset}: {why}. The last good transaction is 0x{:x}. {advice}",
         last_good.0
     )]
-    DamagedLog { path: PathBuf, offset: u64, why: &'static str, last_good: Zxid, advice: String },
+    DamagedLog { path: PathBuf, offset: u64, why: DamageKind, last_good: Zxid, advice: String },
 
     /// Java starts anyway, with a tree without the missing transactions.
     #[error(
@@ -128,12 +129,14 @@ impl Mismatch {
     }
 
     fn describe(self, log_dir: &Path, snap_dir: &Path) -> String {
-        let (logs, snapshots) = (log_dir.display(), snap_dir.display());
+        let logs = log_dir.display();
+        let snapshots = snap_dir.display();
         let pairing = snap_dir.join(PAIRING);
         let accept = format!(
             "A server without an ensemble starts with the data that is left after: rm {}",
             shell_word(&pairing.to_string_lossy())
         );
+
         let lost = format!("If that disk is lost for good: {REFILL}");
         match self {
             Self::MissingLogs => format!(

@@ -122,13 +122,16 @@ impl Store {
             check_content(&*disk, &log_dir, SNAPSHOT, "Log directory has snapshot files")?;
             check_content(&*disk, &snap_dir, LOG, "Snapshot directory has log files")?;
         }
+
         let snapshots = Snapshots::new(
             disk.clone(),
             snap_dir.clone(),
             config.compression,
             config.last_zxid_trailer,
         );
-        let (id, is_synced) = (config.pairing_id, config.force_sync);
+
+        let id = config.pairing_id;
+        let is_synced = config.force_sync;
         Ok(Self {
             pairing: Pairing::new(disk.clone(), log_dir.clone(), snap_dir.clone(), id, is_synced),
             is_pairing_stale: false,
@@ -158,6 +161,7 @@ impl Store {
             },
             found: Recovered::default(),
         };
+
         let recovered = recovery.run(replay)?;
         self.pairing.check_end(recovered.zxid)?;
         self.damaged = false;
@@ -276,7 +280,8 @@ impl Store {
         ours: &Image,
         replacement: &Replacement,
     ) -> Result<Option<Dropped>, StoreError> {
-        let (disk, dir) = (&*self.disk, &self.snap_dir);
+        let disk = &*self.disk;
+        let dir = &self.snap_dir;
         loop {
             match dropped::set_aside(disk, &self.snapshots, dir, &*ours.0, replacement) {
                 Err(error) if error.is_disk_full() => {
@@ -298,6 +303,7 @@ impl Store {
     pub fn install_snapshot(&mut self, image: &Image) -> Result<(), StoreError> {
         let zxid = image.0.zxid();
         self.log.close()?;
+
         // Premise: the files that stay are the past of this state, which a purge may remove and a learner may get.
         if self.damaged {
             // Only the bounds show that logs are missing, so they stay until the snapshot is whole.
@@ -306,18 +312,21 @@ impl Store {
             refill::finish(&*self.disk, &self.log_dir, &path)?;
             self.damaged = false;
         } else if self.may_have_other_history(image)? {
+            // All present files are set aside.
             self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, names::REPLACING)?;
             refill::finish(&*self.disk, &self.log_dir, &path)?;
         } else if cut::has_newer(&*self.disk, &self.log_dir, &self.snap_dir, zxid)?
             || self.log.last_zxid().is_some_and(|last| last > zxid)
         {
+            // Only the transactions and snapshots after `zxid` are set aside.
             self.pairing.lower()?;
             let path = self.snapshots.write_named(&*image.0, names::INSTALLING)?;
             cut::finish_install(&*self.disk, &self.log_dir, &path)?;
         } else {
             self.snapshots.write(&*image.0)?;
         }
+
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
         self.update_pairing();
         Ok(())
@@ -329,13 +338,16 @@ impl Store {
         if self.log.last_zxid().is_none_or(|last| last < zxid) {
             return Ok(false);
         }
+
         let theirs = image.0.digest().map(|theirs| theirs.digest);
         let mut scan = LogScan::new(&*self.disk, &self.log_dir, Zxid(zxid.0 - 1))?;
         let is_logged = matches!(scan.advance()?, ScanStep::Entry) && scan.last() == zxid;
-        if let Some((_, entry)) = scan.entry().filter(|_| is_logged) {
+        let logged = if is_logged { scan.entry() } else { None };
+        if let Some((_, entry)) = logged {
             // A learner would get this log as the way to the snapshot. A failed write has no digest that could confirm that.
             return Ok(theirs.is_none() || Record::tree_digest(entry.bytes) != theirs);
         }
+
         let file = self.snapshots.list()?.into_iter().find(|file| file.zxid == zxid);
         let loaded = file.and_then(|file| snapshot::verify(&*self.disk, &file.path).ok());
         let ours = loaded.and_then(|loaded| loaded.trailer.digest);
@@ -387,6 +399,7 @@ fn prepare_dir(
             StoreError::Datadir(format!("Unable to create {what} directory {shown}: {e}"))
         })?;
     }
+
     disk.writable(dir).map_err(|e| {
         let advice = match e.kind() {
             io::ErrorKind::ReadOnlyFilesystem => "mount it for writing".to_owned(),
@@ -406,6 +419,7 @@ fn make_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         }
         made.push(ancestor);
     }
+
     disk.create_dir_all(dir)?;
     for dir in made {
         let parent = dir.parent().filter(|p| !p.as_os_str().is_empty());

@@ -67,11 +67,13 @@ pub fn search(
 ) -> Result<Found, StoreError> {
     let dir = log_dir.join(VERSION_DIR);
     let entries = disk.list(&dir).map_err(StoreError::io("list", &dir))?;
-    let (mut found, mut bytes) = (Found::default(), 0);
+    let mut found = Found::default();
+    let mut bytes = 0;
     let is_enough = |one: &Match| match target {
         Target::Znode(_) => !matches!(one.effect, Effect::Created(_)),
         Target::Session(_) => matches!(one.effect, Effect::SessionOpened { .. }),
     };
+
     for file in names::sorted_by_zxid(&dir, &entries, LOG).iter().rev() {
         if found.matches.iter().any(is_enough) {
             break;
@@ -80,11 +82,14 @@ pub fn search(
             found.is_partial = true;
             break;
         }
+
         // A file that was just created has no header.
         let Ok(mut reader) = LogReader::open(disk, &file.path)? else {
             continue;
         };
-        let (mut matches, mut first_ms) = (VecDeque::new(), None);
+
+        let mut matches = VecDeque::new();
+        let mut first_ms = None;
         // The record that a running server is writing looks damaged.
         while reader.advance()? == Step::Entry {
             let entry = reader.entry();
@@ -93,9 +98,10 @@ pub fn search(
             first_ms.get_or_insert(header.time);
             if let Ok(record) = Record::read(entry.bytes) {
                 let mut add = |effect| push_bounded(&mut matches, Match { header, effect });
-                find_effects(target, &header, (header.op, &record.body), &mut add);
+                find_effects(target, &header, header.op, &record.body, &mut add);
             }
         }
+
         found.since_ms = first_ms.or(found.since_ms);
         for newer in std::mem::replace(&mut found.matches, matches) {
             push_bounded(&mut found.matches, newer);
@@ -114,7 +120,8 @@ fn push_bounded(matches: &mut VecDeque<Match>, newest: Match) {
 fn find_effects(
     target: Target<'_>,
     header: &TxnHeader,
-    (op, body): (i32, &Body<'_>),
+    op: i32,
+    body: &Body<'_>,
     add: &mut dyn FnMut(Effect),
 ) {
     // The leader ends a session without a request, and so without an xid.
@@ -142,7 +149,7 @@ fn find_effects(
             let parts = parts.iter().filter(|(op, _)| *op != OpCode::Multi.code());
             for &(op, bytes) in parts {
                 if let Ok(body) = Body::read(op, &mut Reader::new(bytes)) {
-                    find_effects(target, header, (op, &body), add);
+                    find_effects(target, header, op, &body, add);
                 }
             }
         }

@@ -23,7 +23,8 @@ pub fn predict_refusal(
     data_log_dir: &Path,
     data_dir: &Path,
 ) -> Option<StoreError> {
-    let (log_dir, snap_dir) = (data_log_dir.join(VERSION_DIR), data_dir.join(VERSION_DIR));
+    let log_dir = data_log_dir.join(VERSION_DIR);
+    let snap_dir = data_dir.join(VERSION_DIR);
     let is_snapshot = |name: &str| {
         [SNAPSHOT, INSTALLING, REFILLING, REPLACING].iter().any(|prefix| name.starts_with(prefix))
     };
@@ -32,6 +33,7 @@ pub fn predict_refusal(
     {
         return None;
     }
+
     let error = check_whole(disk, &log_dir, &snap_dir).err();
     error.filter(|error| matches!(error, StoreError::LogsWithoutSnapshot { .. }))
 }
@@ -58,6 +60,7 @@ pub(super) fn check_whole(
             ScanStep::End => break,
         }
     }
+
     for dir in [log_dir, snap_dir] {
         for entry in disk.list(dir).map_err(StoreError::io("list", dir))? {
             let name = entry.name.as_str();
@@ -71,6 +74,7 @@ pub(super) fn check_whole(
                 return refuse("the newest one is empty");
             }
         }
+
         if pairing::records_more(disk, dir, end)? {
             return refuse("the file pairing shows that this server had further files");
         }

@@ -217,33 +217,39 @@ pub trait JobRunner {
     /// Znodes that are about to be replaced have a copy.
     fn set_aside(&mut self, _dropped: &Dropped) {}
     /// The disk is full. Returns when it makes sense to write again; false when the process is to end.
-    fn wait_for_room(&mut self, _full: &StoreError) -> bool {
+    fn wait_for_free_space(&mut self, _full: &StoreError) -> bool {
         false
     }
 }
 
 /// Does this again for as long as it fails because the disk is full.
 fn retry_while_disk_full<T>(
-    beside: &mut impl JobRunner,
+    runner: &mut impl JobRunner,
     mut work: impl FnMut() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
     loop {
         match work() {
-            Err(error) if error.is_disk_full() && beside.wait_for_room(&error) => {}
+            Err(error) if error.is_disk_full() && runner.wait_for_free_space(&error) => {}
             done => return done,
         }
     }
 }
 
-/// The files, and how far they are.
+/// Records that are appended and not synced.
+#[derive(Debug, Clone, Copy)]
+struct Batch {
+    last: Zxid,
+    records: u64,
+}
+
+/// The owner of the files, which carries out the orders.
 #[derive(Debug)]
 pub struct Worker {
     store: Store,
     settings: DatabaseSettings,
     /// the epoch that the files claim for sure; transactions of a later one need a note first
     claimed: Epoch,
-    /// appended and not synced: the last, and how many
-    pending: Option<(Zxid, u64)>,
+    pending: Option<Batch>,
     synced: SyncedLog,
 }
 
@@ -304,10 +310,12 @@ impl Worker {
 
     /// The epochs of a server of an ensemble, after [`Self::open`] (Java: `QuorumPeer.loadDataBase`).
     pub fn load_epochs(&mut self, last: Zxid) -> Result<Epochs, StoreError> {
-        let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
-        let epochs = match self.store.is_damaged() {
-            true => refill::read_epochs(disk, dir)?,
-            false => epochs::load(disk, dir, last)?,
+        let disk = &**self.store.disk();
+        let dir = self.store.snap_dir();
+        let epochs = if self.store.is_damaged() {
+            refill::read_epochs(disk, dir)?
+        } else {
+            epochs::load(disk, dir, last)?
         };
         self.claimed = epochs.current;
         Ok(epochs)
@@ -338,50 +346,51 @@ impl Worker {
     pub fn execute_orders(
         &mut self,
         orders: impl IntoIterator<Item = DiskOrder>,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         for order in orders {
-            self.execute_order(order, beside, done)?;
+            self.execute_order(order, runner, done)?;
         }
-        self.sync(beside, done)
+        self.sync(runner, done)
     }
 
     fn execute_order(
         &mut self,
         order: DiskOrder,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
         match order {
             DiskOrder::Append { zxid, record } => {
-                let is_batch_full = self.pending.is_some_and(|(_, n)| n >= MAX_BATCH_RECORDS);
+                let is_batch_full =
+                    self.pending.is_some_and(|batch| batch.records >= MAX_BATCH_RECORDS);
                 if zxid.epoch() > self.claimed || is_batch_full {
-                    self.sync(beside, done)?;
+                    self.sync(runner, done)?;
                 }
-                retry_while_disk_full(beside, || self.claim_epoch(zxid))?;
+                retry_while_disk_full(runner, || self.claim_epoch(zxid))?;
                 self.append(zxid, &record)?;
             }
-            DiskOrder::Roll => retry_while_disk_full(beside, || self.store.roll())?,
+            DiskOrder::Roll => retry_while_disk_full(runner, || self.store.roll())?,
             DiskOrder::Snapshot(image) => {
                 let snapshots = self.store.snapshots().clone();
-                beside.start(Job::Snapshot { snapshots, image });
+                runner.start(Job::Snapshot { snapshots, image });
             }
             DiskOrder::SetAside { .. } if mutants::is_active(Mutant::ReplaceWithoutCopy) => {}
             // Premise: the next order takes away only znodes that clients have changed, or that were never committed. No
             // server can know that, so a copy of them is synced first.
             DiskOrder::SetAside { ours, replacement } => {
                 let copy = || self.store.set_aside(&ours, &replacement);
-                if let Some(dropped) = retry_while_disk_full(beside, copy)? {
-                    beside.set_aside(&dropped);
+                if let Some(dropped) = retry_while_disk_full(runner, copy)? {
+                    runner.set_aside(&dropped);
                 }
             }
             DiskOrder::SaveSnapshot(image) => {
                 let zxid = image.0.zxid();
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 // an older state must not come back over this one
-                beside.finish();
-                retry_while_disk_full(beside, || {
+                runner.finish();
+                retry_while_disk_full(runner, || {
                     self.claim_epoch(zxid)?;
                     self.store.install_snapshot(&image)
                 })?;
@@ -389,14 +398,14 @@ impl Worker {
                 done.push(DiskDone::SnapshotSaved { zxid });
             }
             DiskOrder::Flush => {
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 done.push(DiskDone::Flushed);
             }
             DiskOrder::WriteEpoch { which, value } => {
                 if !mutants::is_active(Mutant::EpochBeforeHistory) {
-                    self.sync(beside, done)?;
+                    self.sync(runner, done)?;
                 }
-                retry_while_disk_full(beside, || {
+                retry_while_disk_full(runner, || {
                     self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
                 })?;
                 if which == EpochFile::Current {
@@ -405,20 +414,20 @@ impl Worker {
                 done.push(DiskDone::EpochWritten { which, value });
             }
             DiskOrder::Truncate { zxid } => {
-                self.sync(beside, done)?;
+                self.sync(runner, done)?;
                 // a snapshot that is being written may hold what goes away now
-                beside.finish();
-                retry_while_disk_full(beside, || self.store.truncate(zxid))?;
+                runner.finish();
+                retry_while_disk_full(runner, || self.store.truncate(zxid))?;
                 self.reload(done)?;
             }
             DiskOrder::Reload => {
-                self.sync(beside, done)?;
-                beside.finish();
-                retry_while_disk_full(beside, || self.store.close())?;
+                self.sync(runner, done)?;
+                runner.finish();
+                retry_while_disk_full(runner, || self.store.close())?;
                 self.reload(done)?;
             }
             DiskOrder::ReadLog { link, after, bytes } => {
-                beside.start(self.synced.read(link, after, bytes));
+                runner.start(self.synced.read(link, after, bytes));
             }
         }
         Ok(())
@@ -426,33 +435,37 @@ impl Worker {
 
     fn append(&mut self, zxid: Zxid, record: &Bytes) -> Result<(), StoreError> {
         self.store.append(zxid, record)?;
-        let records = self.pending.map_or(0, |(_, n)| n) + 1;
-        self.pending = Some((zxid, records));
+        let records = self.pending.map_or(0, |batch| batch.records) + 1;
+        self.pending = Some(Batch { last: zxid, records });
         Ok(())
     }
 
-    /// Transactions of an epoch that `currentEpoch` does not know come to the files before the epoch
-    /// does. Should this process die between the two, Java 3.9 starts from the folder only if it finds
-    /// the epoch of its last transaction in `currentEpoch.tmp`. Java 3.6 does not know that file; where
-    /// there is no `currentEpoch` both take the last transaction's, which is right before and after this one.
-    /// All before it is synced.
+    /// Prepares the epoch files for the first transaction of a new epoch. All earlier transactions must be synced.
+    ///
+    /// A learner logs such transactions before it writes `currentEpoch`. After a crash between the two, Java 3.9 starts only if
+    /// `currentEpoch.tmp` has their epoch. Java 3.6 does not know that file, so `currentEpoch` is also removed: both then use
+    /// the epoch of the last transaction.
     fn claim_epoch(&mut self, zxid: Zxid) -> Result<(), StoreError> {
         let epoch = zxid.epoch();
         if epoch <= self.claimed {
             return Ok(());
         }
+
         self.write_epoch(|disk, dir| epochs::write_unfinished(disk, dir, epoch))?;
-        let (disk, dir) = (&**self.store.disk(), self.store.snap_dir());
+        let disk = &**self.store.disk();
+        let dir = self.store.snap_dir();
         let last = self.store.last_zxid().unwrap_or_default();
-        // Of an epoch without transactions only the file knows.
+
+        // The file stays if its epoch has no transaction, because the log could not restore it.
         if last.epoch() == self.claimed {
             epochs::remove_current(disk, dir)?;
         }
+
         self.claimed = epoch;
         Ok(())
     }
 
-    /// An election must not fail on a full disk for a file of some bytes: the log has a reserve.
+    /// Calls `write`, and frees some of the log's preallocation while the disk is full, so that elections continue.
     fn write_epoch(
         &mut self,
         write: impl Fn(&dyn Disk, &Path) -> Result<(), StoreError>,
@@ -467,16 +480,16 @@ impl Worker {
 
     fn sync(
         &mut self,
-        beside: &mut impl JobRunner,
+        runner: &mut impl JobRunner,
         done: &mut Vec<DiskDone>,
     ) -> Result<(), StoreError> {
-        let Some((zxid, records)) = self.pending.take() else {
+        let Some(Batch { last: zxid, records }) = self.pending.take() else {
             return Ok(());
         };
-        beside.syncing();
-        let synced = retry_while_disk_full(beside, || self.store.sync())?;
+        runner.syncing();
+        let synced = retry_while_disk_full(runner, || self.store.sync())?;
         self.synced.set_last_zxid(Some(zxid));
-        beside.synced(&synced, records, self.store.was_slow(&synced));
+        runner.synced(&synced, records, self.store.was_slow(&synced));
         done.push(DiskDone::Logged { zxid });
         Ok(())
     }
@@ -503,6 +516,7 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
             zxid.0
         )
     }));
+
     let mut database = restoring.database;
     if found.zxid.0 < 0 {
         database.mark_untrusted();

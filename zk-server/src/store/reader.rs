@@ -18,12 +18,6 @@ use super::reserve::last_nonzero;
 use super::txnlog::{END_MARK, FILE_HEADER_LEN, MAGIC, MAX_BATCH_RECORDS, PREFIX_LEN};
 use crate::ids::Zxid;
 
-/// A whole record whose bytes are not those that were written.
-pub const CHECKSUM: &str = "the record's checksum is wrong";
-/// A file that begins with other bytes than a log does.
-pub const FOREIGN: &str = "this is not a transaction log";
-/// A record whose length exceeds the rest of the file.
-pub const PAST_END: &str = "the record goes on past the end of the file";
 const CHUNK: usize = 1 << 20;
 /// The unit that a disk writes whole or not at all.
 const SECTOR: u64 = 512;
@@ -52,11 +46,38 @@ impl Entry<'_> {
     }
 }
 
+/// Reason why a log cannot be read further.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum DamageKind {
+    #[error("the file header is cut off")]
+    HeaderCutOff,
+    #[error("the file header was never written")]
+    HeaderUnwritten,
+    #[error("this is not a transaction log")]
+    NotALog,
+    #[error("the file is cut off")]
+    FileCutOff,
+    #[error("there is no record here, but there are bytes further on")]
+    MissingRecord,
+    #[error("the record's length is negative")]
+    NegativeLength,
+    #[error("the record goes on past the end of the file")]
+    PastEnd,
+    #[error("the record is too short for a transaction")]
+    TooShort,
+    #[error("the record is too long for a transaction")]
+    TooLong,
+    #[error("the record's end mark is missing")]
+    MissingEndMark,
+    #[error("the record's checksum is wrong")]
+    WrongChecksum,
+}
+
 /// Damage at the place of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Damage {
     pub offset: u64,
-    pub why: &'static str,
+    pub why: DamageKind,
 }
 
 /// Where [`LogReader::advance`] has arrived.
@@ -133,14 +154,15 @@ impl LogReader {
     fn check_header(mut self) -> Result<Result<Self, Damage>, StoreError> {
         let damage = |why| Damage { offset: 0, why };
         if self.len < FILE_HEADER_LEN as u64 {
-            return Ok(Err(damage("the file header is cut off")));
+            return Ok(Err(damage(DamageKind::HeaderCutOff)));
         }
+
         let header = self.bytes_at(0, FILE_HEADER_LEN)?;
         if header.iter().all(|b| *b == 0) {
-            return Ok(Err(damage("the file header was never written")));
+            return Ok(Err(damage(DamageKind::HeaderUnwritten)));
         }
         if &header[..4] != MAGIC {
-            return Ok(Err(damage(FOREIGN)));
+            return Ok(Err(damage(DamageKind::NotALog)));
         }
         Ok(Ok(self))
     }
@@ -167,14 +189,14 @@ impl LogReader {
             Ok(Some(len)) => {
                 let bytes = self.bytes_at(offset + PREFIX_LEN as u64, len)?;
                 let Ok(header) = TxnHeader::from_bytes(bytes) else {
-                    return damaged("the record is too short for a transaction");
+                    return damaged(DamageKind::TooShort);
                 };
                 self.current = (offset, len, header);
                 self.offset = offset + (PREFIX_LEN + len + 1) as u64;
                 Ok(Step::Entry)
             }
             Ok(None) if self.end_of_nonzero(offset)? == offset => Ok(Step::End(offset)),
-            Ok(None) => damaged("there is no record here, but there are bytes further on"),
+            Ok(None) => damaged(DamageKind::MissingRecord),
             Err(why) => damaged(why),
         }
     }
@@ -188,53 +210,60 @@ impl LogReader {
     }
 
     /// Judges what stands at `offset`: the length of a whole record, nothing, or why it is damaged.
-    fn parse(&mut self, offset: u64) -> Result<Result<Option<usize>, &'static str>, StoreError> {
+    fn parse(&mut self, offset: u64) -> Result<Result<Option<usize>, DamageKind>, StoreError> {
         let left = self.len.saturating_sub(offset);
         if left < PREFIX_LEN as u64 {
             return Ok(Ok(None));
         }
+
         let (crc, len) = read_prefix(self.bytes_at(offset, PREFIX_LEN)?);
         if len == 0 {
             return Ok(Ok(None));
         }
         let Ok(len) = usize::try_from(len) else {
-            return Ok(Err("the record's length is negative"));
+            return Ok(Err(DamageKind::NegativeLength));
         };
         if (len as u64) >= left - PREFIX_LEN as u64 {
-            return Ok(Err(PAST_END));
+            return Ok(Err(DamageKind::PastEnd));
         }
         if len < HEADER_LEN {
-            return Ok(Err("the record is too short for a transaction"));
+            return Ok(Err(DamageKind::TooShort));
         }
+
         if len > self.max_record_bytes {
-            return Ok(Err("the record is too long for a transaction"));
+            return Ok(Err(DamageKind::TooLong));
         }
+
         let body = self.bytes_at(offset + PREFIX_LEN as u64, len + 1)?;
         if body[len] != END_MARK {
-            return Ok(Err("the record's end mark is missing"));
+            return Ok(Err(DamageKind::MissingEndMark));
         }
         if u64::from(adler32(&&body[..len])) != crc {
-            return Ok(Err(CHECKSUM));
+            return Ok(Err(DamageKind::WrongChecksum));
         }
         Ok(Ok(Some(len)))
     }
 
-    /// Looks at everything behind a damaged place. `last_good` is the last transaction before it.
+    /// Searches the rest of the file, byte by byte, for whole records after the damage. `last_good` is the last transaction before it.
     pub fn inspect_tail(&mut self, damage: Damage, last_good: Zxid) -> Result<Tail, StoreError> {
         let from = damage.offset;
         let used = self.end_of_nonzero(from)?;
-        let (mut records_after, mut span) = (0, 0);
-        let (mut end, mut behind) = (used, used);
+        let mut records_after = 0;
+        let mut span = 0;
+        let mut damaged_end = used;
+        let mut hole_search_end = used;
         let mut at = from + 1;
+
         while at + ((PREFIX_LEN + HEADER_LEN) as u64) < used {
             match self.record_at(at, last_good)? {
                 Some((len, zxid)) => {
-                    if zxid >> 32 == last_good.0 >> 32 {
+                    if Zxid(zxid).epoch() == last_good.epoch() {
                         span = zxid.abs_diff(last_good.0);
                     }
                     if records_after == 0 {
-                        // The zeros that it begins with may be those of a sector before it.
-                        (end, behind) = (at, at + ZEROS);
+                        damaged_end = at;
+                        // An unwritten sector may end within the zeros with which this record begins.
+                        hole_search_end = at + ZEROS;
                     }
                     records_after += 1;
                     at += (PREFIX_LEN + len + 1) as u64;
@@ -242,26 +271,30 @@ impl LogReader {
                 None => at += 1,
             }
         }
+
         Ok(Tail {
             used,
             records_after,
-            hole: self.has_hole(from, behind)? && !self.has_flipped_bit(from, end)?,
+            hole: self.has_hole(from, hole_search_end)?
+                && !self.has_flipped_bit(from, damaged_end)?,
             transactions: span.max(records_after + 1),
             is_padded: used < self.len,
         })
     }
 
-    /// Whether a whole record stood at the damaged place and has changed since: a power cut leaves sectors
-    /// out, and never changes one. A part of a record is damaged, or its length, or its end mark.
+    /// Whether the damaged record was once written completely, and its body, length or end mark has changed since. A power cut
+    /// does not explain that: it leaves sectors out, but never changes one.
     pub fn was_record_complete(&mut self, damage: Damage, tail: &Tail) -> Result<bool, StoreError> {
         let body = damage.offset + PREFIX_LEN as u64;
         if body >= tail.used {
             return Ok(false);
         }
+
         let (crc, len) = read_prefix(self.bytes_at(damage.offset, PREFIX_LEN)?);
         let Ok(rest) = usize::try_from(tail.used - body) else {
             return Ok(false);
         };
+
         let bytes = self.bytes_at(body, rest)?;
         let sound = |bytes: &[u8]| u64::from(adler32(&bytes)) == crc;
         let claimed = usize::try_from(len).ok().filter(|&len| len < bytes.len());
@@ -271,7 +304,8 @@ impl LogReader {
                 return Ok(true);
             }
         }
-        // The last one of the file, with another length.
+
+        // The length itself may be damaged, so the rest of the file is tried as one record.
         let (&last, rest) = bytes.split_last().unwrap_or((&0, bytes));
         Ok(last == END_MARK && sound(rest))
     }
@@ -298,6 +332,7 @@ impl LogReader {
         if rest as u64 > ZEROS && self.bytes_at(from, rest)?.iter().all(|b| *b == 0) {
             return Ok(true);
         }
+
         while at + SECTOR <= to {
             if self.bytes_at(at, SECTOR as usize)?.iter().all(|b| *b == 0) {
                 return Ok(true);
@@ -313,16 +348,25 @@ impl LogReader {
         if len <= PREFIX_LEN + HEADER_LEN {
             return Ok(false);
         }
+
         let record = self.bytes_at(from, len)?;
         let (checksum, claimed) = read_prefix(record);
-        let (body, mark) = (&record[PREFIX_LEN..len - 1], record[len - 1]);
-        let in_frame =
+        let body = &record[PREFIX_LEN..len - 1];
+        let mark = record[len - 1];
+
+        // The bit may be in the length, the end mark or the checksum.
+        let wrong_frame_bits =
             (claimed as u32 ^ body.len() as u32).count_ones() + (mark ^ END_MARK).count_ones();
         let actual = adler32(&body);
-        if in_frame + (checksum ^ u64::from(actual)).count_ones() == 1 {
+        if wrong_frame_bits + (checksum ^ u64::from(actual)).count_ones() == 1 {
             return Ok(true);
         }
-        let written = u32::try_from(checksum).ok().filter(|_| in_frame == 0);
+        if wrong_frame_bits > 0 {
+            return Ok(false);
+        }
+
+        // Otherwise it is in the body.
+        let written = u32::try_from(checksum).ok();
         let found = written.and_then(|written| find_flipped_bit(body, written, actual));
         // a sector that was never written may have had a single bit set
         Ok(found.is_some_and(|at| {
@@ -353,15 +397,18 @@ impl LogReader {
             if self.buf.len() < want {
                 self.buf.resize(want, 0);
             }
+
             let got = self
                 .file
                 .read_at(&mut self.buf[..want], offset)
                 .map_err(StoreError::io("read", &self.path))?;
+
             // Reserved zeros that the log's writer has released since.
             self.buf[got..want].fill(0);
             self.buf_at = offset;
             self.buf_len = want;
         }
+
         let start = (offset - self.buf_at) as usize;
         Ok(&self.buf[start..start + n])
     }
@@ -371,11 +418,13 @@ impl LogReader {
 /// is the sum of all bytes, and its high half weighs each byte by its distance from the end.
 fn find_flipped_bit(body: &[u8], written: u32, actual: u32) -> Option<usize> {
     const MODULUS: i64 = 65_521;
+
     let change = |shift: u32| {
         let half = |sum: u32| i64::from((sum >> shift) & 0xffff);
         (half(actual) - half(written)).rem_euclid(MODULUS)
     };
-    let (sum, weighted) = (change(0), change(16));
+    let sum = change(0);
+    let weighted = change(16);
     let is_set = sum < MODULUS / 2;
     let bit = u8::try_from(if is_set { sum } else { MODULUS - sum }).ok();
     let bit = bit.filter(|bit| bit.is_power_of_two())?;

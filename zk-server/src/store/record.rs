@@ -1,6 +1,6 @@
 //! Content of a log record: header, transaction, digest (Java: `SerializeUtils.deserializeTxn`).
 //!
-//! Reads all that ZooKeeper 3.4 to 3.9 have written: creations without the parent's cversion,
+//! Reads all that ZooKeeper 3.4 to 3.10 have written: creations without the parent's cversion,
 //! closed sessions without the list of paths, records without a digest.
 
 use proto::buf::{ReadError, Reader};
@@ -64,6 +64,7 @@ impl<'a> LogRecord<'a> {
             }
             body => body?,
         };
+
         let digest = match TxnDigest::read(&mut r) {
             Ok(digest) => Some(digest),
             Err(ReadError::Truncated { .. }) => None,
@@ -91,6 +92,7 @@ impl<'a> LogRecord<'a> {
             Body::Error(t) => t.write(out),
             Body::Multi(t) => t.write(out),
         }
+
         if let Some(digest) = &self.digest {
             digest.write(out);
         }

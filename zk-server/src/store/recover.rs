@@ -18,7 +18,7 @@ use super::disk::{Access, Disk, DiskFile};
 use super::error::{REFILL, StoreError};
 use super::logs_alone;
 use super::names::{self, INSTALLING, LOG, Named, REFILLING, REPLACING, WRITING};
-use super::reader::{CHECKSUM, FOREIGN, LogReader, Step, Tail};
+use super::reader::{DamageKind, LogReader, Step, Tail};
 use super::refill;
 use super::reserve;
 use super::scan::{DamagedFile, LogScan, ScanStep};
@@ -84,6 +84,7 @@ impl Recovery<'_> {
         let begun = self.disk.clock();
         let base = self.load_snapshot(replay)?;
         self.found.snapshot_took = self.disk.clock().saturating_sub(begun);
+
         if let Some((loaded, path)) = base {
             self.found.zxid = loaded.zxid;
             self.found.snapshot = Some(path);
@@ -91,26 +92,12 @@ impl Recovery<'_> {
             self.make_durable(&torn)?;
             return Ok(self.found);
         }
+
         if !self.list_logs()?.is_empty() {
-            let why = if self.rules.trust_empty_snapshot {
-                "snapshot.trust.empty is set"
-            } else {
-                logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
-                "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
-            };
-            let torn = self.replay_log(replay)?;
-            self.add_note(format!(
-                "No snapshot found, but there are log entries. This should only be allowed during \
-                 upgrading ({why}). The last transaction is 0x{:x}: if this server had later ones, stop it \
-                 and restore its files",
-                self.found.zxid.0
-            ));
-            self.make_durable(&torn)?;
-            // The next start has to find one.
-            let written = self.snapshots.write(&*replay.image().0)?;
-            self.found.snapshot = Some(written.path);
+            self.recover_from_logs_alone(replay)?;
             return Ok(self.found);
         }
+
         if trust_empty {
             // A snapshot stands before the first log: later starts rely on it.
             let written = self.snapshots.write(&*replay.image().0)?;
@@ -122,24 +109,50 @@ impl Recovery<'_> {
         Ok(self.found)
     }
 
+    /// Replays logs that have no snapshot, if they are the whole history or the operator trusts them.
+    fn recover_from_logs_alone(&mut self, replay: &mut dyn Replay) -> Result<(), StoreError> {
+        let why = if self.rules.trust_empty_snapshot {
+            "snapshot.trust.empty is set"
+        } else {
+            logs_alone::check_whole(self.disk, self.log_dir, self.snap_dir)?;
+            "the logs begin with the first transaction and have no gap, as ZooKeeper 3.4 leaves them"
+        };
+
+        let torn = self.replay_log(replay)?;
+        self.add_note(format!(
+            "No snapshot found, but there are log entries. This should only be allowed during \
+             upgrading ({why}). The last transaction is 0x{:x}: if this server had later ones, stop it \
+             and restore its files",
+            self.found.zxid.0
+        ));
+        self.make_durable(&torn)?;
+
+        // The next start has to find one.
+        let written = self.snapshots.write(&*replay.image().0)?;
+        self.found.snapshot = Some(written.path);
+        Ok(())
+    }
+
     /// Syncs the files, as a process that ended before its sync may have left data in the system's
     /// memory only: from here on it counts as logged. Older logs were synced when the next one began.
     fn make_durable(&self, torn: &[PathBuf]) -> Result<(), StoreError> {
         if mutants::is_active(Mutant::TrustUnsyncedLog) {
             return Ok(());
         }
+
         reserve::trim_preallocation(self.disk, self.log_dir, torn)?;
         if let Some(newest) = self.list_logs()?.last() {
             let path = &newest.path;
             let open = self.disk.open(path, Access::ReadWrite);
             let mut file = open.map_err(StoreError::io("open", path))?;
             if let Err(error) = file.sync() {
-                // The system may count what the device has refused as written from here on, and show it
-                // to the next start, whose sync would succeed: that one has to write it again.
+                // After a failed sync the kernel may mark the pages as clean, and the next start's sync would succeed
+                // without writing them. Rewriting the file makes them dirty again.
                 let _ = write_again(&mut *file);
                 return Err(StoreError::io("sync", path)(error));
             }
         }
+
         for dir in [self.log_dir, self.snap_dir] {
             let synced = self.disk.sync_dir(dir);
             synced.map_err(StoreError::io("sync", dir))?;
@@ -169,7 +182,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// A leader's state that this server had taken over when it ended: nothing older counts.
+    /// Completes the installation of a leader's snapshot that a crash has interrupted.
     fn finish_install(&mut self) -> Result<(), StoreError> {
         let dir = self.snap_dir;
         for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
@@ -203,6 +216,7 @@ impl Recovery<'_> {
         Ok(found)
     }
 
+    /// Loads the newest snapshot that is whole. Returns `None` if there is none, and fails if a damaged one is needed.
     fn load_snapshot(
         &mut self,
         replay: &mut dyn Replay,
@@ -215,6 +229,7 @@ impl Recovery<'_> {
                     return Err(StoreError::io("read", &file.path)(error));
                 }
             }
+
             replay.restart();
             let result = snapshot::load(self.disk, &file.path, replay.sink());
             match result.and_then(|l| replay.loaded(l.zxid).map(|()| l)) {
@@ -234,6 +249,7 @@ impl Recovery<'_> {
                 Err(why) => broken.push((file, why)),
             }
         }
+
         replay.begin_new();
         match broken.first() {
             // A server that died while it wrote its first snapshot had acknowledged nothing.
@@ -243,7 +259,8 @@ impl Recovery<'_> {
             Some(_) => {
                 for (file, why) in &broken {
                     let kept = cut::set_aside_file(self.disk, &file.path)?;
-                    let (path, kept) = (file.path.display(), kept.display());
+                    let path = file.path.display();
+                    let kept = kept.display();
                     self.add_note(format!("{path} was moved to {kept}: {why}"));
                 }
                 Ok(None)
@@ -252,7 +269,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Returns the older logs that have a torn end.
+    /// Applies the transactions after the snapshot, and repairs a torn end. Returns the older logs that have a torn end.
     fn replay_log(&mut self, replay: &mut dyn Replay) -> Result<Vec<PathBuf>, StoreError> {
         let begun = self.disk.clock();
         let mut scan = LogScan::new(self.disk, self.log_dir, self.found.zxid)?;
@@ -265,9 +282,11 @@ impl Recovery<'_> {
                     break;
                 }
             }
+
             let Some((path, entry)) = scan.entry() else {
                 break;
             };
+
             if let Some(&(last, next)) = scan.gaps().first() {
                 return Err(StoreError::Hole {
                     path: path.to_owned(),
@@ -276,6 +295,7 @@ impl Recovery<'_> {
                     next,
                 });
             }
+
             replay.apply(&entry.header, entry.bytes).map_err(|why| StoreError::Replay {
                 path: path.to_owned(),
                 offset: entry.offset,
@@ -286,12 +306,13 @@ impl Recovery<'_> {
             self.found.replayed += 1;
             self.found.zxid = entry.zxid();
         }
+
         self.found.replay_took = self.disk.clock().saturating_sub(begun);
         self.remove_empty_logs()?;
         Ok(scan.into_torn_files())
     }
 
-    /// A log that was begun and never written to stands where the next one will be made.
+    /// Removes logs without a record, because the next log may need the same name.
     fn remove_empty_logs(&self) -> Result<(), StoreError> {
         for file in self.list_logs()?.iter().filter(|f| f.zxid > self.found.zxid) {
             let Ok(mut reader) = LogReader::open(self.disk, &file.path)? else {
@@ -305,15 +326,19 @@ impl Recovery<'_> {
         Ok(())
     }
 
+    /// Cuts off the end of the newest log if a power cut explains its damage, and fails otherwise.
     fn repair(&mut self, damaged: DamagedFile) -> Result<(), StoreError> {
-        let (path, offset) = (&damaged.file.path, damaged.damage.offset);
+        let path = &damaged.file.path;
+        let offset = damaged.damage.offset;
         let tail = self.inspect_tail(&damaged)?;
         let torn = tail.hole || tail.records_after == 0 && !self.has_changed(&damaged, &tail)?;
         let may_be_unsynced = damaged.newest && (tail.fits_one_batch() || !self.rules.force_sync);
+
         // Premise: a power cut explains the damage, so nothing behind it was acknowledged.
         if !may_be_unsynced || !torn {
             return Err(damaged_log_error(&damaged));
         }
+
         let kept = cut::cut_damaged_tail(self.disk, path, offset, tail.used)?;
         let kept = kept.map_or("nothing was in it".to_owned(), |kept| {
             format!("a copy is in {}", kept.display())
@@ -322,17 +347,19 @@ impl Recovery<'_> {
             0 => String::new(),
             n => format!(" and {n} transactions after a place that was never written"),
         };
+
         // A sector of zeros may also be data of a record that was acknowledged, and has been damaged since.
-        let doubt = if tail.records_after > 0 {
+        let warning = if tail.records_after > 0 {
             ". If no power was lost, acknowledged transactions were damaged on the disk: check the disk"
-        } else if damaged.damage.why == CHECKSUM {
+        } else if damaged.damage.why == DamageKind::WrongChecksum {
             ". If no power was lost, its last record was damaged on the disk afterwards: check the disk"
         } else {
             ""
         };
+
         self.add_note(format!(
             "the torn end of {} was cut off at offset {offset} ({}){after}; {kept}; the last \
-             transaction is 0x{:x}{doubt}",
+             transaction is 0x{:x}{warning}",
             path.display(),
             damaged.damage.why,
             damaged.last_good.0
@@ -353,10 +380,11 @@ impl Recovery<'_> {
         if let Ok(mut reader) = LogReader::open(self.disk, path)? {
             return reader.inspect_tail(damaged.damage, damaged.last_good);
         }
+
         // Without a header: cut short or never written is a power cut, other bytes are not.
         let mut reader = LogReader::open_unchecked(self.disk, path)?;
         let tail = reader.inspect_tail(damaged.damage, damaged.last_good)?;
-        let foreign = damaged.damage.why == FOREIGN;
+        let foreign = damaged.damage.why == DamageKind::NotALog;
         Ok(Tail {
             used: self.file_size(path)?,
             records_after: tail.records_after.max(u64::from(foreign)),

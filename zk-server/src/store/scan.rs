@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::disk::Disk;
 use super::error::StoreError;
 use super::names::{self, LOG, Named, SNAPSHOT};
-use super::reader::{CHECKSUM, Damage, Entry, FOREIGN, LogReader, Step, Tail};
+use super::reader::{Damage, DamageKind, Entry, LogReader, Step, Tail};
 use crate::ids::Zxid;
 
 /// Where [`LogScan::advance`] has arrived.
@@ -118,6 +118,7 @@ impl<'d> LogScan<'d> {
                     }
                 },
             };
+
             match step {
                 Step::Entry => {
                     if self.accept_record() {
@@ -141,22 +142,26 @@ impl<'d> LogScan<'d> {
         let Some(reader) = &self.reader else {
             return false;
         };
+
         let zxid = reader.entry().zxid();
         if zxid <= self.last {
             // before the place to start from, or written twice
             self.skipped += 1;
             return false;
         }
+
         if !is_successor(self.last, zxid) {
             self.gaps.push((self.last, zxid));
         }
+
         self.last = zxid;
         true
     }
 
-    /// A server that crashed leaves a torn end and continues in a new file. If that file follows without a gap, nothing is
-    /// missing. Where it begins a new epoch, whole records behind the damage are the ones that would be missing, and so is
-    /// one that was whole before it was damaged.
+    /// Returns the damage if it may have cost transactions, or `None` for a harmless torn end.
+    ///
+    /// A server that has crashed leaves a torn end, and continues in a new file. Nothing is missing if that file follows without
+    /// a gap. If it begins a new epoch, the zxids prove nothing, and the damaged bytes decide.
     fn classify_damage(
         &self,
         damage: Damage,
@@ -166,22 +171,12 @@ impl<'d> LogScan<'d> {
         let following = self.files.get(self.next).map(|f| f.zxid);
         let missing = match following {
             Some(next) if next <= self.last || next.0 == self.last.0 + 1 => false,
-            Some(next) if is_successor(self.last, next) => match reader {
-                Some(mut reader) => {
-                    let tail = reader.inspect_tail(damage, self.last)?;
-                    let whole =
-                        tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
-                    whole && !(tail.hole && is_left_by_java(damage, &tail))
-                }
-                None if damage.why == FOREIGN => true,
-                None => {
-                    let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
-                    // No server continues behind such a file: Java's refuses it, and ours removes it.
-                    reader.inspect_tail(damage, self.last)?.records_after > 0
-                }
-            },
+            Some(next) if is_successor(self.last, next) => {
+                self.hides_records(&file, damage, reader)?
+            }
             _ => true,
         };
+
         Ok(missing.then(|| DamagedFile {
             file,
             damage,
@@ -189,17 +184,40 @@ impl<'d> LogScan<'d> {
             newest: following.is_none(),
         }))
     }
+
+    /// Whether whole records follow the damage, or the damaged record was once whole. `reader` is `None` for a damaged file header.
+    fn hides_records(
+        &self,
+        file: &Named,
+        damage: Damage,
+        reader: Option<LogReader>,
+    ) -> Result<bool, StoreError> {
+        let Some(mut reader) = reader else {
+            if damage.why == DamageKind::NotALog {
+                return Ok(true);
+            }
+            let mut reader = LogReader::open_unchecked(self.disk, &file.path)?;
+            // No server continues behind such a file: Java's refuses it, and ours removes it.
+            return Ok(reader.inspect_tail(damage, self.last)?.records_after > 0);
+        };
+
+        let tail = reader.inspect_tail(damage, self.last)?;
+        let had_whole_record =
+            tail.records_after > 0 || reader.was_record_complete(damage, &tail)?;
+        let is_from_power_cut = tail.hole && is_left_by_java(damage, &tail);
+        Ok(had_whole_record && !is_from_power_cut)
+    }
 }
 
 /// Whether Java's server may have continued behind this hole after a power cut. It takes the hole for the file's end unless a
 /// checksum is wrong, and leaves the padding. Our start cuts a hole off.
 fn is_left_by_java(damage: Damage, tail: &Tail) -> bool {
-    damage.why != CHECKSUM && tail.is_padded && tail.fits_one_batch()
+    damage.why != DamageKind::WrongChecksum && tail.is_padded && tail.fits_one_batch()
 }
 
 /// Whether nothing can be missing between the two: the next of the epoch, or a newer epoch.
 fn is_successor(last: Zxid, next: Zxid) -> bool {
-    next.0 == last.0 + 1 || next.0 >> 32 > last.0 >> 32
+    next.0 == last.0 + 1 || next.epoch() > last.epoch()
 }
 
 /// The transactions after `after` up to `last`, beginning with the last one at or before `after`. Nothing
@@ -221,6 +239,7 @@ pub fn records_from(
     let Some(first) = scan.files.first().filter(|f| f.zxid <= after) else {
         return Ok(Vec::new());
     };
+
     scan.last = Zxid(first.zxid.0 - 1);
     let mut records: Vec<(Zxid, Bytes)> = Vec::new();
     let mut bytes = 0;
@@ -230,19 +249,24 @@ pub fn records_from(
             ScanStep::End => break,
             ScanStep::Damaged(_) => return Ok(Vec::new()),
         }
+
         let Some((_, entry)) = scan.entry() else {
             break;
         };
+
+        // Of the records up to `after`, only the last one is kept.
         if entry.zxid() <= after {
             records.clear();
             bytes = 0;
         }
+
         bytes += entry.bytes.len() as u64;
         if bytes > limit {
             return Ok(Vec::new());
         }
         records.push((entry.zxid(), Bytes::copy_from_slice(entry.bytes)));
     }
+
     let entries = disk.list(snap_dir).map_err(StoreError::io("list", snap_dir))?;
     let skipped = |zxid: Zxid| {
         zxid > after && zxid < scan.last && records.binary_search_by_key(&zxid, |r| r.0).is_err()

@@ -32,9 +32,9 @@ pub const PREFIX_LEN: usize = 12;
 pub const MAX_BATCH_RECORDS: u64 = 1000;
 
 /// More than this is written out before the sync asks for it.
-const WRITE_OUT: usize = 4 << 20;
+const MAX_BUFFERED_BYTES: usize = 4 << 20;
 /// Bytes that the log gives back of its reserve when a small file finds no room.
-const SPARED: u64 = 64 << 10;
+const RELEASE_STEP_BYTES: u64 = 64 << 10;
 /// Maximum capacity that a buffer keeps between batches.
 const MAX_SPARE_BUFFER_BYTES: usize = 256 << 10;
 
@@ -75,8 +75,7 @@ struct OpenLog {
 }
 
 impl OpenLog {
-    /// Takes away what was not acknowledged, and the room that was reserved. What has failed already is the
-    /// error that matters.
+    /// Truncates the file to its synced part. An error is ignored, because the caller reports the earlier one.
     fn drop_unsynced(&mut self) {
         // Premise: no client was answered for the bytes behind the last sync.
         let _ = self.file.set_len(self.position - self.unsynced);
@@ -89,8 +88,9 @@ pub struct TxnLog {
     dir: PathBuf,
     options: LogOptions,
     current: Option<OpenLog>,
-    /// of syncs that are not reported to the caller yet
-    carried: (Duration, u64),
+    /// time and bytes of the syncs that [`Self::sync`] has not reported yet
+    unreported_time: Duration,
+    unreported_bytes: u64,
     /// records not handed to the file yet
     batch: Vec<u8>,
     batch_first: Option<Zxid>,
@@ -110,7 +110,8 @@ impl TxnLog {
             dir,
             options,
             current: None,
-            carried: (Duration::ZERO, 0),
+            unreported_time: Duration::ZERO,
+            unreported_bytes: 0,
             batch: Vec::new(),
             batch_first: None,
             is_out_of_space: false,
@@ -135,14 +136,16 @@ impl TxnLog {
 
     /// Takes a record; it is durable after the next [`Self::sync`].
     pub fn append(&mut self, zxid: Zxid, record: &[u8]) -> Result<(), StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         if let Some(last) = self.last.filter(|last| zxid <= *last) {
             return Err(StoreError::OutOfOrder { zxid, last });
         }
+
         self.batch_first.get_or_insert(zxid);
         push_record(&mut self.batch, record);
         self.last = Some(zxid);
-        if self.batch.len() >= WRITE_OUT && !self.is_out_of_space {
+
+        if self.batch.len() >= MAX_BUFFERED_BYTES && !self.is_out_of_space {
             match self.write_batch() {
                 // The sync reports it.
                 Err(error) if error.is_disk_full() => {}
@@ -157,18 +160,18 @@ impl TxnLog {
         let Some(log) = &mut self.current else {
             return false;
         };
-        let size = log.size.saturating_sub(SPARED);
+        let size = log.size.saturating_sub(RELEASE_STEP_BYTES);
         // Premise: all records end before the new size.
-        let is_spared = size > log.position && log.file.set_len(size).is_ok();
-        if is_spared {
+        let is_released = size > log.position && log.file.set_len(size).is_ok();
+        if is_released {
             log.size = size;
         }
-        is_spared
+        is_released
     }
 
     /// Makes everything appended durable.
     pub fn sync(&mut self) -> Result<Synced, StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
@@ -179,14 +182,16 @@ impl TxnLog {
                 self.roll()?;
             }
         }
-        let (elapsed, bytes) = std::mem::take(&mut self.carried);
+
+        let elapsed = std::mem::take(&mut self.unreported_time);
+        let bytes = std::mem::take(&mut self.unreported_bytes);
         Ok(Synced { zxid: self.last, elapsed, bytes })
     }
 
     /// The next record starts a new file. This one is synced first: a newer file that outlives a
     /// power cut must never follow one that lost its end.
     pub fn roll(&mut self) -> Result<(), StoreError> {
-        self.check()?;
+        self.check_not_poisoned()?;
         self.write_batch()?;
         if let Some(mut log) = self.current.take() {
             self.sync_file(&mut log)?;
@@ -201,7 +206,7 @@ impl TxnLog {
         self.sync()
     }
 
-    fn check(&self) -> Result<(), StoreError> {
+    fn check_not_poisoned(&self) -> Result<(), StoreError> {
         match &self.failed {
             Some(why) => Err(StoreError::Poisoned(why.clone())),
             None => Ok(()),
@@ -219,6 +224,7 @@ impl TxnLog {
         let Some(first) = self.batch_first else {
             return Ok(());
         };
+
         let mut log = match self.current.take() {
             Some(log) => log,
             None => self.create(first)?,
@@ -229,6 +235,7 @@ impl TxnLog {
             header[4..8].copy_from_slice(&VERSION.to_be_bytes());
             self.batch.splice(0..0, header);
         }
+
         let end = log.position + self.batch.len() as u64;
         let size = padded_size(log.position, end, log.size, self.options.pre_alloc);
         if size > log.size {
@@ -237,9 +244,11 @@ impl TxnLog {
             }
             log.size = size;
         }
+
         if let Err(e) = log.file.write_at(&self.batch, log.position) {
             return Err(self.undo_failed_write(log, "write to", e));
         }
+
         if let Some(writing) = &log.writing {
             if let Err(e) = self.disk.rename(writing, &log.path) {
                 return Err(self.undo_failed_write(log, "rename", e));
@@ -247,6 +256,7 @@ impl TxnLog {
             log.writing = None;
             self.has_new_file = true;
         }
+
         log.unsynced += self.batch.len() as u64;
         log.position = end;
         log.size = log.size.max(end);
@@ -258,8 +268,8 @@ impl TxnLog {
         Ok(())
     }
 
-    /// Takes away what is there of the batch: half of a record would have to be kept for an operator, on a disk
-    /// that may be full.
+    /// Truncates a partly written batch, which the next start would otherwise have to copy on a disk that may be full. On a full
+    /// disk the batch stays in memory for a retry. Any other error poisons the log.
     fn undo_failed_write(
         &mut self,
         mut log: OpenLog,
@@ -269,6 +279,7 @@ impl TxnLog {
         if is_disk_full(&source) && log.file.set_len(log.position).is_ok() {
             let error = StoreError::io(op, &log.path)(source);
             if log.position == 0 {
+                // The retry adds the file header again.
                 self.batch.drain(..FILE_HEADER_LEN);
             }
             log.size = log.position;
@@ -276,6 +287,7 @@ impl TxnLog {
             self.is_out_of_space = true;
             return error;
         }
+
         log.drop_unsynced();
         self.poison(op, &log.path, source)
     }
@@ -290,6 +302,7 @@ impl TxnLog {
             Ok(true) => Err(io::ErrorKind::AlreadyExists.into()),
             Err(e) => Err(e),
         };
+
         match created {
             Ok(file) => Ok(OpenLog {
                 path,
@@ -310,8 +323,9 @@ impl TxnLog {
             log.unsynced = 0;
             return Ok(());
         }
+
         match log.file.sync() {
-            Ok(elapsed) => self.carried.0 += elapsed,
+            Ok(elapsed) => self.unreported_time += elapsed,
             Err(e) => {
                 // What the device has refused may stay in memory as if it were written, and the next start
                 // would read it, sync with success, and count on it. It was never acknowledged.
@@ -321,7 +335,8 @@ impl TxnLog {
                 return Err(self.poison("sync", &log.path, e));
             }
         }
-        // A file whose name is lost is lost: its first sync covers the folder.
+
+        // A power cut can lose a new file's directory entry, so its first sync also covers the folder.
         if !log.name_synced {
             if let Err(e) = self.disk.sync_dir(&self.dir) {
                 let dir = self.dir.clone();
@@ -329,7 +344,8 @@ impl TxnLog {
             }
             log.name_synced = true;
         }
-        self.carried.1 += log.unsynced;
+
+        self.unreported_bytes += log.unsynced;
         log.unsynced = 0;
         Ok(())
     }
@@ -360,6 +376,7 @@ pub fn padded_size(position: u64, end: u64, size: u64, step: u64) -> u64 {
     if step == 0 {
         return size;
     }
+
     let grow = |position: u64, size: u64| {
         if position + 4096 < size {
             size
@@ -370,6 +387,7 @@ pub fn padded_size(position: u64, end: u64, size: u64, step: u64) -> u64 {
             size + step
         }
     };
+
     // Java pads when the header alone is in the file.
     let header = FILE_HEADER_LEN as u64;
     let size = grow(position.max(header), size.max(header));
@@ -432,11 +450,11 @@ mod tests {
     #[test]
     fn reserve_is_given_back_only_behind_the_records() {
         let dir = tempfile::tempdir().unwrap();
-        let mut log = log(dir.path(), LogOptions { pre_alloc: 4 * SPARED, ..OPTIONS });
+        let mut log = log(dir.path(), LogOptions { pre_alloc: 4 * RELEASE_STEP_BYTES, ..OPTIONS });
         log.append(Zxid(1), &[7; 70_000]).unwrap();
         log.sync().unwrap();
         let releases = std::iter::repeat_with(|| log.release_preallocation());
-        assert_eq!(releases.take(10).filter(|is_spared| *is_spared).count(), 2);
+        assert_eq!(releases.take(10).filter(|is_released| *is_released).count(), 2);
         let bytes = std::fs::read(dir.path().join("log.1")).unwrap();
         assert!(bytes.iter().filter(|byte| **byte == 7).count() >= 70_000);
     }
@@ -453,9 +471,10 @@ mod tests {
             self.0.store(is_full, std::sync::atomic::Ordering::Relaxed);
         }
         fn check(&self) -> io::Result<()> {
-            match self.0.load(std::sync::atomic::Ordering::Relaxed) {
-                true => Err(io::ErrorKind::StorageFull.into()),
-                false => Ok(()),
+            if self.0.load(std::sync::atomic::Ordering::Relaxed) {
+                Err(io::ErrorKind::StorageFull.into())
+            } else {
+                Ok(())
             }
         }
     }
@@ -526,7 +545,8 @@ mod tests {
     /// Both for a new file and for one with records.
     #[test]
     fn batch_is_written_when_a_full_disk_has_room_again() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), FullDisk::default());
+        let dir = tempfile::tempdir().unwrap();
+        let disk = FullDisk::default();
         let sound = tempfile::tempdir().unwrap();
         let mut log = TxnLog::new(Arc::new(disk.clone()), dir.path().to_owned(), OPTIONS, None);
         let mut other = self::log(sound.path(), OPTIONS);

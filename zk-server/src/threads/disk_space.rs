@@ -74,8 +74,8 @@ impl DiskSpace {
 
     /// Looks at the disks. Gives what has changed.
     pub(super) fn check_disks(&self) -> Option<Change> {
-        let all = self.folders.iter();
-        let spaces = all.filter_map(|folder| Some((folder, Volume::read(folder).ok()?)));
+        let spaces =
+            self.folders.iter().filter_map(|folder| Some((folder, Volume::read(folder).ok()?)));
         let spaces: Vec<(&PathBuf, Volume)> = spaces.collect();
         self.state().update(&spaces, self.min_free, Instant::now())
     }
@@ -88,7 +88,9 @@ impl State {
         min_free: Option<u64>,
         now: Instant,
     ) -> Option<Change> {
-        let shortage = |volume: &Volume| volume.shortage(min_free).filter(|_| min_free != Some(0));
+        let is_check_off = min_free == Some(0);
+        let shortage =
+            |volume: &Volume| if is_check_off { None } else { volume.shortage(min_free) };
         // A full one, or else the one with the least part of what it should have.
         let (folder, volume) = spaces.iter().min_by_key(|(_, volume)| {
             let needed = u128::from(volume.min_free_bytes(min_free).max(1));
@@ -112,7 +114,8 @@ mod tests {
 
     #[test]
     fn full_disk_of_either_folder_counts() {
-        let (log, data) = (PathBuf::from("/log"), PathBuf::from("/data"));
+        let log = PathBuf::from("/log");
+        let data = PathBuf::from("/data");
         let volume = |free_bytes, inodes| Volume {
             total_bytes: 1 << 40,
             free_bytes,

@@ -61,13 +61,16 @@ pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let hangs = queue.waiting.since().is_some_and(|since| since.elapsed() >= WARN_AFTER);
-        if let Some(jobs) = queue.jobs().filter(|_| hangs) {
-            jobs.cancel_log_reads();
+        if hangs {
+            if let Some(jobs) = queue.jobs() {
+                jobs.cancel_log_reads();
+            }
         }
         if let Some(jobs) = queue.jobs() {
             // A disk on a network may keep it waiting. A panic there is logged by the runtime.
             let _ = tokio::task::spawn_blocking(move || jobs.check_disk_space()).await;
         }
+
         if let Some(lasts) = last_warning.wait_to_report(queue.waiting.since(), Instant::now()) {
             tracing::warn!(
                 "The disk of {} has not finished a write of the transaction log for {} s: this \

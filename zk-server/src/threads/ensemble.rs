@@ -89,14 +89,17 @@ impl ElectionMetrics {
             PeerEvent::Serving { .. } => {
                 if let Some(since) = self.receiving_since_us.take() {
                     let ms = now.mono_us.saturating_sub(since) / 1000;
-                    match self.observes {
-                        true => self.observer_sync_ms.record(ms),
-                        false => self.follower_sync_ms.record(ms),
+                    if self.observes {
+                        self.observer_sync_ms.record(ms)
+                    } else {
+                        self.follower_sync_ms.record(ms)
                     }
                 }
+
                 let Some(since) = self.looking_since_us.take() else {
                     return;
                 };
+
                 let ms = now.mono_us.saturating_sub(since) / 1000;
                 self.unavailable_ms.record(ms);
                 if self.leads {
@@ -133,8 +136,7 @@ impl ElectionMetrics {
 
     fn note_in_flight(&mut self, sync: Sync) {
         let snap = |sync: &Sync| *sync == Sync::Snap;
-        let all = self.syncing.values();
-        let count = all.filter(|other| snap(other) == snap(&sync)).count() as u64;
+        let count = self.syncing.values().filter(|other| snap(other) == snap(&sync)).count() as u64;
         match sync {
             Sync::Snap => self.snaps_in_flight.add(count),
             Sync::Diff | Sync::Trunc => self.diffs_in_flight.add(count),
@@ -207,6 +209,7 @@ impl Ensemble {
         if client(&old).as_ref() == Some(&(host.clone(), port)) {
             return;
         }
+
         let any = host == "0.0.0.0" || host == "::";
         self.client.send_replace(Some(ClientPort {
             key: "clientPort",
@@ -237,10 +240,12 @@ impl Ensemble {
         let Ok(theirs) = QuorumConfig::from_text("a notification", config, true) else {
             return;
         };
+
         let ours = self.view();
         if theirs.servers.is_empty() || Zxid(theirs.version) != ours.version() {
             return;
         }
+
         let mut logged = self.differences.lock().unwrap_or_else(PoisonError::into_inner);
         match config_diff::first_difference(ours.config(), &theirs) {
             None => {

@@ -26,7 +26,8 @@ impl LeaderReport {
     pub(super) fn on_event(
         &mut self,
         event: &PeerEvent,
-        (me, now_us): (ServerId, u64),
+        me: ServerId,
+        now_us: u64,
         name: &dyn Fn(ServerId) -> String,
     ) -> Option<String> {
         match event {
@@ -39,9 +40,10 @@ impl LeaderReport {
             PeerEvent::Abandoned { reason, silent_us } if self.ended.is_none() => {
                 let (leader, _) = self.served?;
                 let reason = reason.trim_end_matches('.');
-                let what = match leader == me {
-                    true => format!("gave up the leadership: {reason}"),
-                    false => format!("lost its leader, server {leader}: {reason}"),
+                let what = if leader == me {
+                    format!("gave up the leadership: {reason}")
+                } else {
+                    format!("lost its leader, server {leader}: {reason}")
                 };
                 let sentence = format!("Server {me} {what}.");
                 self.ended = Some((sentence.clone(), now_us.saturating_sub(*silent_us)));
@@ -74,6 +76,7 @@ impl LeaderReport {
         let (Some(previous), Some((reason, since_us))) = (previous, self.ended.take()) else {
             return Some(format!("{is}, in epoch 0x{epoch:x}: the first that this process knows."));
         };
+
         let change = match previous {
             _ if previous == (leader, epoch) => "as before".to_owned(),
             (former, _) if former == leader => "elected again".to_owned(),
@@ -92,12 +95,13 @@ mod tests {
     fn silence_before_a_failover_counts_into_the_wait() {
         let mut report = LeaderReport::default();
         let mut on = |event, seconds: u64| {
-            report.on_event(&event, (ServerId(1), seconds * 1_000_000), &|id| id.to_string())
+            report.on_event(&event, ServerId(1), seconds * 1_000_000, &|id| id.to_string())
         };
         let following = |id| PeerEvent::Following { leader: ServerId(id), took_us: 0 };
         on(following(3), 0);
         on(PeerEvent::Serving { epoch: Epoch(1) }, 0);
-        let (reason, silent_us) = ("silent".to_owned(), 10_000_000);
+        let reason = "silent".to_owned();
+        let silent_us = 10_000_000;
         on(PeerEvent::Abandoned { reason, silent_us }, 60);
         on(following(2), 61);
         let sentence = on(PeerEvent::Serving { epoch: Epoch(2) }, 62).unwrap();

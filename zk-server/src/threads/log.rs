@@ -27,7 +27,7 @@ use crate::store::txnlog::Synced;
 use crate::store::{DiskFile, Job, JobRunner, StoreError, Worker};
 
 /// Between two tries to write to a full disk.
-const ROOM_INTERVAL: Duration = Duration::from_millis(500);
+const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Order to the log thread.
 #[derive(Debug)]
@@ -146,9 +146,10 @@ impl LogQueue {
     pub fn push_disk_order(&self, order: DiskOrder) {
         if let DiskOrder::ReadLog { link, after, bytes } = order {
             let orders = self.lock();
-            let jobs = self.jobs().filter(|_| orders.is_log_settled());
             // An order that cuts the log comes after this, and waits for the reader.
-            if jobs.is_some_and(|jobs| jobs.read_log(link, after, bytes).is_ok()) {
+            if self.jobs().is_some_and(|jobs| {
+                orders.is_log_settled() && jobs.read_log(link, after, bytes).is_ok()
+            }) {
                 return;
             }
         }
@@ -239,7 +240,8 @@ impl LogQueue {
         let done = Instant::now();
         let mut metrics = self.metrics();
         for (came, records) in arrivals.drain(..) {
-            let (queued, whole) = (millis(taken - came), millis(done - came));
+            let queued = millis(taken - came);
+            let whole = millis(done - came);
             metrics.queue_ms.record_many(queued, records);
             metrics.queue_and_flush_ms.record_many(whole, records);
         }
@@ -254,6 +256,7 @@ impl LogQueue {
         if ends && std::mem::replace(&mut orders.is_last, true) {
             return false;
         }
+
         while orders.waiting.is_empty() {
             if self.stop.load(Ordering::Relaxed) {
                 return false;
@@ -261,6 +264,7 @@ impl LogQueue {
             orders.idle = true;
             orders = self.came.wait(orders).unwrap_or_else(PoisonError::into_inner);
         }
+
         orders.idle = false;
         orders.note_arrivals();
         std::mem::swap(&mut orders.waiting, batch);
@@ -306,11 +310,13 @@ impl LogThread {
         let store = worker.store();
         let newest = store.snapshots().list().ok().and_then(|files| files.last().cloned());
         let size = newest.and_then(|file| Some(file.path.metadata().ok()?.len()));
-        let (logs, snapshots) = (store.log_dir(), store.snap_dir());
+        let logs = store.log_dir();
+        let snapshots = store.snap_dir();
         let space = DiskSpace::new(logs, snapshots, settings.min_free, size.unwrap_or(0));
         let log = worker.synced_log().clone();
         let purges = settings.purges.clone();
         let jobs = Jobs::new(core.clone(), queue.clone(), log, space, purges);
+
         // Set only once: a second thread would be a second owner of the files.
         let _ = queue.jobs.set(Arc::downgrade(&jobs));
         let files = Files {
@@ -318,7 +324,7 @@ impl LogThread {
             core,
             settings,
             orders: Vec::new(),
-            beside: Reports { queue: queue.clone(), jobs, is_out_of_room: false },
+            runner: Reports { queue: queue.clone(), jobs, is_out_of_space: false },
         };
         let thread =
             std::thread::Builder::new().name("log".to_owned()).spawn(move || files.run())?;
@@ -341,21 +347,24 @@ struct Files {
     worker: Worker,
     core: Arc<Core>,
     settings: LogSettings,
-    beside: Reports,
+    runner: Reports,
     /// kept for its capacity
     orders: Vec<DiskOrder>,
 }
 
 impl Files {
     fn run(mut self) {
-        let (mut batch, mut arrivals, mut done) = (Vec::new(), Vec::new(), Vec::new());
-        while self.beside.queue.clone().take_batch(&mut batch, &mut arrivals) {
+        let mut batch = Vec::new();
+        let mut arrivals = Vec::new();
+        let mut done = Vec::new();
+        while self.runner.queue.clone().take_batch(&mut batch, &mut arrivals) {
             let taken = Instant::now();
             if let Err(error) = self.execute_batch(&mut batch, &mut done) {
                 exit_on_log_error(&error);
             }
-            self.beside.queue.note_times(&mut arrivals, taken);
+            self.runner.queue.note_times(&mut arrivals, taken);
         }
+
         // Snapshots that are being written end with the process, and the next start removes them.
         if let Err(error) = self.worker.close() {
             exit_on_log_error(&error);
@@ -379,13 +388,13 @@ impl Files {
                     self.write(done)?;
                     let snapshots = self.worker.store().snapshots().clone();
                     let job = Job::Snapshot { snapshots, image };
-                    self.beside.jobs.begin(job, Some(sender));
+                    self.runner.jobs.begin(job, Some(sender));
                 }
                 Order::Repair(order) => {
                     self.orders.push(DiskOrder::Roll);
                     self.write(done)?;
                     let snapshots = self.worker.store().snapshots().clone();
-                    self.beside.jobs.repair(order, snapshots);
+                    self.runner.jobs.repair(order, snapshots);
                 }
                 Order::Purge => purge = true,
                 Order::Expire { hours } => {
@@ -395,16 +404,17 @@ impl Files {
                 }
             }
         }
+
         self.write(done)?;
         if purge {
-            self.beside.jobs.purge();
+            self.runner.jobs.purge();
         }
         Ok(())
     }
 
     fn write(&mut self, done: &mut Vec<DiskDone>) -> Result<(), StoreError> {
         let orders = self.orders.drain(..);
-        let result = self.worker.execute_orders(orders, &mut self.beside, done);
+        let result = self.worker.execute_orders(orders, &mut self.runner, done);
         // What is durable is durable, even when a later order has failed.
         self.core.handle_disk_results(done.drain(..));
         result
@@ -430,6 +440,7 @@ impl Files {
         let Some(files) = &self.settings.dynamic else {
             return;
         };
+
         let written = if active {
             files.write_active(view.config())
         } else {
@@ -455,7 +466,7 @@ struct Reports {
     queue: Arc<LogQueue>,
     jobs: Arc<Jobs>,
     /// the log waits until others have made room
-    is_out_of_room: bool,
+    is_out_of_space: bool,
 }
 
 impl JobRunner for Reports {
@@ -475,6 +486,7 @@ impl JobRunner for Reports {
             MAX_AGE_HOURS / 24,
             shell_word(&path)
         );
+
         if *is_outdated {
             tracing::info!(
                 "The snapshot changes or deletes {znodes} znode(s) of this server. {copy}"
@@ -493,15 +505,17 @@ impl JobRunner for Reports {
     fn synced(&mut self, sync: &Synced, records: u64, slow: bool) {
         self.queue.waiting.end();
         self.jobs.check_disk_space();
-        if std::mem::take(&mut self.is_out_of_room) {
+        if std::mem::take(&mut self.is_out_of_space) {
             tracing::info!("The transaction log is written again");
         }
+
         {
             let mut metrics = self.queue.metrics();
             metrics.fsync_ms.record(millis(sync.elapsed));
             metrics.batch_size.record(records);
             metrics.slow_syncs += u64::from(slow);
         }
+
         if slow {
             tracing::warn!(
                 "fsync-ing the write ahead log in {} took {}ms which will adversely effect \
@@ -513,26 +527,29 @@ impl JobRunner for Reports {
         }
     }
 
-    fn wait_for_room(&mut self, full: &StoreError) -> bool {
+    fn wait_for_free_space(&mut self, full: &StoreError) -> bool {
         if self.jobs.space.is_ignored() || self.queue.stop.load(Ordering::Relaxed) {
             return false;
         }
-        let is_first = !std::mem::replace(&mut self.is_out_of_room, true);
+
+        let is_first = !std::mem::replace(&mut self.is_out_of_space, true);
         if is_first {
             tracing::error!(
                 "{full}. This server goes on, but counts no write as done until there is room. Make room there: zkCleanup.sh \
                  -n 3 removes snapshots and logs that no start needs. No restart is needed"
             );
         }
+
         // It is no disk that hangs.
         let was_syncing = self.queue.waiting.since().is_some();
         // Other orders may be in the middle of replacing files.
         if was_syncing && is_first {
             self.jobs.purge_if_enabled();
         }
+
         self.queue.waiting.end();
         self.jobs.check_disk_space();
-        std::thread::sleep(ROOM_INTERVAL);
+        std::thread::sleep(DISK_FULL_RETRY_INTERVAL);
         if was_syncing {
             self.queue.waiting.begin();
         }

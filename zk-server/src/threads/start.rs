@@ -65,6 +65,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     for warning in folder_warnings(&config) {
         tracing::warn!(target: STARTUP, "{warning}");
     }
+
     check_keytabs(&config).map_err(unexpected_error)?;
     let RestoredState { mut worker, loaded, folders, startup } = prepare::load_database(&config)?;
     let secure = Secure::new(&config).map_err(unexpected_error)?;
@@ -73,6 +74,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
             tracing::warn!(target: STARTUP, "{warning}");
         }
     }
+
     let secure_client = match &config.tls.port {
         Some(port) => Some(listener::bind(port).await.map_err(unexpected_error)?),
         None => None,
@@ -82,20 +84,24 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         None if config.members.distributed || secure_client.is_some() => None,
         None => return Err(no_port_error(&config)),
     };
+
     let bound = ClientPortBound::default();
     bound.set(address_of(client.as_ref()));
     let secure_bound = ClientPortBound::default();
     secure_bound.set(address_of(secure_client.as_ref()));
+
     let admin = bind_admin(&config).await;
     let queue = Arc::new(LogQueue::default());
     super::why::open_history(&config);
     let core = if config.members.distributed {
-        let (queue, descriptors) = (queue.clone(), descriptors.clone());
+        let queue = queue.clone();
+        let descriptors = descriptors.clone();
         member::build_core(&config, &mut worker, loaded, clock, queue, descriptors).await?
     } else {
         let server = Server::new(prepare::core_settings(&config), loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))
     };
+
     kerberos::start(&config, &core);
     let intake = worker.snapshot_upload();
     let settings = LogSettings {
@@ -106,6 +112,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         },
         min_free: config.files.disk_min_free,
     };
+
     let log = LogThread::start(worker, core.clone(), queue.clone(), settings)
         .map_err(|error| unexpected_error(format!("cannot start the log thread: {error}")))?;
     let net = Arc::new(Net {
@@ -136,7 +143,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         config,
         initial_config: origin.text,
     });
-    run(&net, clock, (client, secure_client), admin).await;
+    run(&net, clock, client, secure_client, admin).await;
     Ok(RunningServer { net, log, _folders: folders })
 }
 
@@ -147,6 +154,7 @@ fn dynamic_files(config: &Config, file: Option<PathBuf>) -> Option<DynamicFiles>
     if !members.distributed || !config.core.reconfig_enabled {
         return None;
     }
+
     let files = DynamicFiles::new(file, me);
     if members.in_config {
         if let Err(error) = files.backup() {
@@ -170,7 +178,8 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 async fn run(
     net: &Arc<Net>,
     clock: Clock,
-    (client, secure_client): (Option<TcpListener>, Option<TcpListener>),
+    client: Option<TcpListener>,
+    secure_client: Option<TcpListener>,
     admin: Option<http::Port>,
 ) {
     let timer = net.core.clone();
@@ -179,6 +188,7 @@ async fn run(
     tokio::spawn(clock::log_clock_jumps(clock));
     tokio::spawn(net.log.clone().expire_hourly());
     scrub::start(net);
+
     let files = net.clone();
     tokio::spawn(async move {
         disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await
@@ -193,17 +203,20 @@ async fn run(
     if net.core.ensemble().is_none() {
         events::report_writes_begin(ServerId(0));
     }
+
     if let Some(listener) = admin {
         tokio::spawn(http::serve(listener, net.clone()));
     }
     if net.config.metrics.prometheus {
         monitor::serve(net).await;
     }
+
     monitor::start_exporters(net);
     let files = &net.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
     let interval = format_hours(files.purge_interval_ms);
     tracing::info!("autopurge.purgeInterval set to {interval}");
+
     if files.purge_interval_ms > 0 {
         let log = net.log.clone();
         tokio::spawn(purge(purge_interval(&net.config), move || log.purge()));
@@ -219,25 +232,26 @@ fn address_of(listener: Option<&TcpListener>) -> Option<SocketAddr> {
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
 async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
-    let speaks = match net.config.tls.on_client_port {
-        true => PortProtocols::Both,
-        false => PortProtocols::PlainText,
-    };
+    let speaks =
+        if net.config.tls.on_client_port { PortProtocols::Both } else { PortProtocols::PlainText };
     let accept =
         |listener| tokio::spawn(listener::accept(listener, net.clone(), speaks)).abort_handle();
     let mut accepting = listener.map(accept);
     let Some(ensemble) = net.core.ensemble() else {
         return;
     };
+
     let mut addresses = ensemble.client_addresses();
     while addresses.changed().await.is_ok() {
         let Some(port) = addresses.borrow_and_update().clone() else {
             continue;
         };
+
         // zoo.cfg may have named it before the configuration did
         if net.bound.get() == Some(port.port) {
             continue;
         }
+
         match listener::bind(&port).await {
             Ok(listener) => {
                 net.bound.set(address_of(Some(&listener)));
@@ -283,6 +297,7 @@ async fn bind_admin(config: &Config) -> Option<http::Port> {
         tracing::info!("The AdminServer is off (admin.enableServer=false)");
         return None;
     }
+
     match http::bind(admin).await {
         Ok(listener) => {
             tracing::info!(

@@ -20,16 +20,17 @@ const TRANSACTION_LOG: &str = "transaction log";
 
 /// Begins the history of this server.
 pub(super) fn open_history(config: &Config) {
-    let name = match config.server_id.filter(|_| config.members.distributed) {
-        Some(id) => format!("server {id}"),
-        None => "zk-server".to_owned(),
+    let name = match config.server_id {
+        Some(id) if config.members.distributed => format!("server {id}"),
+        _ => "zk-server".to_owned(),
     };
     history::open(&config.data_dir, &name);
 }
 
 /// Answers a question to this running server.
 pub async fn answer(net: &Net, question: &Question) -> Answer {
-    let (log_dir, asked) = (net.config.data_log_dir.clone(), question.clone());
+    let log_dir = net.config.data_log_dir.clone();
+    let asked = question.clone();
     let work = move || explain(&log_dir, &asked, &history::search, MAX_SEARCHED_BYTES);
     let mut answer = history::run_search(Box::new(work)).await;
     if let Some(note) = describe_present_state(net, question) {
@@ -102,6 +103,7 @@ fn explain(
             return answer;
         }
     };
+
     let is_znode = matches!(question, Question::Znode(_));
     // The history has more to say about an expiry.
     let is_known = |one: &Match| {
@@ -109,13 +111,15 @@ fn explain(
     };
     let entries = found.matches.iter().filter(|one| !is_known(one));
     let entries = entries.map(|one| {
-        let (kind, sentence) = match is_znode {
-            true => (Kind::Znode, describe_znode_txn(&subject, one)),
-            false => (Kind::Session, describe_session_txn(one)),
+        let (kind, sentence) = if is_znode {
+            (Kind::Znode, describe_znode_txn(&subject, one))
+        } else {
+            (Kind::Session, describe_session_txn(one))
         };
         let sentence = format!("{sentence} (zxid 0x{:x}).", one.header.zxid);
         Entry::new(one.header.time, TRANSACTION_LOG, kind, &sentence)
     });
+
     let entries = entries.collect();
     answer.merge(Answer::new(entries));
     let mut newest_first = found.matches.iter().rev();
@@ -124,6 +128,7 @@ fn explain(
         let session = Question::Session(expiry.header.client_id);
         answer.merge(Answer::new(recorded(&session)));
     }
+
     if found.matches.is_empty() {
         let since = found.since_ms.map(|ms| format!(" since {}", text::format_time(ms)));
         answer.add_note(&format!(
@@ -131,6 +136,7 @@ fn explain(
             since.unwrap_or_default()
         ));
     }
+
     if found.is_partial {
         answer.add_note("Older transaction logs were not searched: zkWhy.sh searches all.");
     }

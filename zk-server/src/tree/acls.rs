@@ -47,13 +47,15 @@ impl AclList {
     /// `bytes` is a jute vector of ACLs; one that cannot be read grants nothing.
     pub fn new(bytes: Vec<u8>) -> Self {
         let mut list = Self { bytes: bytes.into_boxed_slice(), world: 0, empty: true };
-        let (mut world, mut empty) = (0, true);
+        let mut world = 0;
+        let mut empty = true;
         for acl in list.iter() {
             empty = false;
             if acl.id == Id::ANYONE {
                 world |= acl.perms;
             }
         }
+
         list.world = world;
         list.empty = empty;
         list
@@ -97,6 +99,7 @@ pub fn skip_list<'a>(r: &mut Reader<'a>) -> Result<Option<&'a [u8]>, ReadError> 
     if all.starts_with(open) {
         return r.take(open.len()).map(Some);
     }
+
     let start = r.position();
     let n = r.i32()?;
     if n == -1 {
@@ -105,6 +108,7 @@ pub fn skip_list<'a>(r: &mut Reader<'a>) -> Result<Option<&'a [u8]>, ReadError> 
     if n < 0 {
         return Err(ReadError::BadLength(n.into()));
     }
+
     for _ in 0..n {
         Acl::read(r)?;
     }

@@ -71,7 +71,8 @@ impl StatsTrack {
         let text = String::from_utf8_lossy(data);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
-            let (key, value) = (parts.next()?, parts.next()?);
+            let key = parts.next()?;
+            let value = parts.next()?;
             let value = if value.is_empty() { -1 } else { value.parse().ok()? };
             Some((key.to_owned(), value))
         });
@@ -81,6 +82,7 @@ impl StatsTrack {
     /// Whether it is the text of a quota, or nothing (Java: `StatsTrack.isValidStatsData`).
     pub fn is_valid(data: &[u8]) -> bool {
         const SEPARATORS: [char; 2] = [',', ';'];
+
         let text = String::from_utf8_lossy(data);
         let text = text.trim_end_matches(SEPARATORS);
         let is_number = |value: &str| value.is_empty() || value.parse::<i64>().is_ok();

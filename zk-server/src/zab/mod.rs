@@ -43,13 +43,11 @@
 
 mod config;
 pub mod event;
-mod fingerprint;
 mod handler;
 pub mod io;
 pub mod leader;
 pub mod learner;
 mod observer_master;
-mod renewal;
 pub mod settings;
 mod silence;
 #[cfg(test)]
@@ -58,7 +56,6 @@ pub(crate) mod testing;
 mod tests;
 
 pub use event::Event;
-pub(crate) use handler::{COVERED, DISK_FULL, NON_MEMBER};
 pub use io::{Effect, Port};
 pub use leader::Leader;
 pub use learner::Learner;

@@ -17,13 +17,13 @@ use proto::quorum::{PacketType, QuorumPacket};
 use proto::zk::OpCode;
 
 use crate::config::Role;
+use crate::extensions::renewal::{self, RENEWAL_SESSION};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::tree::Database;
 
-use super::handler::{self, Begun, Handlers, Stage, send};
+use super::handler::{self, Handlers, Stage, SyncStart, send};
 use super::io::Effect;
 use super::leader::LearnerStatus;
-use super::renewal::{self, RENEWAL_SESSION};
 use super::settings::{Settings, Start};
 
 /// A question to the leader, whose answer is for that session.
@@ -88,6 +88,7 @@ impl ObserverMaster {
         let Some(observer) = self.observers.get_mut(&link) else {
             return;
         };
+
         observer.received += 1;
         let done = match observer.stage {
             Stage::Connected => self.on_learner_info(link, packet, start, now, out),
@@ -117,10 +118,12 @@ impl ObserverMaster {
                 packet.kind
             ));
         }
+
         if let Some(older) = self.observers.older_link(who.server) {
             let reason = format!("server {} has connected again", who.server);
             self.close(older, reason, out);
         }
+
         self.observers.set_identity(link, &who, now, out);
         self.observers.send_leader_info(link, self.epoch, now, out);
         Ok(())
@@ -141,8 +144,8 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// For those that wait for their history, where all that they have is committed here. An observer has only what its
-    /// leader has committed, so any of it that this server is missing in the same epoch will arrive.
+    /// Synchronises the waiting observers that are not ahead of this server. An observer has only committed transactions, so
+    /// those of this epoch will arrive here too. [`Self::on_caught_up`] ends the wait for any that do not.
     pub(super) fn begin_syncs(
         &mut self,
         start: &Start,
@@ -189,17 +192,17 @@ impl ObserverMaster {
     fn finish_sync(
         &mut self,
         link: LinkId,
-        begun: Result<Begun, String>,
+        begun: Result<SyncStart, String>,
         start: &Start,
         out: &mut Vec<Effect>,
     ) {
         match begun {
-            Ok(Begun::Sent { .. }) => {
+            Ok(SyncStart::Sent { .. }) => {
                 // Observers do not get a configuration that is only proposed.
                 let config = start.active.text().clone();
                 self.observers.send_new_leader(link, self.epoch, config, out);
             }
-            Ok(Begun::Waits) => {}
+            Ok(SyncStart::Pending) => {}
             Err(reason) => self.close(link, reason, out),
         }
     }
@@ -295,13 +298,14 @@ impl ObserverMaster {
         answer: Revalidated,
         out: &mut Vec<Effect>,
     ) {
-        let (session, valid) = (SessionId(answer.session), answer.valid);
-        let mut asked = self.revalidations.iter();
-        let at = asked.position(|asked| asked.session == session);
+        let session = SessionId(answer.session);
+        let valid = answer.valid;
+        let at = self.revalidations.iter().position(|asked| asked.session == session);
         let by = at.and_then(|at| self.revalidations.remove(at)?.by);
         let Some((link, timeout_ms)) = by else {
             return out.push(Effect::Revalidated { session, valid });
         };
+
         if valid {
             out.push(Effect::Touch { session, timeout_ms });
         }

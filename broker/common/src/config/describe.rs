@@ -66,6 +66,7 @@ fn describe_topic_key(
     if let Some(name) = topic.synonyms.first() {
         synonyms.extend(broker_synonyms(settings, name));
     }
+
     let value = match overrides.get(topic.key.name) {
         Some(text) => Some(normalize_value(&topic.key, text)),
         None => broker_default(settings, topic).ok().flatten().map(|value| value.to_string()),
@@ -94,6 +95,7 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
         let mut synonyms = Vec::from_iter(own);
         let of_broker = format!("group.{}", key.name);
         synonyms.extend(broker_synonyms(settings, &of_broker));
+
         if keys::broker_key(&of_broker).is_none() {
             synonyms.push(Synonym {
                 name: key.name.into(),
@@ -101,6 +103,7 @@ pub fn describe_group(settings: &Settings, overrides: &GroupOverrides) -> Vec<De
                 source: Source::Default.wire_code(),
             });
         }
+
         let number = in_force.number(key.name).map(|number| number.to_string());
         let text = overrides.get(key.name).and_then(|text| key.parse(text).ok());
         let text = text.map(|value| value.to_string());
@@ -188,7 +191,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
     let of_listener = strip_listener_prefix(name).and_then(keys::broker_key);
     let kind = of_listener.map(|key| key.kind).or(is_rate.then_some(Kind::Long));
     let is_sensitive = kind.is_none_or(|kind| kind == Kind::Password);
-    let text = |source| settings.text_in(source, name).filter(|_| !is_sensitive);
+    let text = |source| if is_sensitive { None } else { settings.text_in(source, name) };
     let layers = [Source::DynamicBroker, Source::DynamicDefault, Source::Static];
     let set = layers.into_iter().filter(|source| settings.text_in(*source, name).is_some());
     let synonyms: Vec<Synonym> = set
@@ -198,6 +201,7 @@ fn describe_unknown(settings: &Settings, name: &str) -> DescribedKey {
             source: source.wire_code(),
         })
         .collect();
+
     DescribedKey {
         name: name.into(),
         value: synonyms.first().and_then(|strongest| strongest.value.clone()),
@@ -270,8 +274,7 @@ mod tests {
         let overrides = [(name.to_owned(), "earliest".to_owned())].into();
         let all = describe_group(&settings(""), &overrides);
         let entry = all.iter().find(|entry| entry.name == name).unwrap();
-        let synonyms = entry.synonyms.iter();
-        let shown: Vec<_> = synonyms.map(|s| (s.value.as_deref(), s.source)).collect();
+        let shown: Vec<_> = entry.synonyms.iter().map(|s| (s.value.as_deref(), s.source)).collect();
         assert_eq!(shown, [(Some("earliest"), 8), (Some("latest"), 5)]);
     }
 

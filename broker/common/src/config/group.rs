@@ -227,7 +227,8 @@ impl Bounded {
 
     /// The rule that `value` breaks, as the end of a sentence.
     fn broken_bound(&self, settings: &Settings, value: i32) -> Option<String> {
-        let (min, max) = (broker_number(settings, self.min), broker_number(settings, self.max));
+        let min = broker_number(settings, self.min);
+        let max = broker_number(settings, self.max);
         if value < min {
             Some(format!("greater than or equal to {}, which is {min}", self.min))
         } else {
@@ -265,10 +266,7 @@ fn to_number(value: Value) -> Option<i32> {
 
 /// An interval with which members keep their sessions.
 fn usable_interval(heartbeat_ms: i32, session_ms: i32) -> i32 {
-    match heartbeat_ms < session_ms {
-        true => heartbeat_ms,
-        false => (session_ms / 3).max(1),
-    }
+    if heartbeat_ms < session_ms { heartbeat_ms } else { (session_ms / 3).max(1) }
 }
 
 impl Default for GroupSettings {
@@ -283,7 +281,8 @@ impl GroupSettings {
     pub fn new(settings: &Settings, overrides: &GroupOverrides) -> Self {
         let number = |key: Bounded| key.value(settings, overrides);
         let text = |name: &str| own_value(overrides, name).map(|value| value.to_string());
-        let (consumer_session, share_session) = (number(CONSUMER_SESSION), number(SHARE_SESSION));
+        let consumer_session = number(CONSUMER_SESSION);
+        let share_session = number(SHARE_SESSION);
         let reset =
             text("share.auto.offset.reset").and_then(|text| ShareOffsetReset::from_name(&text));
         Self {
@@ -328,12 +327,14 @@ impl GroupSettings {
                 .ok_or_else(|| format!("Unknown group config name: {name}"))?;
             key.invalid_value_message(text).map_or(Ok(()), Err)?;
         }
+
         for key in &NUMBERS {
             let own = own_value(overrides, key.name()).and_then(to_number);
             if let Some(rule) = own.and_then(|own| key.broken_bound(settings, own)) {
                 return Err(format!("{} must be {rule}", key.name()));
             }
         }
+
         for (session, heartbeat) in &SESSIONS {
             let is_set =
                 overrides.contains_key(session.name()) || overrides.contains_key(heartbeat.name());
@@ -353,10 +354,7 @@ impl GroupSettings {
 impl KafkaConfig {
     /// The new protocols that this broker serves.
     pub fn group_protocols(&self) -> Vec<GroupProtocol> {
-        match self.new_group_protocols_enable {
-            true => GroupProtocol::ALL.to_vec(),
-            false => Vec::new(),
-        }
+        if self.new_group_protocols_enable { GroupProtocol::ALL.to_vec() } else { Vec::new() }
     }
 
     /// The assignors that members may choose. There is at least one, and the first one is the default.
@@ -366,10 +364,7 @@ impl KafkaConfig {
             let assignor = Assignor::from_name(&name).filter(|one| !assignors.contains(one));
             assignors.extend(assignor);
         }
-        match assignors.is_empty() {
-            true => vec![Assignor::Uniform, Assignor::Range],
-            false => assignors,
-        }
+        if assignors.is_empty() { vec![Assignor::Uniform, Assignor::Range] } else { assignors }
     }
 
     pub fn migration_policy(&self) -> MigrationPolicy {
@@ -385,6 +380,7 @@ impl KafkaConfig {
     /// A line for each key of groups that Apache's broker refuses, or that does not apply as it is written.
     pub fn group_warnings(&self) -> Vec<String> {
         const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+
         let settings = &self.settings;
         let mut lines = Vec::new();
         let mut warn = |name: &str, problem: String| {
@@ -395,12 +391,14 @@ impl KafkaConfig {
                            it: remove it";
             warn(PROTOCOLS, problem.into());
         }
+
         for key in keys::broker_keys().filter(|key| key.age == VersionSpan::Kafka4) {
             if let Some(Err(problem)) = settings.text(key.name).map(|(text, _)| key.parse(text)) {
                 let default = key.default.unwrap_or_default();
                 warn(key.name, format!("{problem}; the default applies, which is {default}"));
             }
         }
+
         for name in broker_list(settings, ASSIGNORS) {
             if Assignor::from_name(&name).is_none() {
                 warn(
@@ -409,6 +407,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         for key in &NUMBERS {
             if let Some(rule) = key.broken_bound(settings, broker_number(settings, key.default)) {
                 warn(
@@ -417,6 +416,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         for (session, heartbeat) in &SESSIONS {
             let session_ms = broker_number(settings, session.default);
             let heartbeat_ms = broker_number(settings, heartbeat.default);
@@ -429,6 +429,7 @@ impl KafkaConfig {
                 );
             }
         }
+
         let sessions = self.group_share_max_share_sessions;
         if sessions < self.group_share_max_size {
             let problem = format!(

@@ -57,6 +57,7 @@ impl Providers {
                     return Err((key("class"), why.to_owned()));
                 }
             };
+
             let paths = get(&key("param.allowed.paths")).map(trim);
             let paths = paths.filter(|paths| !paths.is_empty());
             let pattern = get(&key("param.allowlist.pattern"));
@@ -90,6 +91,7 @@ impl Providers {
             }
             rest = after;
         }
+
         out.push_str(rest);
         Ok((out != value).then_some(out))
     }
@@ -139,7 +141,10 @@ impl Provider {
             )),
             Kind::Environment => {
                 let is_allowed = self.names.as_ref().is_none_or(|names| names.is_match(key));
-                Ok(proto_runtime::process::console::env_var(key).filter(|_| is_allowed))
+                if !is_allowed {
+                    return Ok(None);
+                }
+                Ok(proto_runtime::process::console::env_var(key))
             }
             Kind::File | Kind::Directory if path.is_empty() || !self.allows(Path::new(path)) => {
                 Ok(None)
@@ -152,10 +157,7 @@ impl Provider {
             }
             Kind::Directory => {
                 let file = Path::new(path).join(key);
-                match file.is_file() && !key.contains('/') {
-                    true => read(&file).map(Some),
-                    false => Ok(None),
-                }
+                if file.is_file() && !key.contains('/') { read(&file).map(Some) } else { Ok(None) }
             }
         }
     }

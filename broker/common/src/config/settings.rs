@@ -87,10 +87,13 @@ impl Settings {
             let value = providers.expand(&entry.value);
             value.map_err(|why| (entry.key.clone(), why))
         };
-        let (mut file, mut overrides) = (self.file.clone(), self.overrides.clone());
+
+        let mut file = self.file.clone();
+        let mut overrides = self.overrides.clone();
         let done = file.replace_values(expand).and_then(|()| overrides.replace_values(expand));
         done.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
-        (self.file, self.overrides) = (file, overrides);
+        self.file = file;
+        self.overrides = overrides;
         Ok(self)
     }
 
@@ -185,6 +188,7 @@ impl Settings {
             problem.push_str("; ");
             problem.push_str(&what);
         }
+
         ConfigError::Invalid {
             place: self.location_of(name),
             key: name.to_owned(),
@@ -203,8 +207,8 @@ impl Settings {
         let mut problem = problem.into();
         let written = self.names().into_iter();
         let unknown = written.filter(|name| keys::broker_key(name).is_none());
-        let all = self.file.iter();
-        let hidden = all.filter(|property| intended_key(property).as_deref() == Some(name));
+        let hidden =
+            self.file.iter().filter(|property| intended_key(property).as_deref() == Some(name));
         if let Some(property) = hidden.last() {
             let place = self.location_of(&property.key);
             problem = format!("{place}: {}", invisible_key_warning(property, name));
@@ -212,6 +216,7 @@ impl Settings {
             let place = self.location_of(meant);
             problem = format!("{place} has {meant}, which is not a key of Kafka; {problem}");
         }
+
         ConfigError::Missing {
             place: self.file.source().to_string(),
             key: name.to_owned(),
@@ -230,6 +235,7 @@ impl Settings {
         {
             return Vec::new();
         }
+
         let shape = match name {
             "log.dir" | "log.dirs" => Shape::Folders,
             name if kind == Some(Kind::List) || LISTS.contains(&name) => Shape::Words,
@@ -255,13 +261,16 @@ impl Settings {
             if authorizer::STORED_KEYS.contains(name) && text(self, name) != text(before, name) {
                 lines.push(format!("{name} is read only at a start"));
             }
+
             let Some(key) = keys::broker_key(strip_listener_prefix(name).unwrap_or(name)) else {
                 continue;
             };
+
             let now = text(self, name);
             if now == text(before, name) {
                 continue;
             }
+
             let now = now.as_deref().or(key.default).unwrap_or_default();
             if AT_START.contains(&key.name) || LISTENER_KEYS.contains(&key.name) {
                 lines.push(format!("{name}={now} applies from the next start on"));
@@ -290,6 +299,7 @@ impl Settings {
                 .into(),
             );
         }
+
         for name in self.names() {
             let place = self.location_of(name);
             let mut kind = ProblemKind::Setting;
@@ -322,8 +332,10 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
-        let note = key.status.no_effect_reason().filter(|_| key.default != Some(text));
-        found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
+        if key.default != Some(text) {
+            let note = key.status.no_effect_reason();
+            found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
+        }
         found
     }
 
@@ -339,6 +351,7 @@ impl Settings {
 
     fn warning_of_unknown(&self, name: &str) -> Option<(ProblemKind, String)> {
         use ProblemKind::{Setting, Typo};
+
         if name.starts_with(providers::KEY) {
             return None;
         }
@@ -346,6 +359,7 @@ impl Settings {
             let why = "ACLs are read through zookeeper.connect";
             return Some((Setting, format!("{name} has no effect: {why}")));
         }
+
         let hidden = self.file.get(name).and_then(|property| {
             let key = intended_key(property)?;
             keys::broker_key(&key).map(|key| invisible_key_warning(property, key.name))
@@ -395,6 +409,7 @@ impl Settings {
                 None => None,
             }
         });
+
         // no version of Kafka has these two in its table
         let of_authorizer = authorizer::KEYS
             .iter()

@@ -97,6 +97,7 @@ pub fn encrypt<'a>(
         Some(text) => text.parse().map_err(|_| EncryptError::NotNumber(key)),
         None => Ok(default),
     };
+
     let default = Parameters::default();
     let parameters = Parameters {
         cipher: text("password.encoder.cipher.algorithm").unwrap_or(default.cipher),
@@ -159,8 +160,11 @@ impl Settings {
 
     /// Whether this is `ssl.client.auth` of a listener with logins, which does not inherit the general value.
     fn is_client_auth_of_sasl(&self, name: &str) -> bool {
-        let listener = listener_of(name).filter(|_| name.ends_with(".ssl.client.auth"));
-        listener.is_some_and(|listener| {
+        if !name.ends_with(".ssl.client.auth") {
+            return false;
+        }
+
+        listener_of(name).is_some_and(|listener| {
             let map = self.text("listener.security.protocol.map");
             let pairs = map.into_iter().flat_map(|(map, _)| map.split(','));
             let mut pairs = pairs.filter_map(|pair| pair.split_once(':'));
@@ -177,8 +181,11 @@ impl Settings {
         value: Option<&str>,
     ) -> Result<(), NeedsRestart> {
         let forms = forms_of(name);
-        let general = forms[1..].iter().find_map(|form| self.protection_text(form));
-        let general = general.filter(|_| !self.is_client_auth_of_sasl(name));
+        let general = if self.is_client_auth_of_sasl(name) {
+            None
+        } else {
+            forms[1..].iter().find_map(|form| self.protection_text(form))
+        };
         let default = self.text_in(Source::Default, strip_listener_prefix(name).unwrap_or(name));
         let inherited = general.or(default);
         let now = self.protection_text(name).or(inherited);
@@ -203,26 +210,32 @@ impl KafkaConfig {
             key: name.to_owned(),
             problem: why.to_owned(),
         };
+
         // `with_dynamic` leaves out what is invalid, and the file's listeners may admit more clients
         for name in LISTENER_KEYS {
             if configs.get(name) != settings.dynamic_broker().get(name) {
                 return Err(refuse(name, "this broker cannot serve these listeners"));
             }
         }
+
         let providers = Providers::new(|key| settings.text_in(Source::Static, key));
         let providers = providers.map_err(|(key, why)| settings.invalid_value_error(&key, why))?;
-        let (mut stored, mut warnings) = (Configs::new(), Vec::new());
+        let mut stored = Configs::new();
+        let mut warnings = Vec::new();
         for (name, text) in configs {
             let is_in_clear = is_password(name) && !password_encoder::is_encoded(text);
             if is_in_clear || is_ignored(name) {
-                let why = match is_in_clear {
-                    true => "it is not encrypted, so delete it and choose a new password",
-                    false if needs_listener(name) => "it needs listener.name.NAME. in front",
-                    false => "it applies only in server.properties",
+                let why = if is_in_clear {
+                    "it is not encrypted, so delete it and choose a new password"
+                } else if needs_listener(name) {
+                    "it needs listener.name.NAME. in front"
+                } else {
+                    "it applies only in server.properties"
                 };
                 warnings.push(format!("the stored {name} has no effect: {why}"));
                 continue;
             }
+
             let is_served = |listener: &str| {
                 let mut points = self.listeners.iter();
                 points.any(|point| point.name.to_lowercase() == listener)
@@ -230,21 +243,23 @@ impl KafkaConfig {
             if !is_protection(name) || !listener_of(name).is_none_or(is_served) {
                 continue;
             }
-            let text = match is_password(name) {
-                true => {
-                    settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
-                }
-                false => text.clone(),
+
+            let text = if is_password(name) {
+                settings.decrypt(text, SECRET).map_err(|why| refuse(name, &why.to_string()))?
+            } else {
+                text.clone()
             };
             let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
             stored.insert(name.clone(), expanded.unwrap_or(text));
         }
+
         for name in authorizer::STORED_KEYS {
             if let Some(text) = configs.get(name).or(default.get(name)) {
                 let expanded = providers.expand(text).map_err(|why| refuse(name, &why))?;
                 stored.insert(name.to_owned(), expanded.unwrap_or_else(|| text.clone()));
             }
         }
+
         self.settings.stored = stored;
         // Stored providers would let a request choose the files that the broker reads. Without them, a variable would
         // become a password or a user as it is written.
@@ -258,6 +273,7 @@ impl KafkaConfig {
                 "providers apply only in server.properties, so write their keys there",
             ));
         }
+
         self.access = AccessRules::read(settings)?;
         Ok(warnings)
     }

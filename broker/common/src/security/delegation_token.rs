@@ -61,7 +61,8 @@ impl TokenRules {
     pub fn issue(
         &self,
         random: &[u8; 16],
-        (owner, requester): (Principal, Principal),
+        owner: Principal,
+        requester: Principal,
         renewers: Vec<Principal>,
         lifetime_ms: i64,
         now_ms: i64,
@@ -89,7 +90,8 @@ impl TokenRules {
     /// Derives the credential of logins with the token, which takes thousands of hashes.
     pub fn credential(&self, id: &str, mechanism: Mechanism) -> ScramCredential {
         // the id is random, and so serves as salt
-        let (password, salt) = (STANDARD.encode(self.hmac(id)), id.as_bytes().to_vec());
+        let password = STANDARD.encode(self.hmac(id));
+        let salt = id.as_bytes().to_vec();
         ScramCredential::new(mechanism, &password, salt, Mechanism::MIN_ITERATIONS)
     }
 
@@ -104,6 +106,7 @@ impl TokenRules {
         if token.owner != *client && !token.renewers.contains(client) {
             return Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH);
         }
+
         let period = match change {
             TokenChange::Expire(..0) => return Ok(None),
             TokenChange::Renew(..0) => self.expiry_time_ms,
@@ -142,6 +145,7 @@ impl DelegationToken {
             "expiryTimestamp": self.expires_ms,
             "tokenId": self.id,
         });
+
         if self.requester != self.owner {
             json["version"] = 3.into();
             json["tokenRequester"] = text(&self.requester).into();
@@ -158,6 +162,7 @@ impl DelegationToken {
             3 => "tokenRequester",
             _ => return None,
         };
+
         let renewers = json["renewers"].as_array()?.iter();
         Some(Self {
             id: json["tokenId"].as_str()?.to_owned(),
@@ -186,7 +191,7 @@ mod tests {
 
     fn token(requester: &str, lifetime_ms: i64) -> DelegationToken {
         let [owner, requester, renewer] = ["CN=ä b", requester, "r"].map(Principal::user);
-        rules().issue(&[7; 16], (owner, requester), vec![renewer], lifetime_ms, 1000)
+        rules().issue(&[7; 16], owner, requester, vec![renewer], lifetime_ms, 1000)
     }
 
     #[test]

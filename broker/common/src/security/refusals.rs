@@ -30,10 +30,12 @@ impl RefusalLog {
         if self.logged_at.get(&cause).is_some_and(is_recent) {
             return false;
         }
+
         if self.logged_at.len() >= MAX_CAUSES && now_ms >= self.next_sweep_ms {
             self.next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
             self.logged_at.retain(|_, at| is_recent(at));
         }
+
         let has_room = self.logged_at.len() < MAX_CAUSES;
         if has_room {
             self.logged_at.insert(cause, now_ms);
@@ -65,11 +67,13 @@ pub fn grant_advice(
     if server.needs_config {
         tool.push_str(" --command-config admin.properties");
     }
+
     let is_odd = |text: &str| text.is_empty() || text.contains(is_unprintable);
     if is_odd(name) || is_odd(principal.as_str()) || name == Resource::WILDCARD {
         return "no ACL can be for this name alone".to_owned();
     }
-    match authorizer.find_denying_acl((principal, host), operation, (resource_type, name)) {
+
+    match authorizer.find_denying_acl(principal, host, operation, resource_type, name) {
         Some((resource, entry)) => {
             let AclEntry { principal, host, .. } = &entry;
             format!(
@@ -83,9 +87,10 @@ pub fn grant_advice(
         None => {
             let resource = Resource::new(resource_type, PatternType::Literal, name);
             // all clients without a name are this principal
-            let from = match *principal == Principal::anonymous() {
-                true => format!(" --allow-host {}", shell_word(host)),
-                false => String::new(),
+            let from = if *principal == Principal::anonymous() {
+                format!(" --allow-host {}", shell_word(host))
+            } else {
+                String::new()
             };
             format!(
                 "to allow it: {tool} --add --allow-principal {}{from} --operation {} {}",
@@ -107,6 +112,7 @@ fn resource_options(resource: &Resource) -> String {
         ResourceType::User => "--user-principal",
         ResourceType::Topic | ResourceType::Unknown | ResourceType::Any => "--topic",
     };
+
     let pattern = match resource.pattern_type {
         PatternType::Prefixed => " --resource-pattern-type prefixed",
         _ => "",
@@ -127,7 +133,8 @@ mod tests {
             [("b:9093", "b:9093"), ("b;rm:9093", "HOST:PORT"), ("", "HOST:PORT")]
         {
             let server = Bootstrap { address, needs_config: true };
-            let (user, topic) = ((&Principal::user("a"), "::1"), (ResourceType::Topic, "t"));
+            let user = (&Principal::user("a"), "::1");
+            let topic = (ResourceType::Topic, "t");
             let advice = grant_advice(&Authorizer::default(), user, Operation::Read, topic, server);
             let options =
                 format!("--bootstrap-server {shown} --command-config admin.properties --add");

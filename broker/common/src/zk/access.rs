@@ -105,9 +105,11 @@ impl ZkAccess {
         let client = self.client()?;
         let config = settings::check_replacement(&client, entity, config).await?;
         let config = config.map_err(ZkError::UnknownSettings)?;
-        let (path, data) = (format!("/config/{entity}"), json::encode_config(&config));
+        let path = format!("/config/{entity}");
+        let data = json::encode_config(&config);
         let notification = config_change_op(entity);
         let create = [create_op(path.clone(), data.clone()), notification.clone()];
+
         loop {
             if let Some(version) = find_config_version(&client, &path, before, &config).await? {
                 let set =
@@ -123,11 +125,13 @@ impl ZkAccess {
                     done => return Ok(done.map(drop)?),
                 }
             }
+
             // before the first broker, there is no place for notifications either
             create_all(&client, paths::CONFIG_CHANGES, None).await?;
             if let Some((above, _)) = path.rsplit_once('/') {
                 create_all(&client, above, None).await?;
             }
+
             match retry(|| client.multi(&create)).await {
                 Err(Error::Multi { index: 0, code: ErrorCode::NodeExists }) => {}
                 done => return Ok(done.map(drop)?),
@@ -143,7 +147,8 @@ impl ZkAccess {
         config: &BTreeMap<String, String>,
     ) -> Result<(), ZkError> {
         let client = self.client()?;
-        let (config_path, config) = (paths::topic_config(name), json::encode_config(config));
+        let config_path = paths::topic_config(name);
+        let config = json::encode_config(config);
         let assignment = assignment.encode();
         loop {
             // a topic that was deleted by hand may have left its configuration
@@ -159,6 +164,7 @@ impl ZkAccess {
                 ),
                 None => (create_op(config_path.clone(), config.clone()), ErrorCode::NodeExists),
             };
+
             let topic = create_op(paths::topic(name), assignment.clone());
             match client.multi(&[config, topic]).await {
                 // another client is deleting or creating the same topic
@@ -215,7 +221,8 @@ impl ZkAccess {
         let client = self.client()?;
         let prefix = format!("{}/log_dir_event_", paths::LOG_DIR_EVENTS);
         let data = json::encode_log_dir_event(broker);
-        let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::PersistentSequential);
+        let acl = [OwnedAcl::OPEN];
+        let mode = CreateMode::PersistentSequential;
         client.create(&prefix, Some(&data), &acl, mode).await?;
         Ok(())
     }
@@ -268,7 +275,8 @@ pub fn config_change_op(entity: &str) -> Op {
 }
 
 pub fn create_op(path: String, data: Vec<u8>) -> Op {
-    let (acl, mode) = (vec![OwnedAcl::OPEN], CreateMode::Persistent);
+    let acl = vec![OwnedAcl::OPEN];
+    let mode = CreateMode::Persistent;
     Op::Create { path, data: Some(data.into()), acl, mode, ttl: -1 }
 }
 
@@ -337,6 +345,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
     let mut ends: Vec<usize> = path.match_indices('/').map(|(at, _)| at).skip(1).collect();
     ends.push(path.len());
     let acl = [OwnedAcl::OPEN];
+
     // from the bottom up until something is there, then down again
     let mut missing = ends.len();
     while missing > 0 {
@@ -355,6 +364,7 @@ pub async fn create_all(client: &ZkClient, path: &str, data: Option<&[u8]>) -> R
             Err(error) => return Err(error),
         }
     }
+
     for end in &ends[missing.min(ends.len())..] {
         let (part, data) = path_prefix_and_data(path, *end, data);
         match retry(|| client.create(part, data, &acl, CreateMode::Persistent)).await {

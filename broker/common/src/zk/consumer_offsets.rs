@@ -25,11 +25,13 @@ pub async fn set(
         if chunk.is_empty() {
             return results;
         }
-        let ops: Vec<Op> = chunk.iter().map(set_op).collect();
+
+        let ops: Vec<Op> = chunk.iter().map(|(path, offset)| set_op(path, *offset)).collect();
         if client.multi(&ops).await.is_ok() {
             results.extend(chunk.iter().map(|_| Ok(())));
             continue;
         }
+
         // one that is not there yet, or that cannot be: each for itself
         for (path, offset) in &chunk {
             results.push(set_or_create(client, path, &encode(*offset)).await);
@@ -37,8 +39,8 @@ pub async fn set(
     }
 }
 
-fn set_op((path, offset): &(String, i64)) -> Op {
-    Op::SetData { path: path.clone(), data: Some(encode(*offset).into()), version: -1 }
+fn set_op(path: &str, offset: i64) -> Op {
+    Op::SetData { path: path.to_owned(), data: Some(encode(offset).into()), version: -1 }
 }
 
 async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(), Error> {
@@ -47,9 +49,11 @@ async fn set_or_create(client: &ZkClient, path: &str, data: &[u8]) -> Result<(),
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {}
             done => return done.map(drop),
         }
+
         if let Some((parent, _)) = path.rsplit_once('/') {
             access::create_all(client, parent, None).await?;
         }
+
         let acl = [OwnedAcl::OPEN];
         match access::retry(|| client.create(path, Some(data), &acl, CreateMode::Persistent)).await
         {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto::kafka::Uuid;
+use proto::kafka::extensions::znodes::{partition_state, registration};
 use serde_json::{Map, Value, json};
 
 use super::log_reports::LogReports;
@@ -106,6 +107,7 @@ impl BrokerInfo {
             .iter()
             .map(|p| (p.name.clone(), p.protocol.to_string().into()))
             .collect();
+
         let points: Vec<String> = self.end_points.iter().map(ToString::to_string).collect();
         let mut json = json!({
             "features": {},
@@ -117,21 +119,26 @@ impl BrokerInfo {
             "version": 5,
             "timestamp": self.timestamp_ms.to_string(),
         });
+
         if let Some(rack) = &self.rack {
             json["rack"] = rack.as_str().into();
         }
         if !self.group_protocols.is_empty() {
-            json["group_protocols"] = self.group_protocols.iter().map(|p| p.name()).collect();
+            json[registration::GROUP_PROTOCOLS] =
+                self.group_protocols.iter().map(|p| p.name()).collect();
         }
         if self.reports_logs {
-            json["reports_logs"] = true.into();
+            json[registration::REPORTS_LOGS] = true.into();
         }
+
         if let Some(lease) = self.lease {
-            json["lease_ms"] = lease.ms.into();
+            json[registration::LEASE_MS] = lease.ms.into();
             match lease.mark {
                 LeaseMark::Held => {}
-                LeaseMark::Suspected => json["standing"] = "suspected".into(),
-                LeaseMark::Replaced => json["standing"] = "replaced".into(),
+                LeaseMark::Suspected => {
+                    json[registration::STANDING] = registration::SUSPECTED.into()
+                }
+                LeaseMark::Replaced => json[registration::STANDING] = registration::REPLACED.into(),
             }
         }
         to_bytes(&json)
@@ -140,6 +147,7 @@ impl BrokerInfo {
     /// Every version from 1 on.
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a broker's registration";
+
         let json = parse(WHAT, data)?;
         let version = json.get("version").and_then(int).unwrap_or(0);
         let end_points = match version {
@@ -147,18 +155,20 @@ impl BrokerInfo {
             1 => Self::v1_end_points(&json),
             _ => Self::end_points(&json),
         };
+
         let timestamp = match json.get("timestamp") {
             Some(Value::String(text)) => text.parse().unwrap_or(-1),
             Some(Value::Number(n)) => n.as_i64().unwrap_or(-1),
             _ => -1,
         };
-        let mark = match json.get("standing").and_then(Value::as_str) {
-            Some("suspected") => LeaseMark::Suspected,
-            Some("replaced") => LeaseMark::Replaced,
+        let mark = match json.get(registration::STANDING).and_then(Value::as_str) {
+            Some(registration::SUSPECTED) => LeaseMark::Suspected,
+            Some(registration::REPLACED) => LeaseMark::Replaced,
             _ => LeaseMark::Held,
         };
-        let lease_ms = json.get("lease_ms").and_then(Value::as_u64);
-        let protocols = json.get("group_protocols").and_then(Value::as_array);
+
+        let lease_ms = json.get(registration::LEASE_MS).and_then(Value::as_u64);
+        let protocols = json.get(registration::GROUP_PROTOCOLS).and_then(Value::as_array);
         let protocols = protocols.into_iter().flatten().filter_map(Value::as_str);
         Ok(Self {
             end_points: end_points.ok_or_else(|| json_error(WHAT, data))?,
@@ -167,14 +177,15 @@ impl BrokerInfo {
             timestamp_ms: timestamp,
             lease: lease_ms.map(|ms| LeaseTerms { ms, mark }),
             group_protocols: protocols.filter_map(GroupProtocol::from_name).collect(),
-            reports_logs: json.get("reports_logs") == Some(&Value::Bool(true)),
+            reports_logs: json.get(registration::REPORTS_LOGS) == Some(&Value::Bool(true)),
         })
     }
 
     fn v1_end_points(json: &Value) -> Option<Vec<EndPoint>> {
         let host = json.get("host")?.as_str()?.to_owned();
         let port = int(json.get("port")?)?.try_into().ok()?;
-        let (name, protocol) = ("PLAINTEXT".to_owned(), SecurityProtocol::Plaintext);
+        let name = "PLAINTEXT".to_owned();
+        let protocol = SecurityProtocol::Plaintext;
         Some(vec![EndPoint { name, host, port, protocol }])
     }
 
@@ -229,10 +240,12 @@ impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
             map.retain(|_, ids| ids.as_array().is_some_and(|ids| !ids.is_empty()));
             map
         };
+
         let mut json = json!({ "partitions": list(|a| &a.replicas) });
         if let Some(id) = self.id {
             json["topic_id"] = id.to_string().into();
         }
+
         json["adding_replicas"] = without_empty(list(|a| &a.adding)).into();
         json["removing_replicas"] = without_empty(list(|a| &a.removing)).into();
         json["version"] = 3.into();
@@ -243,22 +256,27 @@ impl<Id: Copy + Into<i32>> TopicAssignment<Id> {
 impl TopicAssignment {
     /// Converts the ids for the controller.
     pub fn into_typed(self) -> TopicAssignment<BrokerId> {
-        let partitions = self.partitions.into_iter();
         TopicAssignment {
             id: self.id,
-            partitions: partitions.map(|(index, one)| (index, one.into_typed())).collect(),
+            partitions: self
+                .partitions
+                .into_iter()
+                .map(|(index, one)| (index, one.into_typed()))
+                .collect(),
         }
     }
 
     /// Versions 1 to 3; an id that cannot be read is an error, an absent one is not.
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a topic's assignment";
+
         let json = parse(WHAT, data)?;
         let bad = || json_error(WHAT, data);
         let id = match json.get("topic_id").and_then(Value::as_str) {
             Some(text) => Some(text.parse().map_err(|_| bad())?),
             None => None,
         };
+
         let others = |key: &str, partition: &str| {
             json.get(key).and_then(|map| map.get(partition)).and_then(ints).unwrap_or_default()
         };
@@ -309,15 +327,16 @@ impl<Id: Copy + Into<i32>> LeaderAndIsr<Id> {
             "leader_epoch": self.leader_epoch.get(),
             "isr": numbers(&self.isr),
         });
+
         if self.recovery != 0 {
             json["leader_recovery_state"] = self.recovery.into();
         }
         if let Some(before) = &self.before {
-            json["isr_before"] =
+            json[partition_state::ISR_BEFORE] =
                 json!({ "leader_epoch": before.leader_epoch.get(), "isr": numbers(&before.isr) });
         }
         if !self.reports.is_empty() {
-            json["log_reports"] = self.reports.to_json();
+            json[partition_state::LOG_REPORTS] = self.reports.to_json();
         }
         to_bytes(&json)
     }
@@ -343,15 +362,17 @@ impl LeaderAndIsr {
 
     pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
         const WHAT: &str = "a partition's state";
+
         let json = parse(WHAT, data)?;
         let number = |key: &str| json.get(key).and_then(int);
         let before = || {
-            let before = json.get("isr_before")?;
+            let before = json.get(partition_state::ISR_BEFORE)?;
             Some(IsrBefore {
                 leader_epoch: LeaderEpoch(before.get("leader_epoch").and_then(int)?),
                 isr: before.get("isr").and_then(ints)?,
             })
         };
+
         let read = || {
             Some(Self {
                 leader: number("leader")?,
@@ -360,7 +381,10 @@ impl LeaderAndIsr {
                 controller_epoch: ControllerEpoch(number("controller_epoch")?),
                 recovery: i8::try_from(number("leader_recovery_state").unwrap_or(0)).ok()?,
                 before: before(),
-                reports: json.get("log_reports").map(LogReports::from_json).unwrap_or_default(),
+                reports: json
+                    .get(partition_state::LOG_REPORTS)
+                    .map(LogReports::from_json)
+                    .unwrap_or_default(),
             })
         };
         read().ok_or_else(|| json_error(WHAT, data))
@@ -437,10 +461,12 @@ pub fn encode_config_change(entity_path: &str) -> Vec<u8> {
 /// is a topic's name and nothing else.
 pub fn decode_config_change(data: &[u8]) -> Result<String, JsonError> {
     const WHAT: &str = "a configuration change";
+
     let json = parse(WHAT, data)?;
     if let Some(topic) = json.as_str() {
         return Ok(format!("topics/{topic}"));
     }
+
     let text = |key: &str| json.get(key).and_then(Value::as_str);
     let entity = match json.get("version").and_then(int) {
         Some(1) => {

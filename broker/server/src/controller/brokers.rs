@@ -15,11 +15,13 @@ use super::event::Effect;
 use super::machine::Controller;
 
 impl Controller {
+    /// Compares the registrations with the known brokers. A broker with a new registration both leaves and joins.
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
         let was_replaced = std::mem::take(&mut self.context.replaced);
         let now = self.context.set_registrations(now).into_iter();
         let now: BTreeMap<BrokerId, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
-        let (mut gone, mut updated) = (Vec::new(), Vec::new());
+        let mut gone = Vec::new();
+        let mut updated = Vec::new();
         for (id, old) in &self.context.brokers {
             match now.get(id) {
                 // another registration: the broker was away in between
@@ -35,28 +37,33 @@ impl Controller {
                 None => gone.push(*id),
             }
         }
-        let come: Vec<LiveBroker> = now
+
+        let joined: Vec<LiveBroker> = now
             .values()
             .filter(|new| {
                 self.context.brokers.get(&new.id).is_none_or(|old| old.epoch != new.epoch)
             })
             .cloned()
             .collect();
+
         // A replaced leader that has registered again keeps its partitions while the loss of others is handled.
-        let returning = come.iter().map(|broker| broker.id);
+        let returning = joined.iter().map(|broker| broker.id);
         let returning: Vec<BrokerId> = returning.filter(|id| was_replaced.contains(id)).collect();
         self.context.replaced.extend(&returning);
-        self.on_brokers_left(&gone, &come, out);
+        self.on_brokers_left(&gone, &joined, out);
         self.context.replaced.retain(|id| !returning.contains(id));
+
         for (id, broker) in &now {
             if let Some(old) = self.context.brokers.get_mut(id) {
                 old.info = broker.info.clone();
             }
         }
-        self.on_brokers_joined(come, out);
+
+        self.on_brokers_joined(joined, out);
         for id in &was_replaced - &self.context.replaced {
             self.on_replacement_ended(id, out);
         }
+
         if !updated.is_empty() {
             self.batch.add_update_metadata(self.context.brokers.keys().copied(), []);
             // what was on its way to the former address may be lost
@@ -79,22 +86,9 @@ impl Controller {
         }
     }
 
-    fn on_brokers_left(&mut self, gone: &[BrokerId], come: &[LiveBroker], out: &mut Vec<Effect>) {
+    fn on_brokers_left(&mut self, gone: &[BrokerId], joined: &[LiveBroker], out: &mut Vec<Effect>) {
         for id in gone {
-            let absence = if self.context.shutting_down.contains(id) {
-                Absence::ShutDown
-            } else if self.context.replaced.contains(id) {
-                warn!(
-                    "[Controller id={}] broker {id} has died: it refuses connections or is silent, and its lease has \
-                     ended. Replicas in sync take over before its ZooKeeper session ends",
-                    self.rules.id
-                );
-                Absence::Died
-            } else if come.iter().any(|broker| broker.id == *id) {
-                Absence::Restarted
-            } else {
-                Absence::SessionEnded
-            };
+            let absence = self.explain_absence(*id, joined);
             self.changes.record_broker_left(*id, absence);
             self.context.brokers.remove(id);
             self.context.shutting_down.remove(id);
@@ -102,14 +96,15 @@ impl Controller {
             self.context.forget_offline(*id);
             out.push(Effect::RemoveBroker(*id));
         }
+
         for id in gone {
-            // one that is back at once keeps what it leads: its new registration shows that it
-            // can, and no other broker has led in between
-            let back = come.iter().any(|broker| broker.id == *id);
+            // A broker that has already registered again keeps the partitions of which it is the only replica: no other
+            // broker can have led them in between.
+            let is_back = joined.iter().any(|broker| broker.id == *id);
             for tp in self.context.partitions_on_broker(*id) {
-                let alone =
+                let is_only_replica =
                     self.context.partition(&tp).is_some_and(|p| p.assignment.replicas.len() == 1);
-                if !(back && alone) {
+                if !(is_back && is_only_replica) {
                     self.reconcile_partition(&tp, out);
                 }
                 let is_awaited =
@@ -119,6 +114,7 @@ impl Controller {
                 }
             }
         }
+
         if !gone.is_empty() {
             // the replicas there are offline, whether or not anything else changes
             let affected = gone.iter().flat_map(|id| self.context.partitions_on_broker(*id));
@@ -128,33 +124,55 @@ impl Controller {
         }
     }
 
-    fn on_brokers_joined(&mut self, come: Vec<LiveBroker>, out: &mut Vec<Effect>) {
-        if come.is_empty() {
+    /// Returns why a broker has left, and logs it if the broker has died.
+    fn explain_absence(&self, id: BrokerId, joined: &[LiveBroker]) -> Absence {
+        if self.context.shutting_down.contains(&id) {
+            Absence::ShutDown
+        } else if self.context.replaced.contains(&id) {
+            warn!(
+                "[Controller id={}] broker {id} has died: it refuses connections or is silent, and its lease has \
+                 ended. Replicas in sync take over before its ZooKeeper session ends",
+                self.rules.id
+            );
+            Absence::Died
+        } else if joined.iter().any(|broker| broker.id == id) {
+            Absence::Restarted
+        } else {
+            Absence::SessionEnded
+        }
+    }
+
+    fn on_brokers_joined(&mut self, joined: Vec<LiveBroker>, out: &mut Vec<Effect>) {
+        if joined.is_empty() {
             return;
         }
+
         let existing: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
-        let new: Vec<BrokerId> = come.iter().map(|broker| broker.id).collect();
-        for broker in come {
+        let new: Vec<BrokerId> = joined.iter().map(|broker| broker.id).collect();
+        for broker in joined {
             self.changes.record_broker_joined(broker.id);
             out.push(Effect::AddBroker(broker.clone()));
             self.context.brokers.insert(broker.id, broker);
         }
-        // The others learn of it, it learns of everything: no broker follows a leader that it does not know to live.
+
+        // The metadata is sent before any election, since no broker follows a leader that it does not know as live.
         let affected = new.iter().flat_map(|id| self.context.partitions_on_broker(*id));
         let affected: Vec<_> = affected.collect();
         self.batch.add_update_metadata(existing, affected);
         self.flush(out);
         self.send_everything(&new, out);
+
         for id in &new {
             for tp in self.context.partitions_on_broker(*id) {
                 self.reconcile_partition(&tp, out);
             }
         }
+
         self.resume_deletions(out);
         self.grow_internal_topics();
     }
 
-    /// The requests to it are lost, so it is sent everything again, in one request of each kind.
+    /// Reopens the channel to a broker whose queue has overflowed, and sends it the whole state.
     pub(super) fn resend_state_to(&mut self, id: BrokerId, out: &mut Vec<Effect>) {
         let Some(broker) = self.context.brokers.get(&id).cloned() else {
             return;
@@ -171,9 +189,10 @@ impl Controller {
         let led: Vec<TopicPartition> = led.map(|(tp, _)| tp).collect();
         self.batch.add_update_metadata(brokers.iter().copied(), led);
         self.flush(out);
+
         for id in brokers {
             for tp in self.context.partitions_on_broker(*id) {
-                // one that led and lost power is not to begin again where others are about to take over
+                // A state that is being replaced is not sent. It could make a broker lead again that has lost power.
                 if !self.deletions.contains(&tp.topic) && !self.is_writing(&tp) {
                     self.batch.add_leader_and_isr_for(*id, &tp, false);
                 }
@@ -182,7 +201,7 @@ impl Controller {
         self.flush(out);
     }
 
-    /// Only the broker itself knows which replicas are affected: its answer names them.
+    /// Sends LeaderAndIsr to brokers that have reported a failed log directory. Their answers name the affected replicas.
     pub(super) fn query_replica_states(&mut self, brokers: &BTreeSet<BrokerId>) {
         // a broker withholds vouches from a LeaderAndIsr until the next UpdateMetadata
         self.batch.add_update_metadata(brokers.iter().copied(), []);
@@ -203,7 +222,8 @@ impl Controller {
         results: Vec<(TopicPartition, ErrorCode)>,
         out: &mut Vec<Effect>,
     ) {
-        let (mut lost, mut back) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut back = Vec::new();
         for (tp, error) in results {
             let Some(partition) = self.context.partition_mut(&tp) else {
                 continue;
@@ -214,9 +234,11 @@ impl Controller {
                 _ => {}
             }
         }
+
         for tp in lost.iter().chain(&back) {
             self.reconcile_partition(tp, out);
         }
+
         if !lost.is_empty() {
             let all = self.context.brokers.keys().copied();
             self.batch.add_update_metadata(all, lost);

@@ -11,7 +11,7 @@ use proto_status::history::{Entry, Event, Kind, Partitions};
 
 use super::LeaderAndIsr;
 use super::context::Partition;
-use super::election::NO_LEADER;
+use super::leader_choice::NO_LEADER;
 use super::machine::Controller;
 
 /// Reason why a broker's replica can neither lead nor be in sync.
@@ -102,7 +102,11 @@ impl Changes {
 
     /// Ends the write of a partition's state.
     pub(super) fn finish_write(&mut self, tp: &TopicPartition, is_done: bool) {
-        let changes = self.proposed.remove(tp).filter(|_| is_done);
+        let changes = self.proposed.remove(tp);
+        if !is_done {
+            return;
+        }
+
         for change in changes.into_iter().flatten() {
             let partitions = self.done.entry(change).or_default();
             partitions.add(&tp.topic, tp.partition);
@@ -125,9 +129,10 @@ impl Controller {
         if !partition.assignment.replicas.contains(&broker) {
             Some(Absence::Reassigned)
         } else if !context.brokers.contains_key(&broker) {
-            let before = match context.replaced.contains(&broker) {
-                true => Absence::Died,
-                false => Absence::Unregistered,
+            let before = if context.replaced.contains(&broker) {
+                Absence::Died
+            } else {
+                Absence::Unregistered
             };
             Some(*self.changes.departures.get(&broker).unwrap_or(&before))
         } else if partition.offline.contains(&broker) {
@@ -149,6 +154,7 @@ impl Controller {
         if next.leader_epoch == now.leader_epoch || [now.leader, next.leader].contains(&NO_LEADER) {
             return;
         }
+
         let has_left = |id: &&BrokerId| {
             !next.isr.contains(id) && self.absence_reason(**id, partition).is_none()
         };
@@ -162,6 +168,7 @@ impl Controller {
                 is_unclean: false,
             }));
         }
+
         for change in changes {
             let partitions = self.changes.done.entry(change).or_default();
             partitions.add(&tp.topic, tp.partition);
@@ -175,6 +182,7 @@ impl Controller {
         let Some((partition, now)) = known else {
             return;
         };
+
         let left = now.isr.iter().filter(|id| !next.isr.contains(id));
         let left =
             left.filter_map(|id| Some(Change::LeftIsr(*id, self.absence_reason(*id, partition)?)));
@@ -193,6 +201,7 @@ impl Controller {
                 is_unclean: next.leader != NO_LEADER && !now.isr.contains(&next.leader),
             });
         }
+
         if !changes.is_empty() {
             self.changes.proposed.insert(tp.clone(), changes);
         }
@@ -253,6 +262,7 @@ impl Change {
                             .to_owned()
                     }
                 };
+
                 let mut sentence = match (from, to) {
                     (_, NO_LEADER) => format!(
                         "No broker leads {partitions}: {why}, and no other replica in the ISR is available."
@@ -264,6 +274,7 @@ impl Change {
                         "Broker {to} took the leadership of {partitions} from broker {from}: {why}."
                     ),
                 };
+
                 if is_unclean {
                     sentence += &format!(
                         " The election was unclean: broker {to} was not in the ISR, so acknowledged records may be lost."

@@ -22,7 +22,7 @@ struct Deletion {
     /// (partition, broker) that were sent StopReplica, and have not answered
     asked: BTreeSet<Replica>,
     done: BTreeSet<Replica>,
-    /// brokers that are away, as the log has them
+    /// The absent brokers for which the wait has been logged.
     awaited: BTreeSet<BrokerId>,
     /// the znodes are being removed
     removing: bool,
@@ -90,14 +90,13 @@ impl Controller {
         self.resume_deletions(out);
     }
 
-    /// For each topic that goes, its replicas that are left: whether their brokers are there.
+    /// Returns a list for each topic that is being deleted, which says for each remaining replica whether its broker is live.
     pub(super) fn topics_in_deletion(&self) -> impl Iterator<Item = Vec<bool>> {
         self.deletions.topics.iter().map(|(name, deletion)| {
             let topic = self.context.topics.get(name);
             let all = topic.into_iter().flat_map(|topic| &topic.partitions);
             let all = all.flat_map(|(index, partition)| {
-                let replicas = partition.assignment.replicas.iter();
-                replicas.map(move |broker| (*index, *broker))
+                partition.assignment.replicas.iter().map(move |broker| (*index, *broker))
             });
             all.filter(|replica| !deletion.done.contains(replica))
                 .map(|(_, broker)| self.context.brokers.contains_key(&broker))
@@ -118,15 +117,16 @@ impl Controller {
             let Some(topic) = self.context.topics.get(name) else {
                 continue;
             };
-            let (mut left, mut away) = (false, BTreeSet::new());
+
+            let mut has_replicas = false;
+            let mut away = BTreeSet::new();
             for (index, partition) in &topic.partitions {
-                let leaving = partition.leaving.iter();
-                for broker in partition.assignment.replicas.iter().chain(leaving) {
+                for broker in partition.assignment.replicas.iter().chain(&partition.leaving) {
                     let replica = (*index, *broker);
                     if deletion.done.contains(&replica) {
                         continue;
                     }
-                    left = true;
+                    has_replicas = true;
                     if !self.context.brokers.contains_key(broker) {
                         away.insert(*broker);
                     } else if deletion.asked.insert(replica) {
@@ -135,6 +135,7 @@ impl Controller {
                     }
                 }
             }
+
             if !away.is_subset(&deletion.awaited) {
                 let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
                 warn!(
@@ -144,12 +145,14 @@ impl Controller {
                     ids.join(", ")
                 );
             }
+
             if !away.is_empty() && away != deletion.awaited {
                 let step = DeletionStep::Waits(away.iter().copied().collect());
                 self.changes.record_deletion_step(name, step);
             }
+
             deletion.awaited = away;
-            if !left && !deletion.removing {
+            if !has_replicas && !deletion.removing {
                 deletion.removing = true;
                 out.push(Effect::Write(Write::DeleteTopic(name.to_string())));
             }
@@ -167,7 +170,7 @@ impl Controller {
             let Some(deletion) = self.deletions.topics.get_mut(&tp.topic) else {
                 continue;
             };
-            // one that is unwilling is asked again when it comes back
+            // After an error the replica stays in `asked`, so its broker is asked again only when it rejoins.
             if error == ErrorCode::NONE || error == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
                 deletion.asked.remove(&(tp.partition, broker));
                 deletion.done.insert((tp.partition, broker));

@@ -24,7 +24,7 @@ use super::{Assignment, TopicAssignment};
 pub(super) struct PendingPlan {
     partitions: BTreeMap<TopicPartition, Vec<BrokerId>>,
     version: i32,
-    /// some of it has been overruled, and is to go
+    /// The znode has to be rewritten or deleted, for example because a later request has overruled a part.
     is_stale: bool,
 }
 
@@ -44,7 +44,7 @@ impl Controller {
     ) -> Vec<Result<(), Refusal>> {
         let mut answers = Vec::new();
         for (tp, target) in requests {
-            let answer = check(&self.context, tp, target.as_deref())
+            let answer = validate_target(&self.context, tp, target.as_deref())
                 .and_then(|()| self.begin_reassignment(tp, target.as_deref()));
             if answer.is_ok() {
                 // the latest request counts
@@ -53,11 +53,12 @@ impl Controller {
             }
             answers.push(answer);
         }
+
         self.end_event(out);
         answers
     }
 
-    /// The replicas that a partition has where no reassignment is in the way.
+    /// Returns the replicas of a partition, without those that a reassignment is adding.
     pub(super) fn original_replicas(&self, tp: &TopicPartition) -> Option<Vec<BrokerId>> {
         Some(self.context.partition(tp)?.stored_assignment().original_replicas())
     }
@@ -81,26 +82,25 @@ impl Controller {
                 warn!("{tp} is not reassigned to {target:?}: {code}");
             }
         }
+
+        // A plan that is empty or cannot be parsed is deleted.
         let is_stale = is_there && wanted.is_empty();
-        self.requested = PendingPlan {
-            partitions: wanted,
-            version,
-            // what can't be understood asks for nothing, and goes
-            is_stale,
-        };
+        self.requested = PendingPlan { partitions: wanted, version, is_stale };
     }
 
+    /// Queues the write of the assignment that leads to `target`. `None` cancels the reassignment in progress.
     fn begin_reassignment(
         &mut self,
         tp: &TopicPartition,
         target: Option<&[BrokerId]>,
     ) -> Result<(), Refusal> {
-        let known = self.context.partition(tp);
-        let known = known.filter(|_| !self.deletions.contains(&tp.topic));
+        let is_being_deleted = self.deletions.contains(&tp.topic);
+        let known = if is_being_deleted { None } else { self.context.partition(tp) };
         let missing = || {
             let why = "The partition does not exist.".to_owned();
             Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
         };
+
         let idle = || {
             let why = "No partition reassignment is in progress.".to_owned();
             Refusal::new(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, why)
@@ -117,9 +117,11 @@ impl Controller {
             None if now.is_being_reassigned() => now.reassigned_to(&now.original_replicas()),
             None => return Err(idle()),
         };
+
         if next == *now && now.is_being_reassigned() {
             return Ok(()); // a new controller finds what the last one had begun
         }
+
         info!("reassignment of {tp} from {now:?} to {next:?}");
         let topic = self.rewrites.entry(tp.topic.clone()).or_default();
         topic.insert(tp.partition, next);
@@ -145,7 +147,7 @@ impl Controller {
         }
     }
 
-    /// A topic's znode has what this controller wrote.
+    /// Adopts the pending assignments of a topic, now that its znode has them.
     pub(super) fn on_topic_written(
         &mut self,
         name: &str,
@@ -157,6 +159,7 @@ impl Controller {
         let Some(topic) = self.context.topics.get_mut(&key) else {
             return;
         };
+
         topic.version = version;
         let mut changes = Vec::new();
         for (index, written) in znode.partitions {
@@ -166,6 +169,7 @@ impl Controller {
                 changes.push((index, written));
             }
         }
+
         for (partition, assignment) in changes {
             let tp = TopicPartition { topic: key.clone(), partition };
             self.on_assignment_written(&tp, assignment, out);
@@ -177,10 +181,12 @@ impl Controller {
         let Some((key, topic)) = self.context.topics.get_key_value(name) else {
             return;
         };
+
         // The topic was created again, and the reassignment was meant for the former one.
         if topic.id != wanted.id {
             return;
         }
+
         let is_change = |(index, assignment): &(i32, Assignment)| {
             let partition = topic.partitions.get(index);
             partition.is_some_and(|partition| partition.next.as_ref() == Some(assignment))
@@ -201,9 +207,11 @@ impl Controller {
         if partition.assignment == next || partition.former.as_ref() == Some(&next) {
             return;
         }
+
         partition.former = None;
         partition.replace_assignment(next);
         self.reconcile_partition(tp, out);
+
         // without a leader there is no new epoch with which brokers would learn of it
         let partition = self.context.partition(tp);
         if partition.is_some_and(|p| p.unsent && !p.writing && p.former.is_none()) {
@@ -212,7 +220,8 @@ impl Controller {
         }
     }
 
-    /// Once all that are to stay are in sync, the others go.
+    /// Shrinks the assignment to the target replicas once all of them are in sync. The znode follows in
+    /// [`Self::on_replicas_sent`].
     pub(super) fn complete_reassignment(&mut self, tp: &TopicPartition) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
@@ -220,28 +229,33 @@ impl Controller {
         let Some(now) = partition.leadership.as_ref() else {
             return;
         };
+
         let target = partition.assignment.target_replicas();
         let caught_up = target.iter().all(|id| now.state.isr.contains(id));
         if !partition.assignment.is_being_reassigned() || !caught_up {
             return;
         }
+
         info!("target replicas {target:?} of {tp} have all caught up with the leader");
         let next = Assignment { replicas: target, ..Assignment::default() };
         partition.former = Some(partition.assignment.clone());
         partition.replace_assignment(next);
     }
 
-    /// Brokers learn of a partition's replicas by a new epoch: those that have left are stopped, and the znode gets
-    /// the same list.
+    /// Deletes the replicas that have left, and queues the write of a shrunk assignment. To be called once ZooKeeper has a
+    /// new leader epoch with a leader, which brings the assignment to the brokers.
     pub(super) fn on_replicas_sent(&mut self, tp: &TopicPartition) {
         let Some(partition) = self.context.partition_mut(tp) else {
             return;
         };
-        (partition.unsent, partition.skips_stopping) = (false, false);
+
+        partition.unsent = false;
+        partition.skips_stopping = false;
         let leaving = std::mem::take(&mut partition.leaving);
         if partition.former.take().is_some() {
             self.rewrites.entry(tp.topic.clone()).or_default();
         }
+
         for broker in leaving {
             self.batch.add_stop_replica(broker, tp, true);
         }
@@ -250,27 +264,33 @@ impl Controller {
     /// One write for each topic whose znode is to change.
     pub(super) fn write_topics(&mut self, out: &mut Vec<Effect>) {
         for (name, changes) in std::mem::take(&mut self.rewrites) {
-            let topic = self.context.topics.get_mut(&name);
-            let Some(topic) = topic.filter(|_| !self.deletions.contains(&name)) else {
+            if self.deletions.contains(&name) {
+                continue;
+            }
+            let Some(topic) = self.context.topics.get_mut(&name) else {
                 continue;
             };
+
             for (index, next) in &changes {
                 if let Some(partition) = topic.partitions.get_mut(index) {
                     partition.next = Some(next.clone());
                 }
             }
-            let partitions = topic.partitions.iter();
-            let mut partitions: BTreeMap<i32, Assignment> = partitions
+
+            let mut partitions: BTreeMap<i32, Assignment> = topic
+                .partitions
+                .iter()
                 .map(|(index, partition)| (*index, partition.stored_assignment().clone()))
                 .collect();
             partitions.extend(changes);
+
             let znode = TopicAssignment { id: topic.id, partitions };
             let write = Write::SetTopic(name.to_string(), znode, topic.version);
             out.push(Effect::Write(write));
         }
     }
 
-    /// The tool that wrote /admin/reassign_partitions waits until what it wants is gone from there.
+    /// Removes the finished partitions from /admin/reassign_partitions. The tool that wrote the plan waits for that.
     pub(super) fn drop_done_requests(&mut self, out: &mut Vec<Effect>) {
         let before = self.requested.partitions.len();
         let context = &self.context;
@@ -278,6 +298,7 @@ impl Controller {
             let partition = context.partition(tp);
             partition.is_some_and(|p| p.stored_assignment().is_being_reassigned() || p.unsent)
         });
+
         let is_stale = std::mem::take(&mut self.requested.is_stale);
         if is_stale || self.requested.partitions.len() != before {
             let left = self.requested.partitions.clone();
@@ -290,15 +311,18 @@ impl Controller {
 
 impl Controller {
     /// Internal topics that were made while brokers were few get as many replicas as the configuration wants, once
-    /// there are brokers for them. (Java leaves them as they were made, and what they hold to one broker.)
+    /// there are brokers for them. (Java never adds replicas, so their data may depend on one broker.)
     pub(super) fn grow_internal_topics(&mut self) {
         let live: Vec<BrokerId> = self.context.brokers.keys().copied().collect();
         for (name, factor) in &self.rules.internal_topics {
-            let topic = self.context.topics.get_key_value(*name);
-            let topic = topic.filter(|_| !self.deletions.contains(name));
-            let Some((key, topic)) = topic.filter(|_| (2..=live.len()).contains(factor)) else {
+            let can_replicate = (2..=live.len()).contains(factor);
+            if !can_replicate || self.deletions.contains(name) {
+                continue;
+            }
+            let Some((key, topic)) = self.context.topics.get_key_value(*name) else {
                 continue;
             };
+
             let few = topic.partitions.iter().filter_map(|(index, partition)| {
                 let now = partition.stored_assignment();
                 let can_grow = now.replicas.len() < *factor
@@ -308,10 +332,12 @@ impl Controller {
                 let all = || extend_replicas(&now.replicas, &live, *index, *factor);
                 can_grow.then(|| (*index, now.reassigned_to(&all())))
             });
+
             let changes: BTreeMap<i32, Assignment> = few.collect();
             if changes.is_empty() {
                 continue;
             }
+
             info!(
                 "{} partitions of {name} have fewer than {factor} replicas, and get them now that there are {} brokers",
                 changes.len(),
@@ -323,7 +349,7 @@ impl Controller {
     }
 }
 
-/// The brokers that have a partition, and others in turn.
+/// Extends the replicas `own` to `factor` brokers. Each partition begins at another live broker, which spreads the load.
 fn extend_replicas(
     own: &[BrokerId],
     live: &[BrokerId],
@@ -337,7 +363,7 @@ fn extend_replicas(
 }
 
 impl Partition {
-    /// Other replicas from now on; brokers learn of them with the next epoch.
+    /// Sets the assignment, and notes the replicas that leave. Brokers learn of both with the next leader epoch.
     fn replace_assignment(&mut self, next: Assignment) {
         let before = std::mem::replace(&mut self.assignment, next);
         self.leaving.extend(before.replicas);
@@ -350,7 +376,7 @@ impl Partition {
 }
 
 /// Whether replicas may be asked for (KafkaController.validateReplicas).
-fn check(
+fn validate_target(
     context: &ClusterState,
     tp: &TopicPartition,
     target: Option<&[BrokerId]>,
@@ -358,23 +384,28 @@ fn check(
     let Some(target) = target else {
         return Ok(());
     };
+
     let list = |ids: &[BrokerId]| format_collection("ArrayBuffer", ids);
     let refuse = |why: String| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     if target.is_empty() {
         return refuse("Empty replica list specified in partition reassignment.".to_owned());
     }
+
     let mut unique = target.to_vec();
     unique.sort_unstable();
     unique.dedup();
+
     if unique.len() != target.len() {
         return refuse(format!(
             "Duplicate replica ids in partition reassignment replica list: {}",
             list(target)
         ));
     }
+
     if unique[0].known().is_none() {
         return refuse(format!("Invalid broker id in replica list: {}", list(target)));
     }
+
     let now = context.partition(tp).map(|p| p.stored_assignment().clone());
     let adding = now.unwrap_or_default().reassigned_to(target).adding;
     if adding.iter().any(|id| !context.is_live(*id)) {

@@ -26,6 +26,7 @@ pub(super) async fn load(client: &ZkClient) -> Result<Loaded, Error> {
     });
     let states = read_states(client, partitions.collect()).await?;
     let brokers = read_brokers(client).await?;
+
     Ok(Loaded {
         brokers,
         states,
@@ -90,7 +91,7 @@ pub(super) fn decode_state(data: &[u8]) -> Result<LeaderAndIsr, json::JsonError>
     json::LeaderAndIsr::decode(data).map(json::LeaderAndIsr::into_typed)
 }
 
-pub(super) async fn read_states(
+pub(crate) async fn read_states(
     client: &ZkClient,
     partitions: Vec<(String, i32)>,
 ) -> Result<Vec<(TopicPartition, LeaderAndIsr, PartitionEpoch)>, Error> {

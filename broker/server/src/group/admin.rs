@@ -27,6 +27,7 @@ impl GroupCoordinator {
         if group.has_members() {
             return self.ctx.reply(token, Reply::Deleted(ErrorCode::NON_EMPTY_GROUP));
         }
+
         let all: Vec<TopicPartition> = group.offsets.committed.keys().cloned().collect();
         let mut records = group.remove_offsets(&all);
         records.extend(group.dissolve(&mut self.ctx));
@@ -56,11 +57,15 @@ impl GroupCoordinator {
                     let subscribed = |at: &TopicPartition| group.subscribes_to(&at.topic);
                     let results: Vec<ErrorCode> = partitions
                         .iter()
-                        .map(|at| match subscribed(at) {
-                            true => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
-                            false => ErrorCode::NONE,
+                        .map(|at| {
+                            if subscribed(at) {
+                                ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC
+                            } else {
+                                ErrorCode::NONE
+                            }
                         })
                         .collect();
+
                     let free: Vec<TopicPartition> =
                         partitions.iter().filter(|at| !subscribed(at)).cloned().collect();
                     let mut records = group.remove_offsets(&free);
@@ -69,6 +74,7 @@ impl GroupCoordinator {
                         records.extend(group.dissolve(&mut self.ctx));
                         self.groups.remove(group_id);
                     }
+
                     self.write_tombstones(partition, records, token);
                     return results;
                 }
@@ -126,6 +132,7 @@ impl GroupCoordinator {
             protocol: "".into(),
             members: Vec::new(),
         };
+
         match self.check_group(group_id, true) {
             Err(error) => nothing(error, ""),
             Ok(_) => match self.groups.get(group_id) {
@@ -158,7 +165,6 @@ impl GroupCoordinator {
 
     /// Offsets that are committed in all groups.
     pub fn offset_count(&self) -> usize {
-        let groups = self.groups.values();
-        groups.map(|group| group.offsets.committed.len()).sum()
+        self.groups.values().map(|group| group.offsets.committed.len()).sum()
     }
 }

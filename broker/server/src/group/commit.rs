@@ -25,6 +25,7 @@ impl Group {
         if let Err(error) = admitted {
             return ctx.reply(token, Reply::Commit(vec![error; count]));
         }
+
         let limit = ctx.config.offset_metadata_max_bytes;
         let deleted =
             self.modern().map(|group| group.commits_of_deleted_topics(&request, &ctx.topics));
@@ -32,12 +33,17 @@ impl Group {
         let results: Vec<ErrorCode> = request
             .offsets
             .iter()
-            .map(|(at, o)| match o.metadata.encode_utf16().count() > limit {
-                true => ErrorCode::OFFSET_METADATA_TOO_LARGE,
-                false if deleted.contains(at) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                false => ErrorCode::NONE,
+            .map(|(at, o)| {
+                if o.metadata.encode_utf16().count() > limit {
+                    ErrorCode::OFFSET_METADATA_TOO_LARGE
+                } else if deleted.contains(at) {
+                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+                } else {
+                    ErrorCode::NONE
+                }
             })
             .collect();
+
         // of a partition that is named again the last one counts, and is the only one that is stored
         let offsets: IndexMap<_, _> = request
             .offsets
@@ -46,9 +52,11 @@ impl Group {
             .filter(|(_, error)| **error == ErrorCode::NONE)
             .map(|(offset, _)| offset)
             .collect();
+
         if offsets.is_empty() {
             return ctx.reply(token, Reply::Commit(results));
         }
+
         let records = offsets
             .iter()
             .map(|(at, value)| Record::Offset {
@@ -57,9 +65,11 @@ impl Group {
                 value: Some(value.clone()),
             })
             .collect();
+
         if mutants::is_active(Mutant::CommitAtOnce) {
             ctx.reply(token, Reply::Commit(results.clone()));
         }
+
         let group = self.id.clone();
         let (content, then) = match request.producer {
             None => (Content::Records(records), Appended::Group(group)),
@@ -69,6 +79,7 @@ impl Group {
                 (Content::InTransaction(producer, records), then)
             }
         };
+
         let append = ctx.out.append(self.partition, content, then);
         self.offsets.pending.insert(
             append,
@@ -91,6 +102,7 @@ impl Group {
         let Some(commit) = self.offsets.pending.remove(&append) else {
             return false;
         };
+
         let mut results = commit.results;
         match result {
             Ok(log_offset) => match commit.producer_id {
@@ -100,8 +112,10 @@ impl Group {
                     }
                 }
                 Some(id) => {
-                    let entries = commit.offsets.into_iter();
-                    let entries = entries.map(|(at, value)| (at, Entry { value, log_offset }));
+                    let entries = commit
+                        .offsets
+                        .into_iter()
+                        .map(|(at, value)| (at, Entry { value, log_offset }));
                     let open = self.offsets.transactional.entry(id).or_default();
                     open.extend(entries);
                 }
@@ -111,6 +125,7 @@ impl Group {
                 results.iter_mut().filter(|r| **r == ErrorCode::NONE).for_each(|r| *r = error);
             }
         }
+
         ctx.reply(commit.token, Reply::Commit(results));
         true
     }
@@ -140,6 +155,7 @@ impl Group {
                 error: ErrorCode::NONE,
             }
         };
+
         match partitions {
             Some(partitions) => partitions.iter().map(one).collect(),
             None => {
@@ -164,6 +180,7 @@ impl Group {
             Retention::SinceEmpty(since_ms) => (since_ms, false),
             Retention::UnlessSubscribed => (None, true),
         };
+
         let retention = ctx.config.offsets_retention_ms;
         let expired = |value: &CommittedOffset| match value.expire_timestamp {
             Some(at) => {
@@ -174,6 +191,7 @@ impl Group {
                 is_old(value.commit_timestamp) && since_empty.is_none_or(is_old)
             }
         };
+
         self.offsets
             .committed
             .iter()

@@ -42,6 +42,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         migration_policy: config.migration_policy(),
         ..Config::default()
     };
+
     let limit = Duration::from_millis(millis(config.offsets_commit_timeout_ms));
     let clock = shards.clock().clone();
     let log = ShardLog::new(GroupCoordinator::TOPIC, shards, limit, metrics);
@@ -52,6 +53,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         Box::new(log),
         Box::new(log_notice),
     );
+
     let count = config.offsets_topic_num_partitions;
     groups.with_machine(|coordinator, _| {
         coordinator.set_partition_count(count);
@@ -61,9 +63,10 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
 }
 
 fn log_notice(notice: Notice) {
-    match notice.is_warning {
-        true => tracing::warn!("group {}: {}", notice.group, notice.message),
-        false => info!("group {}: {}", notice.group, notice.message),
+    if notice.is_warning {
+        tracing::warn!("group {}: {}", notice.group, notice.message);
+    } else {
+        info!("group {}: {}", notice.group, notice.message);
     }
     if let Some(sentence) = notice.sentence {
         history::record(Event::new(Kind::Group, &sentence).with_group(&notice.group));

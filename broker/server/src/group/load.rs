@@ -30,8 +30,12 @@ impl Loading {
     /// Applies the next content of the log.
     pub(super) fn apply_stored(&mut self, stored: Stored<Record>) {
         match stored {
-            Stored::Record(record, offset, producer) => self.record(record, offset, producer),
-            Stored::Marker(producer, committed) => self.end_transaction(producer, committed),
+            Stored::Record { record, offset, producer_id: producer } => {
+                self.record(record, offset, producer)
+            }
+            Stored::Marker { producer_id: producer, is_commit: committed } => {
+                self.end_transaction(producer, committed)
+            }
         }
     }
 
@@ -102,6 +106,7 @@ impl Loading {
                 (id.clone(), Group::restore(id, partition, stored, &changes))
             })
             .collect();
+
         let mut group_of = |id: Arc<str>, fill: &mut dyn FnMut(&mut Group)| {
             fill(groups.entry(id.clone()).or_insert_with(|| Group::new(id, partition, wall_ms)));
         };
@@ -114,6 +119,7 @@ impl Loading {
                 group.offsets.committed = offsets.take().unwrap_or_default();
             });
         }
+
         for (producer, records) in self.transactions {
             for (id, at, entry) in records {
                 let Some(entry) = entry else { continue };

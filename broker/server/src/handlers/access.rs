@@ -106,6 +106,7 @@ impl Call {
         let Some(control) = &self.broker.access else {
             return denied;
         };
+
         // partitions of a topic follow each other
         let mut previous: Option<(&Str, bool)> = None;
         for name in names {
@@ -118,13 +119,11 @@ impl Call {
                 *denied.0.entry(name.clone()).or_default() += 1;
             }
         }
+
         for (name, references) in denied.0.iter().take(MAX_LOGGED_NAMES) {
             self.log_refusal(control, operation, (resource_type, name), *references);
         }
-        match control.is_dry_run {
-            true => DeniedNames::default(),
-            false => denied,
-        }
+        if control.is_dry_run { DeniedNames::default() } else { denied }
     }
 
     /// True when ACLs allow the operation on some resource of the type.
@@ -135,7 +134,8 @@ impl Call {
     ) -> bool {
         self.broker.access.as_ref().is_none_or(|control| {
             let access = self.peer.access();
-            let (principal, host) = (access.principal(), access.host());
+            let principal = access.principal();
+            let host = access.host();
             let authorizer = control.authorizer();
             authorizer.may_somewhere(principal, host, operation, resource_type)
         })
@@ -154,9 +154,10 @@ impl Call {
 
     /// The field for the cluster. A client that may not describe it gets no operation.
     pub(super) fn authorized_cluster_operations(&self) -> i32 {
-        match self.authorize_on_cluster(&[Operation::Describe]) {
-            true => self.authorized_operations(ResourceType::Cluster, Resource::CLUSTER),
-            false => 0,
+        if self.authorize_on_cluster(&[Operation::Describe]) {
+            self.authorized_operations(ResourceType::Cluster, Resource::CLUSTER)
+        } else {
+            0
         }
     }
 
@@ -174,22 +175,18 @@ impl Call {
         &self,
         is_allowed: bool,
         operation: Operation,
-        (resource_type, name): (ResourceType, &str),
+        resource_type: ResourceType,
+        name: &str,
         references: usize,
     ) -> String {
         let request = self.api_key.name();
-        self.peer.access().log_line(
-            is_allowed,
-            operation,
-            (resource_type, name),
-            request,
-            references,
-        )
+        self.peer.access().log_line(is_allowed, operation, resource_type, name, request, references)
     }
 
     fn log_grant(&self, operation: Operation, resource: (ResourceType, &str), references: usize) {
         if enabled!(Level::DEBUG) {
-            debug!("{}", self.log_line(true, operation, resource, references));
+            let (resource_type, name) = resource;
+            debug!("{}", self.log_line(true, operation, resource_type, name, references));
         }
     }
 
@@ -201,15 +198,18 @@ impl Call {
         resource: (ResourceType, &str),
         references: usize,
     ) {
-        let line = self.log_line(false, operation, resource, references);
+        let (resource_type, name) = resource;
+        let line = self.log_line(false, operation, resource_type, name, references);
         if !control.is_dry_run {
             info!("{line}");
         }
+
         let access = self.peer.access();
         let client = (access.principal(), access.host());
         if !control.should_log((client, operation, resource), self.broker.uptime_ms()) {
             return;
         }
+
         let image = self.broker.metadata.load();
         let own = image.nodes.get(&self.broker.id);
         let point = own.and_then(|node| node.end_point(&self.peer.listener));
@@ -219,9 +219,10 @@ impl Call {
             needs_config: point.is_none_or(|point| point.security_protocol != PLAINTEXT),
         };
         let remedy = grant_advice(&control.authorizer(), client, operation, resource, server);
-        match control.is_dry_run {
-            true => warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}"),
-            false => warn!("{} of {}: {remedy}", self.api_key, client.0),
+        if control.is_dry_run {
+            warn!("authorizer.dry.run=true lets this pass: {line}; {remedy}")
+        } else {
+            warn!("{} of {}: {remedy}", self.api_key, client.0)
         }
     }
 }

@@ -45,7 +45,10 @@ pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     };
     call.answer_now(&match found {
         Ok(found) => DescribeAclsResponse {
-            resources: found.iter().map(describe_resource).collect(),
+            resources: found
+                .iter()
+                .map(|(resource, entries)| describe_resource(resource, entries))
+                .collect(),
             ..DescribeAclsResponse::default()
         },
         Err(refusal) => DescribeAclsResponse {
@@ -56,7 +59,7 @@ pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
     })
 }
 
-fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> DescribeAclsResource {
+fn describe_resource(resource: &Resource, entries: &[AclEntry]) -> DescribeAclsResource {
     let acls = entries.iter().map(|entry| AclDescription {
         principal: entry.principal.as_str().into(),
         host: (&*entry.host).into(),
@@ -64,6 +67,7 @@ fn describe_resource((resource, entries): &(Resource, Vec<AclEntry>)) -> Describ
         permission_type: entry.permission.code(),
         ..AclDescription::default()
     });
+
     DescribeAclsResource {
         resource_type: resource.resource_type.code(),
         resource_name: (&*resource.name).into(),
@@ -91,9 +95,10 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refusal> {
         || filter.pattern_type == PatternType::Unknown
         || filter.operation == Operation::Unknown
         || filter.permission == Permission::Unknown;
-    match is_unknown {
-        true => Err(invalid_request("The filter has elements that this version does not know.")),
-        false => Ok(filter),
+    if is_unknown {
+        Err(invalid_request("The filter has elements that this version does not know."))
+    } else {
+        Ok(filter)
     }
 }
 
@@ -106,6 +111,7 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
             ..CreateAclsResponse::default()
         });
     }
+
     Handled::pending(async move {
         let mut results: Vec<Result<(), Refusal>> = Vec::with_capacity(request.creations.len());
         let mut added: BTreeMap<Resource, Vec<(usize, AclEntry)>> = BTreeMap::new();
@@ -162,6 +168,7 @@ fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refusa
         operation: Operation::by_code(creation.operation),
         permission: Permission::by_code(creation.permission_type),
     };
+
     let is_specific = !matches!(resource.resource_type, ResourceType::Unknown | ResourceType::Any)
         && matches!(resource.pattern_type, PatternType::Literal | PatternType::Prefixed)
         && !matches!(entry.operation, Operation::Unknown | Operation::Any)
@@ -230,7 +237,8 @@ async fn delete_all(
     control: &AccessControl,
     asked: &[DeleteAclsFilter],
 ) -> Vec<DeleteAclsFilterResult> {
-    let (mut filters, mut results) = (Vec::new(), Vec::with_capacity(asked.len()));
+    let mut filters = Vec::new();
+    let mut results = Vec::with_capacity(asked.len());
     for (at, one) in asked.iter().enumerate() {
         results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }
@@ -314,6 +322,7 @@ async fn candidate_resources<'a>(
         let changed = control.pending_changes(&client).await;
         pending = changed.map_err(|e| zk_refusal(&e.into()))?;
     }
+
     // loaded last, so that it has each change that is no longer pending
     let authorizer = control.authorizer();
     let mut candidates: BTreeMap<Resource, Vec<&IndexedFilter>> = BTreeMap::new();

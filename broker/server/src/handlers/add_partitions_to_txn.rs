@@ -40,6 +40,7 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             ..AddPartitionsToTxnResponse::default()
         });
     }
+
     if call.api_version < OF_BROKERS {
         request.transactions = vec![AddPartitionsToTxnTransaction {
             transactional_id: request.v3_and_below_transactional_id,
@@ -49,9 +50,10 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
             ..AddPartitionsToTxnTransaction::default()
         }];
     }
+
     // in the order of the connection's requests
-    let all = request.transactions.into_iter();
-    let asked: Vec<_> = all.map(|one| (submit_partitions(&call, &one), one)).collect();
+    let asked: Vec<_> =
+        request.transactions.into_iter().map(|one| (submit_partitions(&call, &one), one)).collect();
     Handled::pending(async move {
         let mut response = AddPartitionsToTxnResponse::default();
         for (asked, transaction) in asked {
@@ -66,9 +68,9 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
                 }
             }
             .into_iter();
+
             let topics = transaction.topics.iter().map(|topic| {
-                let partitions = topic.partitions.iter();
-                let results = partitions.map(|&partition_index| {
+                let results = topic.partitions.iter().map(|&partition_index| {
                     let code = codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR);
                     AddPartitionsToTxnPartitionResult {
                         partition_index,
@@ -76,12 +78,14 @@ pub(super) fn handle(call: Call, mut request: AddPartitionsToTxnRequest) -> Hand
                         ..AddPartitionsToTxnPartitionResult::default()
                     }
                 });
+
                 AddPartitionsToTxnTopicResult {
                     name: topic.name.clone(),
                     results_by_partition: results.collect(),
                     ..AddPartitionsToTxnTopicResult::default()
                 }
             });
+
             let topics = topics.collect();
             if call.api_version < OF_BROKERS {
                 response.results_by_topic_v3_and_below = topics;
@@ -105,9 +109,12 @@ fn count(topics: &[AddPartitionsToTxnTopic]) -> usize {
 fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> Asked {
     let all = request.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
-        let partitions = topic.partitions.iter();
-        partitions.map(move |&partition| TopicPartition { topic: name.clone(), partition })
+        topic
+            .partitions
+            .iter()
+            .map(move |&partition| TopicPartition { topic: name.clone(), partition })
     });
+
     let partitions: Vec<TopicPartition> = all.collect();
     let is_of_client = call.api_version < OF_BROKERS;
     let id = &request.transactional_id;
@@ -115,16 +122,21 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         return Asked::Known(vec![code; partitions.len()]);
     }
+
     // clients write to no internal topic themselves
     let is_closed = |topic: &str| is_of_client && is_internal(topic);
     let names = request.topics.iter().map(|topic| &topic.name);
     let names = names.filter(|name| is_of_client && !is_closed(name));
     let denied = call.denied_names(Operation::Write, ResourceType::Topic, names);
     let image = call.broker.metadata.load_full();
-    let check = |at: &TopicPartition| match is_closed(&at.topic) {
-        true => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-        false => check_allowed(&denied, &image, &at.topic, at.partition),
+    let check = |at: &TopicPartition| {
+        if is_closed(&at.topic) {
+            Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+        } else {
+            check_allowed(&denied, &image, &at.topic, at.partition)
+        }
     };
+
     if !partitions.iter().all(|at| check(at).is_ok()) {
         let code = |at| check(at).err().unwrap_or(ErrorCode::OPERATION_NOT_ATTEMPTED);
         return Asked::Known(partitions.iter().map(code).collect());
@@ -132,6 +144,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
     let Some(coordinator) = txn_coordinator(call) else {
         return Asked::Known(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; partitions.len()]);
     };
+
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     if request.verify_only {
@@ -139,6 +152,7 @@ fn submit_partitions(call: &Call, request: &AddPartitionsToTxnTransaction) -> As
             .with_machine(|machine, _| machine.verify_partitions(&id, producer, &partitions));
         return Asked::Known(codes.unwrap_or_else(|code| vec![code; partitions.len()]));
     }
+
     Asked::Waits(coordinator.submit_request(|machine, now, token| {
         machine.add_partitions(now, token, &id, producer, partitions);
     }))
@@ -157,7 +171,8 @@ fn add_offsets_response(call: &Call, reply: Option<Reply>) -> AddOffsetsToTxnRes
 
 /// The partition of `__consumer_offsets` that has the group's offsets enters the transaction.
 pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Handled {
-    let (id, group) = (&request.transactional_id, &request.group_id);
+    let id = &request.transactional_id;
+    let group = &request.group_id;
     if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         let code = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));
@@ -166,6 +181,7 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
         let code = ErrorCode::GROUP_AUTHORIZATION_FAILED;
         return call.answer_now(&add_offsets_response(&call, Some(Reply::Done(code))));
     }
+
     let partition = group_coordinator(&call).and_then(|groups| {
         let group = request.group_id.as_str();
         groups.with_machine(|machine, _| machine.partition_for(group))
@@ -173,6 +189,7 @@ pub(super) fn handle_offsets(call: Call, request: AddOffsetsToTxnRequest) -> Han
     let (Some(coordinator), Some(partition)) = (txn_coordinator(&call), partition) else {
         return call.answer_now(&add_offsets_response(&call, None));
     };
+
     let id: Arc<str> = request.transactional_id.as_str().into();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let offsets = vec![TopicPartition::new(OFFSETS_TOPIC, partition)];

@@ -2,6 +2,7 @@
 //! kafka.server.KafkaApis.handleApiVersionsRequest and KIP-511.
 
 use broker_storage::metrics::{Account, Software};
+use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 
@@ -9,7 +10,7 @@ use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
 use crate::service::clients::cut_name;
-use crate::service::shared_lease::{WATCHER_CLIENT_ID, WatcherGuard};
+use crate::service::shared_lease::WatcherGuard;
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
 pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
@@ -24,10 +25,11 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
                 version: request.client_software_version.to_string(),
             })
         });
-        let (name, version) =
-            (cut_name(&request.client_software_name), cut_name(&request.client_software_version));
+        let name = cut_name(&request.client_software_name);
+        let version = cut_name(&request.client_software_version);
         call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
     }
+
     let response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {
@@ -41,6 +43,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
             ..ApiVersionsResponse::default()
         }
     };
+
     if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);
@@ -60,6 +63,7 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
         api_keys: own,
         ..ApiVersionsResponse::default()
     };
+
     let throttled = ThrottleTime::default();
     match frame::encode_response_counted(
         ApiKey::ApiVersions,
@@ -79,7 +83,7 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
 /// By rising number, as in Java.
 fn served_versions(broker: &Broker) -> Vec<ApiVersion> {
     // Under a controller before 2.8 a topic has no id, and a client could not fetch its offsets by id.
-    let has_ids = broker.metadata.load().topics.values().all(|topic| !topic.id.is_zero());
+    let has_ids = broker.metadata.load().has_all_topic_ids();
     let served = served_apis(broker).map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,

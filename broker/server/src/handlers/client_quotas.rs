@@ -86,7 +86,9 @@ fn requested_names(component: &ComponentData) -> Result<Names, Refusal> {
 /// Users, clients and addresses that the components ask for.
 fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refusal> {
     let names: Result<Vec<Names>, Refusal> = components.iter().map(requested_names).collect();
-    let (mut user, mut client, mut ip) = (None, None, None);
+    let mut user = None;
+    let mut client = None;
+    let mut ip = None;
     for (component, names) in components.iter().zip(names?) {
         let (place, what) = match &*component.entity_type {
             USER => (&mut user, "user"),
@@ -105,6 +107,7 @@ fn filter(components: &[ComponentData]) -> Result<[Option<Names>; 3], Refusal> {
             return Err(invalid_request(why));
         }
     }
+
     if ip.is_some() && (user.is_some() || client.is_some()) {
         return Err(invalid_request(
             "Invalid entity filter component combination, IP filter component should not be used with user or \
@@ -123,12 +126,9 @@ async fn find(
     let read = async {
         let mut entities = Vec::new();
         // a strict filter omits entities with a part that no component names
-        let others = match request.strict {
-            true => Names::Nobody,
-            false => Names::All,
-        };
-        let (users, clients) =
-            (user.as_ref().unwrap_or(&others), client.as_ref().unwrap_or(&others));
+        let others = if request.strict { Names::Nobody } else { Names::All };
+        let users = user.as_ref().unwrap_or(&others);
+        let clients = client.as_ref().unwrap_or(&others);
         if ip.is_none() {
             if client.is_none() {
                 entities.extend(quotas::list_entity_paths(&zk, "users", users).await?);
@@ -138,12 +138,14 @@ async fn find(
             }
             entities.extend(quotas::list_user_client_paths(&zk, users, clients).await?);
         }
+
         if user.is_none() && client.is_none() {
             let ips = ip.as_ref().unwrap_or(&others);
             entities.extend(quotas::list_entity_paths(&zk, "ips", ips).await?);
         }
         quotas::read(&zk, entities).await
     };
+
     let found = read.await.map_err(|e| topics::zk_refusal(&e.into()))?;
     let mut entries = Vec::with_capacity(found.len());
     for (entity, config) in &found {
@@ -162,6 +164,7 @@ fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refus
             ..ValueData::default()
         });
     }
+
     let parts = quotas::split_entity_path(entity).into_iter().map(|(kind, name)| {
         let known = TYPES.iter().find(|(_, path)| *path == kind);
         EntityData {
@@ -175,9 +178,10 @@ fn quota_entry(entity: &str, config: &Config) -> Result<Option<EntryData>, Refus
 }
 
 fn is_limit(entity: &str, key: &str) -> bool {
-    match entity.starts_with("ips/") {
-        true => key == CONNECTION_RATE,
-        false => Kind::ALL.iter().any(|kind| kind.key() == key),
+    if entity.starts_with("ips/") {
+        key == CONNECTION_RATE
+    } else {
+        Kind::ALL.iter().any(|kind| kind.key() == key)
     }
 }
 
@@ -264,7 +268,10 @@ fn path_of(entity: &Entity) -> Result<String, Refusal> {
     if entity.is_empty() {
         return Err(invalid_request("Invalid empty client quota entity"));
     }
-    let (mut client, mut user, mut ip) = (None, None, None);
+
+    let mut client = None;
+    let mut user = None;
+    let mut ip = None;
     for ((place, kind), name) in entity {
         let part = match place {
             0 => &mut client,
@@ -275,11 +282,13 @@ fn path_of(entity: &Entity) -> Result<String, Refusal> {
                 return Err(invalid_request(why));
             }
         };
+
         if name.as_deref() == Some("") {
             return Err(invalid_request(format!("Empty {kind} not supported")));
         }
         *part = Some(encode_name(name.as_ref()));
     }
+
     match (user, client, ip) {
         (Some(user), Some(client), None) => Ok(format!("users/{user}/clients/{client}")),
         (Some(user), None, None) => Ok(format!("users/{user}")),
@@ -305,6 +314,7 @@ async fn alter_entity(
             return Err(invalid_request(format!("{host} is not a valid IP or resolvable host.")));
         }
     }
+
     let zk = &call.broker.zk;
     let read = zk.read_config(&path).await;
     let before = read.map_err(|e| topics::zk_refusal(&e))?;
@@ -316,9 +326,11 @@ async fn alter_entity(
             config.insert(op.key.to_string(), stored_value(&path, op)?);
         }
     }
+
     if validate_only {
         return Ok(());
     }
+
     let set = zk.set_quotas(&path, Some(&before), &config).await;
     set.map_err(|e| topics::zk_refusal(&e))
 }
@@ -326,7 +338,10 @@ async fn alter_entity(
 /// A value as ZooKeeper has it: bytes and connections are whole numbers.
 fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     const TOLERANCE: f64 = 1e-6;
-    let (key, value) = (&*op.key, op.value);
+
+    let key = &*op.key;
+    let value = op.value;
+
     // users have credentials as well as limits
     let is_credential = Mechanism::by_name(key).is_some();
     if path.starts_with("users/") && is_credential {
@@ -335,6 +350,7 @@ fn stored_value(path: &str, op: &OpData) -> Result<String, Refusal> {
     if !is_limit(path, key) {
         return Err(invalid_request(format!("Invalid configuration key {key}")));
     }
+
     let (whole, what) = match key {
         CONNECTION_RATE => (i64::from((value + TOLERANCE) as i32), "INT"),
         "producer_byte_rate" | "consumer_byte_rate" => ((value + TOLERANCE) as i64, "LONG"),

@@ -139,7 +139,8 @@ async fn create(
 
     let image = call.broker.metadata.load_full();
     topics::check_absent(&image, &topic.name)?;
-    let (mut configs, mut null) = (TopicOverrides::new(), Vec::new());
+    let mut configs = TopicOverrides::new();
+    let mut null = Vec::new();
     for config in &topic.configs {
         match &config.value {
             Some(value) => {
@@ -194,16 +195,19 @@ fn replica_assignment(
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
         return topics::assign_replicas(image, size(count), size(factor), 0, None);
     }
+
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         return Err(Refusal::new(
             ErrorCode::INVALID_REQUEST,
             "Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.",
         ));
     }
+
     let mut partitions = BTreeMap::new();
     for assignment in &topic.assignments {
         partitions.insert(assignment.partition_index, assignment.broker_ids.clone());
     }
+
     check_assignment(&partitions)?;
     Ok(partitions)
 }
@@ -240,10 +244,7 @@ fn topic_result(
 ) -> CreatableTopicResult {
     let name = topic.name.clone();
     let sees_configs = call.may_list(Operation::DescribeConfigs, ResourceType::Topic, &name);
-    let hidden = match sees_configs {
-        true => ErrorCode::NONE,
-        false => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-    };
+    let hidden = if sees_configs { ErrorCode::NONE } else { ErrorCode::TOPIC_AUTHORIZATION_FAILED };
     match created {
         Err(Refusal { code: error_code, message }) => CreatableTopicResult {
             name,

@@ -24,16 +24,19 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
     Handled::pending(async move {
         let limit = Duration::from_millis(request.timeout_ms.max(0) as u64);
         let deadline = Instant::now() + limit;
+
         // All partitions get the request before the first wait, so that their followers catch up in parallel.
         let names = request.topics.iter().map(|topic| &topic.name);
         let denied = call.denied_names(Operation::Delete, ResourceType::Topic, names);
         let mut starts = Vec::new();
         for topic in &request.topics {
             for asked in &topic.partitions {
-                let at = (&*topic.name, asked.partition_index);
-                starts.push(delete(&call, &denied, at, asked.offset).await);
+                let start =
+                    delete(&call, &denied, &topic.name, asked.partition_index, asked.offset).await;
+                starts.push(start);
             }
         }
+
         let mut starts = starts.into_iter();
         let mut response = DeleteRecordsResponse::default();
         for topic in &request.topics {
@@ -53,6 +56,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
                     ..DeleteRecordsPartitionResult::default()
                 });
             }
+
             response.topics.push(DeleteRecordsTopicResult {
                 name: topic.name.clone(),
                 partitions,
@@ -93,13 +97,15 @@ async fn wait_for_low_watermark(
 async fn delete(
     call: &Call,
     denied: &DeniedNames,
-    (topic, index): (&str, i32),
+    topic: &str,
+    index: i32,
     offset: i64,
 ) -> Result<i64, ErrorCode> {
     check_allowed(denied, &call.broker.metadata.load(), topic, index)?;
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
+
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let shards = call.broker.shards();
     let work = shards.run_on(partition(topic, index), move |hosted| {
@@ -108,6 +114,7 @@ async fn delete(
         if !hosted.may_delete() {
             return Ok(Err(ErrorCode::POLICY_VIOLATION));
         }
+
         let to = match offset {
             HIGH_WATERMARK => hosted.log.high_watermark(),
             offset if offset < 0 => return Ok(Err(ErrorCode::OFFSET_OUT_OF_RANGE)),
@@ -120,6 +127,7 @@ async fn delete(
         }
         Ok(Ok(hosted.log.shared_start()))
     });
+
     match work.await {
         Ok(Ok(done)) => done,
         Ok(Err(e)) => Err(LogError::code(&e)),

@@ -28,17 +28,18 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
                 });
             }
         };
+
         let partitions = match &request.topic_partitions {
             Some(topics) => {
                 let named = topics.iter().flat_map(|topic| {
-                    let indexes = topic.partitions.iter();
-                    indexes.map(|index| TopicPartition::new(&topic.topic, *index))
+                    topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic, *index))
                 });
                 let named: Vec<_> = named.collect();
                 unique_by(&named, |tp| tp).cloned().collect()
             }
             None => all_partitions(&call.broker.metadata.load()),
         };
+
         let asked = ask_controller(&call, |answer| ControllerRequest::Elect {
             partitions: partitions.clone(),
             kind,
@@ -55,10 +56,8 @@ pub(super) fn handle(call: Call, request: ElectLeadersRequest) -> Handled {
 }
 
 fn all_partitions(image: &ClusterImage) -> Vec<TopicPartition> {
-    let topics = image.topics.values();
-    let partitions = topics.flat_map(|topic| {
-        let indexes = topic.partitions.keys();
-        indexes.map(|index| TopicPartition::new(&topic.name, *index))
+    let partitions = image.topics.values().flat_map(|topic| {
+        topic.partitions.keys().map(|index| TopicPartition::new(&topic.name, *index))
     });
     partitions.collect()
 }
@@ -79,6 +78,7 @@ async fn wait(
         .zip(results.iter())
         .filter_map(|(tp, result)| Some((tp, *result.as_ref().ok()?)))
         .collect();
+
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let known = call.broker.metadata.wait_for(|image| {
         let mut elected = elected.iter();
@@ -87,6 +87,7 @@ async fn wait(
     if tokio::time::timeout(timeout, known).await.is_ok() {
         return;
     }
+
     let image = call.broker.metadata.load();
     for (tp, result) in partitions.iter().zip(results) {
         if result.as_ref().is_ok_and(|leader| !leads(&image, tp, *leader)) {
@@ -107,6 +108,7 @@ fn response(
         if outcome.code == ErrorCode::ELECTION_NOT_NEEDED && !reports_all {
             continue;
         }
+
         let partition = PartitionResult {
             partition_id: tp.partition,
             error_code: outcome.code,

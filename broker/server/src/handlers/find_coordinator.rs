@@ -117,6 +117,7 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
         let response = respond(&call, &request, &denied, None);
         return call.answer_now(&response);
     };
+
     Handled::pending(async move {
         let timer = StallTimer::to_auto_create();
         let refusal = topics::auto_create(&call.broker, kind.topic(), &timer).await;
@@ -128,10 +129,12 @@ pub(super) fn handle(call: Call, request: FindCoordinatorRequest) -> Handled {
 
 /// Why there are no coordinators at all, for clients and, once, for the log.
 fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
-    let (topic, word) = (kind.topic(), kind.noun());
+    let topic = kind.topic();
+    let word = kind.noun();
     let (key, factor) = kind.replication_factor(broker);
     let place = broker.config().settings.location_of(key);
     let live = broker.metadata.load().nodes.len();
+
     // clients ask again and again
     if !kind.is_logged(broker).swap(true, Ordering::Relaxed) {
         warn!(
@@ -151,13 +154,17 @@ fn respond(
 ) -> FindCoordinatorResponse {
     let mut response = FindCoordinatorResponse::default();
     if call.api_version >= 4 {
-        let keys = request.coordinator_keys.iter();
-        response.coordinators =
-            keys.map(|key| find(call, key, request.key_type, denied, why)).collect();
+        response.coordinators = request
+            .coordinator_keys
+            .iter()
+            .map(|key| find(call, key, request.key_type, denied, why))
+            .collect();
         return response;
     }
+
     let found = find(call, &request.key, request.key_type, denied, why);
     response.error_code = found.error_code;
+
     // Java gives each code its text, this one too
     let none = (call.api_version > 0).then(|| Str::from_static("NONE"));
     response.error_message = match found.error_code {
@@ -190,6 +197,7 @@ fn find(
         }),
         ..Coordinator::default()
     };
+
     let Some(kind) = Kind::from_key_type(key_type) else {
         if key_type == SHARE && call.api_version >= 6 {
             return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
@@ -197,22 +205,25 @@ fn find(
         let why = "no such type of coordinator in this version of FindCoordinator";
         return no_coordinator(ErrorCode::INVALID_REQUEST, Some(why));
     };
+
     if denied.contains(key) {
         // Java has no text in the versions with several keys
         let why = (call.api_version < 4).then(|| kind.authorization_message());
         return no_coordinator(kind.authorization_error(), why);
     }
+
     let image = call.broker.metadata.load();
     let count = image.topic(kind.topic()).map_or(0, |topic| topic.partitions.len());
     let count = i32::try_from(count).unwrap_or(0);
     if count == 0 {
         return no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, why);
     }
+
     let partition = partition_for(key, count);
     match image.leader_on(kind.topic(), partition, &call.peer.listener) {
         Some((id, _))
             if id == call.broker.id
-                && !call.broker.lease.is_in_doubt()
+                && !call.broker.lease.is_renewal_late()
                 && !call.broker.may_coordinate(kind.topic()) =>
         {
             no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)
@@ -239,17 +250,23 @@ fn warn_of_dead_coordinator(
     name: &str,
     partition: i32,
 ) -> Option<String> {
-    let (topic, word) = (kind.topic(), kind.noun());
+    let topic = kind.topic();
+    let word = kind.noun();
     let what = match kind {
         Kind::Group => "the offsets of group",
         Kind::Transaction => "the state of transactional id",
     };
+
     let image = broker.metadata.load();
     let known = image.partition(topic, partition)?;
     // an election is under way otherwise
     let dead = known.isr.iter().copied();
     let dead: Vec<i32> = dead.filter(|id| !image.nodes.contains_key(id)).collect();
-    let first = dead.first().filter(|_| dead.len() == known.isr.len())?;
+    if dead.len() != known.isr.len() {
+        return None;
+    }
+
+    let first = dead.first()?;
     let why = format!(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );

@@ -27,10 +27,12 @@ fn describe(
     if !call.authorize(Operation::Describe, ResourceType::Group, group_id) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED.into());
     }
+
     // Kafka 3.9's admin client then sends DescribeGroups, which accepts this id.
     if group_id.is_empty() && call.api_version == 0 {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND.into());
     }
+
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let description = groups.with_machine(|coordinator, _| {
         coordinator.reserve_answer(group_id, budget)?;
@@ -62,9 +64,10 @@ macro_rules! handler {
                     assignment_epoch: group.target_epoch,
                     assignor_name: Str::from_static(group.assignor),
                     members: group.members.iter().map(|one| $member(one, &metadata)).collect(),
-                    authorized_operations: match request.include_authorized_operations {
-                        true => call.authorized_operations(ResourceType::Group, group_id),
-                        false => NOT_ASKED,
+                    authorized_operations: if request.include_authorized_operations {
+                        call.authorized_operations(ResourceType::Group, group_id)
+                    } else {
+                        NOT_ASKED
                     },
                     ..Default::default()
                 },

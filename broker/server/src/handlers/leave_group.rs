@@ -18,6 +18,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
         }],
         _ => request.members.clone(),
     };
+
     let is_allowed = call.authorize(Operation::Read, ResourceType::Group, &request.group_id);
     let left = match group_coordinator(&call) {
         _ if !is_allowed => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
@@ -33,6 +34,7 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
             groups.with_machine(|coordinator, now| coordinator.leave(now, &request.group_id, &who))
         }
     };
+
     let response = match left {
         Err(error_code) => LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() },
         Ok(codes) if call.api_version <= 2 => LeaveGroupResponse {
@@ -40,14 +42,18 @@ pub(super) fn handle(call: Call, request: LeaveGroupRequest) -> Handled {
             ..LeaveGroupResponse::default()
         },
         Ok(codes) => LeaveGroupResponse {
-            members: members.into_iter().zip(codes).map(member_response).collect(),
+            members: members
+                .into_iter()
+                .zip(codes)
+                .map(|(member, code)| member_response(member, code))
+                .collect(),
             ..LeaveGroupResponse::default()
         },
     };
     call.answer_now(&response)
 }
 
-fn member_response((member, error_code): (MemberIdentity, ErrorCode)) -> MemberResponse {
+fn member_response(member: MemberIdentity, error_code: ErrorCode) -> MemberResponse {
     MemberResponse {
         member_id: member.member_id,
         group_instance_id: member.group_instance_id,

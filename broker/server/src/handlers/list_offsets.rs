@@ -88,7 +88,8 @@ fn precheck_partitions(
 
 /// The partitions that are asked about more than once, and how often that is.
 fn find_duplicates(request: &ListOffsetsRequest) -> (HashSet<(&str, i32)>, usize) {
-    let (mut seen, mut mentions) = (HashSet::new(), 0);
+    let mut seen = HashSet::new();
+    let mut mentions = 0;
     let all = request.topics.iter().flat_map(|topic| {
         let name: &str = &topic.name;
         topic.partitions.iter().map(move |p| (name, p.partition_index))
@@ -114,6 +115,7 @@ fn parse_query(
         let max = usize::try_from(asked.max_num_offsets).unwrap_or(0);
         return Ok(OffsetQuery::Before { timestamp, max });
     }
+
     let isolation = match (request.replica_id == CONSUMER, request.isolation_level) {
         (false, _) => Isolation::LogEnd,
         (true, 1) => Isolation::TxnCommitted,
@@ -162,6 +164,7 @@ async fn answer(
     let Some(found) = offload::run_deferred_searches(&call.broker, found).await else {
         return Answer::Close;
     };
+
     let mut found = found.into_iter();
     let mut response = ListOffsetsResponse::default();
     for (topic, early) in request.topics.iter().zip(early) {
@@ -175,6 +178,7 @@ async fn answer(
                 },
             });
         }
+
         response.topics.push(ListOffsetsTopicResponse {
             name: topic.name.clone(),
             partitions,

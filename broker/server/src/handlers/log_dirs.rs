@@ -71,8 +71,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         }
         let wanted = request.topics.map(|topics| {
             let each = topics.iter().flat_map(|topic| {
-                let partitions = topic.partitions.iter();
-                partitions.map(|index| TopicPartition::new(&topic.topic, *index))
+                topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic, *index))
             });
             each.collect::<HashSet<_>>()
         });
@@ -80,7 +79,7 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
         let has_tags = call.api_version >= FIRST_VERSION_WITH_TAGS;
         let dirs = dirs
             .into_iter()
-            .map(|dir| LogDir { shortage: dir.shortage.filter(|_| has_tags), ..dir });
+            .map(|dir| if has_tags { dir } else { LogDir { shortage: None, ..dir } });
         let results = dirs.map(|dir| {
             let scrub = scrubs.get(&dir.name);
             let mut result = dir_result(outlooks.get(&dir.name), dir, wanted.as_ref());
@@ -133,6 +132,7 @@ fn dir_result(
             ..DescribeLogDirsResult::default()
         };
     }
+
     let is_wanted = |log: &LogInDir| wanted.is_none_or(|all| all.contains(&log.partition));
     let mut topics: BTreeMap<_, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for log in dir.logs.into_iter().filter(is_wanted) {
@@ -145,6 +145,7 @@ fn dir_result(
         };
         topics.entry(log.partition.topic).or_default().push(partition);
     }
+
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic {
@@ -153,6 +154,7 @@ fn dir_result(
             ..DescribeLogDirsTopic::default()
         }
     });
+
     let (total, usable) = dir.space.unzip();
     let mut result = DescribeLogDirsResult {
         log_dir,
@@ -161,6 +163,7 @@ fn dir_result(
         usable_bytes: usable.map_or(-1, saturating_i64),
         ..DescribeLogDirsResult::default()
     };
+
     if let Some(outlook) = outlook {
         outlook.add_to(&mut result);
     }
@@ -181,17 +184,18 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
             return call
                 .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
         }
+
         // of a partition that is named twice the last directory counts
         let mut wanted: BTreeMap<TopicPartition, Str> = BTreeMap::new();
         for dir in &request.dirs {
             for topic in &dir.topics {
-                let partitions = topic.partitions.iter();
-                wanted.extend(partitions.map(|index| {
+                wanted.extend(topic.partitions.iter().map(|index| {
                     let partition = TopicPartition::new(&topic.name, *index);
                     (partition, dir.path.clone())
                 }));
             }
         }
+
         let mut results: Vec<AlterReplicaLogDirTopicResult> = Vec::new();
         for (partition, dir) in &wanted {
             let done = AlterReplicaLogDirPartitionResult {
@@ -208,6 +212,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
                 }),
             }
         }
+
         call.broker.replicas.sync_moves().await;
         call.answer(&AlterReplicaLogDirsResponse {
             results,
@@ -222,8 +227,10 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
     {
         return ErrorCode::INVALID_TOPIC_EXCEPTION;
     }
+
     let known = |image: &ClusterImage| {
-        let (topic, index) = (&partition.topic, partition.partition);
+        let topic = &partition.topic;
+        let index = partition.partition;
         image.partition(topic, index).is_some()
     };
     let exists = known(&call.broker.metadata.load());
@@ -232,6 +239,7 @@ async fn move_to(call: &Call, partition: &TopicPartition, dir: &str) -> ErrorCod
         Ok(()) => return ErrorCode::NONE,
         Err(refused) => refused,
     };
+
     let (code, why) = match refused {
         MoveRefused::NoDir => {
             (ErrorCode::LOG_DIR_NOT_FOUND, "it is not one of this broker's log.dirs")

@@ -73,9 +73,10 @@ impl From<SaslError> for Failure {
 
 impl From<KerberosError> for Failure {
     fn from(error: KerberosError) -> Self {
-        match error.is_transient() {
-            true => Self::Unready(LoginError::Kerberos(error)),
-            false => LoginError::Kerberos(error).into(),
+        if error.is_transient() {
+            Self::Unready(LoginError::Kerberos(error))
+        } else {
+            LoginError::Kerberos(error).into()
         }
     }
 }
@@ -121,9 +122,10 @@ impl Verifier<'_> {
 
     /// Refuses a credential that ZooKeeper has, unless it may have changed without a notification.
     fn refuse_unless_new(&self, why: LoginError) -> Failure {
-        match self.broker.zk.is_connected() {
-            true => why.into(),
-            false => Failure::Unready(LoginError::NoZooKeeper),
+        if self.broker.zk.is_connected() {
+            why.into()
+        } else {
+            Failure::Unready(LoginError::NoZooKeeper)
         }
     }
 
@@ -150,10 +152,12 @@ impl Verifier<'_> {
                 .ok_or_else(|| self.refuse_unless_new(LoginError::NoCredential(mechanism)))?;
             (credential, Identity::from_user(user))
         };
+
         let mut random = [0; 24];
         if getrandom::fill(&mut random).is_err() {
             return Err(Failure::Unready(LoginError::NoRandomness));
         }
+
         let (server, answer) = first.answer(mechanism, Some(credential), &nonce(&random))?;
         Ok((answer, Progress::Continue(Expected::ScramProof(server, identity))))
     }
@@ -203,6 +207,7 @@ impl Verifier<'_> {
         let Some(validator) = &self.settings.oauth else {
             return Err(LoginError::NoVerifier.into());
         };
+
         let valid = match validator.check(&bearer.token).await {
             Ok(valid) => valid,
             Err(Rejection::Unready(why)) => {
@@ -213,6 +218,7 @@ impl Verifier<'_> {
                 return Ok((answer, Progress::Continue(Expected::Confirmation(refusal))));
             }
         };
+
         *self.user = Some(valid.principal.clone());
         bearer.accept(&valid.principal)?;
         let identity = Identity {

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use broker_common::ids::BrokerId;
 use broker_common::security::{Operation, ResourceType};
 use broker_storage::metadata::{ClusterImage, PartitionImage, TopicImage};
+use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
@@ -22,7 +23,6 @@ use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled, unique_by};
 use crate::service::Broker;
-use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Topics that one request makes. A client that asks for more gets the next ones when it asks again: the controller has
 /// others to work for.
@@ -35,6 +35,7 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
     let names = request.topics.iter().flatten();
     let names = names.filter_map(|topic| name_of(&image, topic));
     known.denied = call.denied_names(Operation::Describe, ResourceType::Topic, names);
+
     let mut unknown = topics_to_create(&call, &request, &image, &mut known);
     if unknown.len() > MAX_AUTO_CREATED {
         info!(
@@ -47,10 +48,12 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
         unknown.sort_unstable_by_key(|name| !topics::is_internal(name));
         unknown.truncate(MAX_AUTO_CREATED);
     }
+
     if unknown.is_empty() {
         let response = respond(&call, &request, &image, &known);
         return call.answer_now(&response);
     }
+
     Handled::pending(async move {
         let timer = StallTimer::to_auto_create();
         let creations = unknown.iter().map(|name| topics::auto_create(&call.broker, name, &timer));
@@ -73,12 +76,14 @@ fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &
     if error == ErrorCode::LEADER_NOT_AVAILABLE {
         was_logged.store(false, Ordering::Relaxed);
     }
+
     if error != ErrorCode::INVALID_REPLICATION_FACTOR
         || topics::is_internal(name)
         || was_logged.swap(true, Ordering::Relaxed)
     {
         return;
     }
+
     let image = broker.metadata.load();
     let partitions = image.topics.values().flat_map(|t| t.partitions.values());
     let known = partitions.flat_map(|partition| partition.replicas.iter().copied());
@@ -117,9 +122,13 @@ fn topics_to_create(
     known: &mut Known,
 ) -> Vec<Str> {
     let allowed = call.api_version < 4 || request.allow_auto_topic_creation;
-    let Some(asked) = request.topics.as_ref().filter(|_| allowed) else {
+    if !allowed {
+        return Vec::new();
+    }
+    let Some(asked) = &request.topics else {
         return Vec::new();
     };
+
     let enabled = call.broker.config().auto_create_topics_enable;
     let names = asked.iter().filter_map(|topic| topic.name.clone());
     let unknown = names.filter(|name| image.topic(name).is_none());
@@ -130,6 +139,7 @@ fn topics_to_create(
     if unknown.is_empty() || call.is_allowed_on_cluster(Operation::Create) {
         return unknown.into_iter().collect();
     }
+
     let denied = call.denied_names(Operation::Create, ResourceType::Topic, &unknown);
     let (refused, allowed) = unknown.into_iter().partition(|name| denied.contains(name));
     let refused: Vec<Str> = refused;
@@ -159,8 +169,10 @@ fn respond(
 ) -> MetadataResponse {
     let view = View { call, image, has_operations: request.include_topic_authorized_operations };
     let lists_brokers = !withholds_vouch(call, image);
-    let nodes = image.nodes.values().filter(|_| lists_brokers);
-    let brokers = nodes.filter_map(|node| {
+    let brokers = image.nodes.values().filter_map(|node| {
+        if !lists_brokers {
+            return None;
+        }
         let point = node.end_point(&call.peer.listener)?;
         Some(MetadataResponseBroker {
             node_id: node.id,
@@ -170,6 +182,7 @@ fn respond(
             ..MetadataResponseBroker::default()
         })
     });
+
     // version 0 says "all" by an empty list
     let all = match &request.topics {
         None => true,
@@ -190,6 +203,7 @@ fn respond(
             })
             .collect()
     };
+
     MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(call.broker.cluster_id.as_str().into()),
@@ -214,9 +228,10 @@ struct View<'a> {
 
 impl View<'_> {
     fn authorized_operations(&self, topic: &str) -> i32 {
-        match self.has_operations {
-            true => self.call.authorized_operations(ResourceType::Topic, topic),
-            false => NOT_ASKED,
+        if self.has_operations {
+            self.call.authorized_operations(ResourceType::Topic, topic)
+        } else {
+            NOT_ASKED
         }
     }
 
@@ -247,6 +262,7 @@ impl View<'_> {
         if let Some(topic) = found {
             return self.topic_metadata(topic);
         }
+
         let error = match name {
             _ if by_id => ErrorCode::UNKNOWN_TOPIC_ID,
             None => ErrorCode::INVALID_REQUEST,
@@ -256,6 +272,7 @@ impl View<'_> {
                 None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             },
         };
+
         // before version 12 a name cannot be null
         let name = match name {
             Some(name) if !by_id => Some(name.clone()),
@@ -268,6 +285,7 @@ impl View<'_> {
             Some(name) if has_operations => self.authorized_operations(name),
             _ => NOT_ASKED,
         };
+
         MetadataResponseTopic {
             error_code: error,
             name,
@@ -310,11 +328,13 @@ impl View<'_> {
         let shown = |ids: &[i32]| -> Vec<i32> {
             ids.iter().copied().filter(|id| !strict || self.is_reachable(*id)).collect()
         };
-        let (replica_nodes, isr_nodes) = (shown(&partition.replicas), shown(&partition.isr));
+        let replica_nodes = shown(&partition.replicas);
+        let isr_nodes = shown(&partition.isr);
         let offline = partition.replicas.iter().copied();
         let offline =
             offline.filter(|id| partition.offline.contains(id) || !self.is_reachable(*id));
         let broker = &self.call.broker;
+
         // while the lease is only in doubt, consumers read on: they get committed records alone
         let is_fenced = partition.leader == broker.id
             && broker.lease.is_lost()
@@ -332,15 +352,17 @@ impl View<'_> {
         } else {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)
         };
+
         let is_hidden = partition.leader >= 0 && error_code == ErrorCode::LEADER_NOT_AVAILABLE;
         MetadataResponsePartition {
             error_code,
             partition_index: partition.index,
             leader_id,
             // The leader may return in the same epoch, and librdkafka 2.4 to 2.7 takes a leader only with a higher epoch.
-            leader_epoch: match is_hidden {
-                true => partition.leader_epoch.max(0) - 1,
-                false => partition.leader_epoch,
+            leader_epoch: if is_hidden {
+                partition.leader_epoch.max(0) - 1
+            } else {
+                partition.leader_epoch
             },
             replica_nodes,
             isr_nodes,

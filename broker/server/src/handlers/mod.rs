@@ -175,7 +175,9 @@ impl Call {
     /// The answer as a frame; an answer that does not fit its version is our fault, and closes
     /// the connection.
     pub fn answer<M: Message>(&self, body: &M) -> Answer {
-        let (key, version, id) = (self.api_key, self.api_version, self.correlation_id);
+        let key = self.api_key;
+        let version = self.api_version;
+        let id = self.correlation_id;
         let throttled = self.throttle_time();
         match frame::encode_response_counted(key, version, id, throttled, body) {
             Ok((frame, errors)) => {
@@ -403,6 +405,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
             return Handled::Close;
         }
     };
+
     let api = find(header.api_key);
     let versions = api.and_then(|api| api.served_versions(broker));
     if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
@@ -415,9 +418,11 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         );
         return Handled::Close;
     }
+
     let Some(api) = api else {
         return Handled::Close;
     };
+
     let call = Call {
         broker: broker.clone(),
         peer: peer.clone(),
@@ -430,9 +435,10 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         needs: api.needs,
         is_refused: false,
     };
+
     call.note_client();
     let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
-    if is_early || broker.lease.is_in_doubt() && !has_lease_for(broker, api.key) {
+    if is_early || broker.lease.is_renewal_late() && !has_lease_for(broker, api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);
         return Handled::barrier(handle_when_ready(api, call, body));
     }
@@ -510,6 +516,7 @@ async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handle
         }
         return Handled::Close;
     }
+
     broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
     (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }

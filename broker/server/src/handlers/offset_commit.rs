@@ -31,16 +31,19 @@ pub(super) fn handle(call: Call, mut request: OffsetCommitRequest) -> Handled {
     if request.group_instance_id.is_some() && call.api_version < 7 {
         return call.answer_now(&response(&request, || ErrorCode::UNSUPPORTED_VERSION));
     }
+
     let metadata = call.broker.metadata.load();
     if call.api_version >= WITH_TOPIC_IDS {
         for topic in &mut request.topics {
             topic.name = metadata.topic_name(&topic.topic_id).cloned().unwrap_or_default();
         }
     }
+
     let checked = check(&call, &request, &metadata);
     if !checked.iter().any(Result::is_ok) {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     }
+
     match call.api_version {
         0 => commit_to_zookeeper(call, request, checked),
         _ => commit_to_coordinator(call, request, checked, &metadata),
@@ -52,12 +55,13 @@ fn check(call: &Call, request: &OffsetCommitRequest, metadata: &ClusterImage) ->
     let has_unknown_id = |name: &Str| call.api_version >= WITH_TOPIC_IDS && name.is_empty();
     let names = request.topics.iter().map(|topic| &topic.name).filter(|name| !has_unknown_id(name));
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let topics = request.topics.iter();
-    let checked = topics.flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|p| match has_unknown_id(&topic.name) {
-            true => Err(ErrorCode::UNKNOWN_TOPIC_ID),
-            false => check_allowed(&denied, metadata, &topic.name, p.partition_index),
+    let checked = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|p| {
+            if has_unknown_id(&topic.name) {
+                Err(ErrorCode::UNKNOWN_TOPIC_ID)
+            } else {
+                check_allowed(&denied, metadata, &topic.name, p.partition_index)
+            }
         })
     });
     checked.collect()
@@ -68,8 +72,9 @@ fn accepted_partitions<'a>(
     request: &'a OffsetCommitRequest,
     checked: &'a [Checked],
 ) -> impl Iterator<Item = (&'a Str, &'a OffsetCommitRequestPartition)> {
-    let topics = request.topics.iter();
-    topics
+    request
+        .topics
+        .iter()
         .flat_map(|topic| topic.partitions.iter().map(|p| (&topic.name, p)))
         .zip(checked)
         .filter_map(|(partition, checked)| checked.is_ok().then_some(partition))
@@ -81,7 +86,8 @@ fn merged_response(
     checked: &[Checked],
     codes: Vec<ErrorCode>,
 ) -> OffsetCommitResponse {
-    let (mut checked, mut codes) = (checked.iter(), codes.into_iter());
+    let mut checked = checked.iter();
+    let mut codes = codes.into_iter();
     response(request, || match checked.next() {
         Some(Err(code)) => *code,
         _ => codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE),
@@ -97,6 +103,7 @@ fn commit_to_coordinator(
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
+
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id_or_member_epoch,
@@ -104,6 +111,7 @@ fn commit_to_coordinator(
         producer: None,
         offsets: offsets_to_commit(&request, &checked, groups.now().wall_ms),
     };
+
     let reply = submit_commit(&call, &groups, checked_in, commit);
     answer_when_ready(call, OFFSETS_TOPIC, reply, move |call, reply| {
         // Older versions do not have the errors of consumer groups.
@@ -125,6 +133,7 @@ fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Ch
     let Ok(client) = call.broker.zk.client() else {
         return call.answer_now(&merged_response(&request, &checked, Vec::new()));
     };
+
     Handled::pending(async move {
         let most = call.broker.config().offset_metadata_max_bytes;
         let most = usize::try_from(most).unwrap_or(0);
@@ -138,16 +147,20 @@ fn commit_to_zookeeper(call: Call, request: OffsetCommitRequest, checked: Vec<Ch
             (path, p.committed_offset)
         });
         let mut set = consumer_offsets::set(&client, offsets).await.into_iter();
-        let codes = accepted_partitions(&request, &checked).map(|(_, p)| match fits(p) {
-            false => ErrorCode::OFFSET_METADATA_TOO_LARGE,
-            true => match set.next() {
-                Some(Ok(())) => ErrorCode::NONE,
-                Some(Err(error)) => {
-                    warn!("offset of group {}: {error}", request.group_id);
-                    ErrorCode::UNKNOWN_SERVER_ERROR
+
+        let codes = accepted_partitions(&request, &checked).map(|(_, p)| {
+            if fits(p) {
+                match set.next() {
+                    Some(Ok(())) => ErrorCode::NONE,
+                    Some(Err(error)) => {
+                        warn!("offset of group {}: {error}", request.group_id);
+                        ErrorCode::UNKNOWN_SERVER_ERROR
+                    }
+                    None => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 }
-                None => ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            },
+            } else {
+                ErrorCode::OFFSET_METADATA_TOO_LARGE
+            }
         });
         let codes = codes.collect();
         call.answer(&merged_response(&request, &checked, codes))
@@ -174,6 +187,7 @@ fn offsets_to_commit(
         },
         expire_timestamp,
     };
+
     let mut name: Arc<str> = "".into();
     let mut offsets = Vec::new();
     for (topic, partition) in accepted_partitions(request, checked) {
@@ -202,6 +216,7 @@ fn response(
                 ..OffsetCommitResponsePartition::default()
             })
             .collect();
+
         topics.push(OffsetCommitResponseTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,

@@ -78,7 +78,7 @@ fn is_idempotent(data: &PartitionProduceData) -> bool {
 
 fn begin(call: Call, request: ProduceRequest) -> Handled {
     // A record with acks=1 that is refused after its append is written twice, so it waits before the append too.
-    if request.acks != ACKS_LEADER || !call.broker.lease.is_in_doubt() {
+    if request.acks != ACKS_LEADER || !call.broker.lease.is_renewal_late() {
         return append(call, request);
     }
     Handled::barrier(async move {
@@ -89,7 +89,8 @@ fn begin(call: Call, request: ProduceRequest) -> Handled {
 
 /// Whether this broker is sure of those partitions of a request that it leads.
 fn may_lead_all_of(call: &Call, request: &ProduceRequest) -> bool {
-    let (broker, image) = (&call.broker, call.broker.metadata.load());
+    let broker = &call.broker;
+    let image = call.broker.metadata.load();
     request.topic_data.iter().all(|topic| {
         let indexes = topic.partition_data.iter().map(|data| data.index);
         let mut known = indexes.filter_map(|index| image.partition(&topic.name, index));
@@ -107,24 +108,30 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
     }
+
     let items = produce.precheck_partitions(request);
     if items.is_empty() {
         return produce.respond().into();
     }
+
     let verifies = produce.call.broker.config().transaction_partition_verification_enable;
-    let transactional_id = transactional_id.filter(|_| verifies && transactions::has_any(&items));
+    let must_verify = transactional_id.is_some() && verifies && transactions::has_any(&items);
+    let transactional_id = if must_verify { transactional_id } else { None };
     let takes_long = items.iter().any(|item| offload::is_slow_to_decompress(&item.records));
     if !takes_long && transactional_id.is_none() {
         return submit(produce, items);
     }
+
     Handled::barrier(async move {
         let mut items = items;
         if let Some(id) = &transactional_id {
             items = produce.verify(id, items).await;
         }
+
         if items.is_empty() {
             return produce.respond().into();
         }
+
         if takes_long {
             match offload::check(&produce.call.broker, items).await {
                 Some(checked) => items = checked,
@@ -195,8 +202,7 @@ impl Produce {
             base_offset: -1,
             ..PartitionProduceResponse::default()
         };
-        let topics = request.topic_data.iter();
-        let responses = topics.map(|topic| TopicProduceResponse {
+        let responses = request.topic_data.iter().map(|topic| TopicProduceResponse {
             name: topic.name.clone(),
             partition_responses: topic.partition_data.iter().map(partition).collect(),
             ..TopicProduceResponse::default()
@@ -215,8 +221,9 @@ impl Produce {
         for topic in request.topic_data {
             let mut partitions = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
-                let (mut error_code, mut error_message) = (ErrorCode::NONE, None);
-                match self.check((&denied, &image), &topic.name, &data, transactional_id) {
+                let mut error_code = ErrorCode::NONE;
+                let mut error_message = None;
+                match self.check(&denied, &image, &topic.name, &data, transactional_id) {
                     // Up to version 2 these are no error, and a megabyte names a hundred thousand partitions with none.
                     Ok(records) if records.is_empty() => {}
                     Ok(records) => {
@@ -233,9 +240,11 @@ impl Produce {
                         });
                     }
                     Err(Refusal { code, message: why }) => {
-                        (error_code, error_message) = (code, why);
+                        error_code = code;
+                        error_message = why;
                     }
                 }
+
                 partitions.push(PartitionProduceResponse {
                     index: data.index,
                     error_code,
@@ -244,9 +253,11 @@ impl Produce {
                     ..PartitionProduceResponse::default()
                 });
             }
+
             if self.at.last().is_some_and(|place| place.topic == self.response.responses.len()) {
                 self.call.note_topic(Direction::Write, &topic.name);
             }
+
             self.response.responses.push(TopicProduceResponse {
                 name: topic.name,
                 partition_responses: partitions,
@@ -282,7 +293,8 @@ impl Produce {
 
     fn check(
         &self,
-        (denied, image): (&DeniedNames, &ClusterImage),
+        denied: &DeniedNames,
+        image: &ClusterImage,
         topic: &str,
         data: &PartitionProduceData,
         transactional_id: bool,
@@ -296,11 +308,12 @@ impl Produce {
         if is_internal(topic) && self.call.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
+
         // a producer with acks=0 does not send again, so its records are appended all the same
         let broker = &self.call.broker;
         // While the lease is in doubt, a refusal would leave a gap in the producer's sequence.
         if self.acks != 0
-            && !broker.lease.is_in_doubt()
+            && !broker.lease.is_renewal_late()
             && !broker.may_acknowledge(topic, data.index)
         {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
@@ -313,16 +326,19 @@ impl Produce {
         let Ok(done) = pending.wait().await else {
             return Answer::Close;
         };
+
         // the way over the shard was this broker's own work, the wait for others was not
         let waited = done.iter().map(|appended| appended.waited).max();
         self.call.account.waited = waited;
         self.call.record_work_time(begun, waited);
+
         for (at, appended) in done.iter().enumerate() {
             self.fill_response(at, appended);
             if let Some((time, bytes)) = appended.conversion_cost() {
                 self.call.account.record_conversion(time, bytes);
             }
         }
+
         self.hide_gaps_behind_unacknowledged(&done);
         // Every successor has what is committed, so acks=all needs no lease.
         if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
@@ -337,14 +353,16 @@ impl Produce {
     fn hide_gaps_behind_unacknowledged(&mut self, done: &[Appended]) {
         let behind = &self.call.peer.behind_unacknowledged;
         let left = behind.load(Ordering::Relaxed);
-        let next = match done.iter().any(|appended| appended.uncommitted.is_some()) {
-            true => MAX_IN_FLIGHT - 1,
-            false => left.saturating_sub(1),
+        let next = if done.iter().any(|appended| appended.uncommitted.is_some()) {
+            MAX_IN_FLIGHT - 1
+        } else {
+            left.saturating_sub(1)
         };
         behind.store(next, Ordering::Relaxed);
         if left == 0 {
             return;
         }
+
         for answer in self.response.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {
             if answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
                 answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -357,7 +375,8 @@ impl Produce {
         let broker = &self.call.broker;
         for topic in &mut self.response.responses {
             for answer in &mut topic.partition_responses {
-                let (name, index) = (&topic.name, answer.index);
+                let name = &topic.name;
+                let index = answer.index;
                 let may_acknowledge = || broker.may_acknowledge(name, index);
                 if answer.error_code.is_none() && !broker.lease.wait_until(may_acknowledge).await {
                     answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -441,6 +460,7 @@ impl Produce {
                 }
             };
         }
+
         if self.call.api_version >= 10 && partitions.any(failed) {
             let image = self.call.broker.metadata.load_full();
             add_current_leaders(&mut self.response, &image, &self.call.peer.listener);
@@ -454,6 +474,7 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
     if version < 3 {
         return Ok(());
     }
+
     let mut batches = Batches::new(records);
     let header = match batches.next() {
         Some(Ok(batch)) => batch.header,
@@ -463,9 +484,11 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
         }
         None => return Err(ErrorCode::INVALID_RECORD.into()),
     };
+
     if header.magic != 2 {
         return Err(ErrorCode::INVALID_RECORD.into());
     }
+
     let zstd = matches!(header.compression(), Ok(Compression::Zstd));
     if zstd && version < 7 {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
@@ -497,6 +520,7 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     if !is_expected(code) {
         answer.log_start_offset = log_start;
     }
+
     let records = error.record_errors();
     // the reason is what a producer can tell its user, though Java's broker leaves them out
     let has_reason =
@@ -506,10 +530,8 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
     if records.is_empty() && !has_reason && !is_own_limit {
         return;
     }
-    let message = match has_reason {
-        true => explain(code, error),
-        false => error.to_string(),
-    };
+
+    let message = if has_reason { explain(code, error) } else { error.to_string() };
     answer.error_message = Some(Str::from(message));
     answer.record_errors = records
         .iter()
@@ -531,6 +553,7 @@ fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, lis
                 leader_of(image, &topic.name, answer.index, listener);
             answer.current_leader =
                 LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
+
             let known = &mut response.node_endpoints;
             if let Some((host, port, rack)) = node {
                 if known.iter().all(|n| n.node_id != leader_id) {

@@ -35,6 +35,7 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
                 requests.push((tp, partition.replicas.as_deref().map(BrokerId::list)));
             }
         }
+
         let partitions: Vec<TopicPartition> = requests.iter().map(|(tp, _)| tp.clone()).collect();
         let answers =
             ask_controller(&call, |answer| ControllerRequest::Reassign { requests, answer }).await;
@@ -49,6 +50,7 @@ pub(super) fn alter(call: Call, request: AlterPartitionReassignmentsRequest) -> 
                         error_message: outcome.message,
                         ..ReassignablePartitionResponse::default()
                     };
+
                     match response.responses.last_mut() {
                         Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
                         _ => response.responses.push(ReassignableTopicResponse {
@@ -75,19 +77,21 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                 Ok(lines) => response.unknown_tags = Extension::Deletions.to_tags(&lines),
                 Err(error) => {
                     let refusal = topics::zk_refusal(&error);
-                    (response.error_code, response.error_message) = (refusal.code, refusal.message);
+                    response.error_code = refusal.code;
+                    response.error_message = refusal.message;
                     return call.answer(&response);
                 }
             }
         }
+
         let wanted = request.topics.as_ref().map(|topics| {
             let all = topics.iter().flat_map(|topic| {
-                let indexes = topic.partition_indexes.iter();
-                indexes.map(|index| TopicPartition::new(&topic.name, *index))
+                topic.partition_indexes.iter().map(|index| TopicPartition::new(&topic.name, *index))
             });
             let all: Vec<TopicPartition> = all.collect();
             unique_by(&all, |tp| tp).cloned().collect()
         });
+
         match ask_controller(&call, |answer| ControllerRequest::Reassignments { wanted, answer })
             .await
         {
@@ -101,6 +105,7 @@ pub(super) fn list(call: Call, request: ListPartitionReassignmentsRequest) -> Ha
                         removing_replicas: BrokerId::numbers(&assignment.removing),
                         ..OngoingPartitionReassignment::default()
                     };
+
                     match response.topics.last_mut() {
                         Some(last) if *last.name == *tp.topic => last.partitions.push(partition),
                         _ => response.topics.push(OngoingTopicReassignment {

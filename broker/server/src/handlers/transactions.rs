@@ -26,8 +26,8 @@ use crate::txn::effect::{Description, Filter, Producer};
 
 /// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
-    let transactions = call.broker.transactions.get();
-    transactions.filter(|_| call.broker.may_coordinate(TRANSACTIONS_TOPIC)).cloned()
+    let transactions = call.broker.transactions.get()?;
+    call.broker.may_coordinate(TRANSACTIONS_TOPIC).then(|| transactions.clone())
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.
@@ -79,6 +79,7 @@ pub(super) async fn verify(
     let Some(producer) = producers.iter().flatten().next().copied() else {
         return items.into_iter().map(Ok).collect();
     };
+
     let wanted = items.iter().map(|item| {
         let header = BatchHeader::parse(&item.records).ok().flatten();
         (item.partition.clone(), header)
@@ -96,13 +97,13 @@ pub(super) async fn verify(
     };
     let unknown = items.iter().enumerate().filter(|(at, _)| is_outside(*at));
     let unknown: Vec<TopicPartition> = unknown.map(|(_, item)| item.partition.clone()).collect();
-    let mut codes = match unknown.is_empty() {
-        true => Vec::new(),
-        false => {
-            service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
-        }
-    }
-    .into_iter();
+    let codes = if unknown.is_empty() {
+        Vec::new()
+    } else {
+        service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
+    };
+    let mut codes = codes.into_iter();
+
     let one = |(at, mut item): (usize, AppendItem)| {
         match producers[at] {
             None => return Ok(item),
@@ -111,9 +112,11 @@ pub(super) async fn verify(
             }
             Some(_) => {}
         }
+
         if is_outside(at) {
             check_verified(codes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR))?;
         }
+
         // where there is no log, the append says so
         if let Some(Ok(status)) = statuses.get(at) {
             item.provided = AppendCondition::InTransaction(producer.id, *status);
@@ -163,6 +166,7 @@ pub(super) fn describe(call: Call, request: DescribeTransactionsRequest) -> Hand
             },
         }
     };
+
     let ids = unique_by(&request.transactional_ids, |id| id.as_str());
     call.answer_now(&DescribeTransactionsResponse {
         transaction_states: ids.map(one).collect(),
@@ -179,6 +183,7 @@ fn transaction_state(call: &Call, id: &Str, found: Description) -> TransactionSt
         partitions,
         ..TopicData::default()
     });
+
     TransactionState {
         transactional_id: id.clone(),
         transaction_state: Str::from_static(found.status),
@@ -201,6 +206,7 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
         Some(coordinator) => coordinator.with_machine(|machine, now| machine.list(now, &filter)),
         None => Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
     };
+
     let mut response = ListTransactionsResponse::default();
     match found {
         Err(code) => response.error_code = code,
@@ -210,8 +216,7 @@ pub(super) fn list(call: Call, request: ListTransactionsRequest) -> Handled {
             response.unknown_state_filters = unknown.cloned().collect();
             let is_seen =
                 |id: &str| call.may_list(Operation::Describe, ResourceType::TransactionalId, id);
-            let found = found.into_iter();
-            let found = found.filter(|one| is_seen(&one.transactional_id));
+            let found = found.into_iter().filter(|one| is_seen(&one.transactional_id));
             let listed = found.map(|one| Listed {
                 transactional_id: Str::from(&*one.transactional_id),
                 producer_id: one.producer_id,

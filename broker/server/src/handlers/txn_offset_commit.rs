@@ -29,21 +29,24 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         let refused = vec![Err(code); count.sum()];
         return call.answer_now(&response(&call, &request, &refused, Vec::new()));
     }
+
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let all = request.topics.iter().flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(move |one| (&topic.name, one))
-    });
+    let all = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(move |one| (&topic.name, one)));
+
     let check = |&(topic, one): &(&Str, &TxnOffsetCommitRequestPartition)| {
         check_allowed(&denied, &image, topic, one.partition_index)
     };
     let checked: Vec<Result<(), ErrorCode>> = all.clone().map(|one| check(&one)).collect();
-    let coordinator = group_coordinator(&call).filter(|_| checked.iter().any(Result::is_ok));
-    let Some(coordinator) = coordinator else {
-        return call.answer_now(&response(&call, &request, &checked, Vec::new()));
+    let coordinator = match group_coordinator(&call) {
+        Some(coordinator) if checked.iter().any(Result::is_ok) => coordinator,
+        _ => return call.answer_now(&response(&call, &request, &checked, Vec::new())),
     };
+
     let now_ms = coordinator.now().wall_ms;
     let offsets = all.filter(|one| check(one).is_ok()).map(|(topic, one)| {
         let offset = CommittedOffset {
@@ -55,6 +58,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         };
         (TopicPartition::new(topic, one.partition_index), offset)
     });
+
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let commit = CommitRequest {
         group_id: request.group_id.to_string(),
@@ -63,6 +67,7 @@ pub(super) fn handle(call: Call, request: TxnOffsetCommitRequest) -> Handled {
         producer: Some(Committer { producer, open_at: None }),
         offsets: offsets.collect(),
     };
+
     Handled::pending(async move {
         let codes =
             commit_verified(&call, &coordinator, &request.transactional_id, &image, commit).await;
@@ -75,9 +80,10 @@ fn check_group(call: &Call, request: &TxnOffsetCommitRequest) -> Result<(), Erro
     if !call.authorize(Operation::Write, ResourceType::TransactionalId, id) {
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
-    match call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
-        true => Ok(()),
-        false => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+    if call.authorize(Operation::Read, ResourceType::Group, &request.group_id) {
+        Ok(())
+    } else {
+        Err(ErrorCode::GROUP_AUTHORIZATION_FAILED)
     }
 }
 
@@ -90,22 +96,23 @@ async fn commit_verified(
     mut commit: CommitRequest,
 ) -> Vec<ErrorCode> {
     let verifies = call.broker.config().transaction_partition_verification_enable;
-    if let Some(committer) = commit.producer.as_mut().filter(|_| verifies) {
+    let to_verify = if verifies { commit.producer.as_mut() } else { None };
+    if let Some(committer) = to_verify {
         let producer = committer.producer;
         let group = &commit.group_id;
         let (status, partition) = coordinator.with_machine(|machine, _| {
             let status = machine.txn_status(group, producer.id);
             (status, machine.partition_for(group))
         });
+
         // without one, the commit itself gets the reason
         if let (Ok((is_open, end_count)), Some(partition)) = (status, partition) {
             let at = [TopicPartition::new(OFFSETS_TOPIC, partition)];
-            let code = match is_open {
-                true => ErrorCode::NONE,
-                false => {
-                    let knows_abortable = call.api_version >= WITH_ABORTABLE;
-                    verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
-                }
+            let code = if is_open {
+                ErrorCode::NONE
+            } else {
+                let knows_abortable = call.api_version >= WITH_ABORTABLE;
+                verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
             };
             if code != ErrorCode::NONE {
                 return vec![commit_error(code); commit.offsets.len()];
@@ -113,6 +120,7 @@ async fn commit_verified(
             committer.open_at = Some(end_count);
         }
     }
+
     let reply = submit_commit(call, coordinator, checked_in, commit);
     match await_reply(call, OFFSETS_TOPIC, reply).await {
         Some(Reply::Commit(codes)) => codes,
@@ -127,7 +135,8 @@ fn response(
     checked: &[Result<(), ErrorCode>],
     codes: Vec<ErrorCode>,
 ) -> TxnOffsetCommitResponse {
-    let (mut checked, mut codes) = (checked.iter(), codes.into_iter());
+    let mut checked = checked.iter();
+    let mut codes = codes.into_iter();
     let mut code = || match checked.next() {
         Some(Err(code)) => *code,
         _ => match codes.next() {
@@ -138,9 +147,9 @@ fn response(
             code => code.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         },
     };
+
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter();
-        let partitions = partitions.map(|one| TxnOffsetCommitResponsePartition {
+        let partitions = topic.partitions.iter().map(|one| TxnOffsetCommitResponsePartition {
             partition_index: one.partition_index,
             error_code: code(),
             ..TxnOffsetCommitResponsePartition::default()

@@ -68,9 +68,10 @@ impl Lease {
     }
 
     fn period_at(&self, now_ms: u64) -> u64 {
-        match now_ms < self.short_until_ms {
-            true => self.period_ms.min(SHORT_LEASE_MS),
-            false => self.period_ms,
+        if now_ms < self.short_until_ms {
+            self.period_ms.min(SHORT_LEASE_MS)
+        } else {
+            self.period_ms
         }
     }
 
@@ -183,8 +184,10 @@ impl Lease {
         if now_ms < self.valid_until_ms() {
             return true;
         }
+
         let proposed = self.proposed.get(&TopicPartition::new(topic, partition.index));
         let proposed = proposed.filter(|(epoch, _)| partition.partition_epoch <= *epoch);
+
         // a broker lists a new registration as well, whichever partitions it has taken over from the former one
         let vouches = |peer: &BrokerId| {
             self.lost_epoch.is_none() && self.vouches.get(peer).is_some_and(|end| now_ms < *end)
@@ -214,8 +217,8 @@ impl Lease {
         if mutants::is_active(Mutant::IgnoreOwnVouch) {
             return 0;
         }
-        let grouped = request.topic_states.iter();
-        let states = grouped.flat_map(|topic| &topic.partition_states);
+
+        let states = request.topic_states.iter().flat_map(|topic| &topic.partition_states);
         let states = states.chain(&request.ungrouped_partition_states);
         let mut until_ms = now_ms;
         for state in states.filter(|state| BrokerId(state.leader) == id) {

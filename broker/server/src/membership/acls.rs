@@ -7,6 +7,7 @@ use proto_client::zk_client::{Error, ZkClient};
 use tracing::{error, info, warn};
 
 use super::configs::purge;
+use super::session::Inbox;
 use crate::service::{AccessControl, Broker};
 use crate::start_error::{StartError, to_start_error};
 
@@ -15,6 +16,7 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
     let Some(control) = &broker.access else {
         return Ok(());
     };
+
     let unreadable = control.load(client).await.map_err(to_start_error)?;
     if let Some(path) = unreadable.first() {
         let why = AclError::Unreadable(path.clone());
@@ -23,11 +25,13 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
     let Some(own) = broker.config().own_principal() else {
         return Ok(());
     };
+
     let cluster = (ResourceType::Cluster, Resource::CLUSTER);
     let authorizer = control.authorizer();
     if authorizer.may_from_some_host(&own, Operation::ClusterAction, cluster) {
         return Ok(());
     }
+
     let advice = if own == Principal::anonymous() {
         format!(
             "Allow it only from the addresses of the brokers, for each: kafka-acls.sh --authorizer-properties \
@@ -37,6 +41,7 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
     } else {
         "Add it to super.users of all brokers, with a semicolon between several".to_owned()
     };
+
     warn!(
         target: proto_runtime::logging::STARTUP,
         "{}: {own}, as other brokers know this one, is not in super.users, and no ACL allows it ClusterAction: brokers \
@@ -79,20 +84,26 @@ impl AclChanges {
         client: &ZkClient,
         control: &AccessControl,
         path: &str,
+        inbox: &Inbox,
     ) -> Result<(), Error> {
         let Some(folder) = CHANGE_FOLDERS.into_iter().find(|folder| *folder == path) else {
             return Ok(());
         };
+
         let mut names = access::children(client, folder, true).await?;
+        inbox.on_listed(folder, names.len());
+
         names.sort_unstable();
         let last = control.last_applied(folder);
         let changed = read_changes(client, folder, &names, last.as_deref()).await?;
         for resource in &changed {
             info!("Processing Acl change notification for {resource}");
         }
+
         if !changed.is_empty() {
             log_unreadable(control.reload(client, changed).await?);
         }
+
         control.set_last_applied(folder, names.last().cloned());
         purge(client, folder, &names).await
     }

@@ -10,12 +10,14 @@ use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
+use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
 use tracing::{info, warn};
 
 use super::groups;
+use super::session::Inbox;
 use super::users::{set_user, set_users};
 use crate::quota::CONNECTION_RATE;
 use crate::service::Broker;
@@ -68,11 +70,14 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
         broker.stored_settings.set_unknown(entity, why);
     }
-    let (updating, reading) = (broker.clone(), broker.clone());
+
+    let updating = broker.clone();
+    let reading = broker.clone();
     tokio::spawn(async move {
         loop {
-            let topics = updating.stored_settings.take_outdated().await;
-            update_logs(&updating, |topic| topics.contains(topic));
+            for topic in updating.stored_settings.take_outdated().await {
+                update_logs(&updating, updating.replicas.hosted_partitions_of(&topic));
+            }
         }
     });
     tokio::spawn(async move {
@@ -98,6 +103,7 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
             reload_broker(client, broker).await?;
         }
     }
+
     // a deleted topic is forgotten once its logs are gone
     let hosted = hosted_topics(broker);
     for entity in known.unknown_entities() {
@@ -122,9 +128,11 @@ pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<()
     for entity in broker.quotas.entities().iter().filter(|entity| !stored.contains(entity)) {
         set_quotas(broker, entity, &TopicOverrides::new()).await;
     }
+
     for (entity, config) in &all {
         set_quotas(broker, entity, config).await;
     }
+
     groups::load_settings(client, broker).await?;
     reload_topics(client, broker).await
 }
@@ -143,12 +151,14 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
     for line in next.settings.deferred_change_notes(&before.settings) {
         info!("{line}");
     }
+
     broker.set_config(next);
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
         broker.stored_settings.set_unknown(entity, why);
     }
+
     resize_shards(broker);
-    update_logs(broker, |_| true);
+    update_logs(broker, broker.replicas.hosted_partitions());
     Ok(())
 }
 
@@ -177,15 +187,18 @@ pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOver
         }
         return;
     };
+
     let text = config.get(CONNECTION_RATE);
     let rate = text.and_then(|text| text.trim().parse().ok());
     if text.is_some() && rate.is_none() {
         warn!("/config/{entity}: {CONNECTION_RATE} is not a number and has no effect");
     }
+
     if name == paths::DEFAULT_ENTITY {
         broker.quotas.change_addresses(|all| all.set_default(rate));
         return;
     }
+
     let mut limit = None;
     if let Some(rate) = rate {
         match tokio::net::lookup_host((name, 0)).await {
@@ -213,12 +226,15 @@ impl Changes {
         &mut self,
         client: &ZkClient,
         broker: &Arc<Broker>,
+        inbox: &Inbox,
     ) -> Result<(), Error> {
         let listed = access::retry(|| client.get_children(paths::CONFIG_CHANGES, true)).await;
         let (mut names, stat) = match listed {
             Err(e) if e.code() == Some(ErrorCode::NoNode) => return Ok(()),
             listed => listed?,
         };
+        inbox.on_listed(paths::CONFIG_CHANGES, names.len());
+
         // `cversion` counts creations and deletions
         let created = (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
         let mut missed = self.created.map_or(0, |before| created - before);
@@ -312,7 +328,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
             }
             broker.adopt_topic_settings(topic, stored);
         }
-        Some(("groups", name)) => groups::reload_group(client, broker, name).await?,
+        Some((GROUP_ENTITY_TYPE, name)) => groups::reload_group(client, broker, name).await?,
         Some(("brokers", _)) => {
             info!("Processing override for entityPath: {entity}");
             reload_broker(client, broker).await?;
@@ -349,12 +365,12 @@ fn resize_shards(broker: &Arc<Broker>) {
 
 /// Logs use the new values at once. In a task for each: a controller waits for no disk, not even this broker's, and no log for
 /// another one's disk.
-fn update_logs(broker: &Arc<Broker>, is_wanted: impl Fn(&str) -> bool) {
-    let of_topic = |partition: &TopicPartition| is_wanted(&partition.topic);
-    for partition in broker.replicas.hosted_partitions().into_iter().filter(of_topic) {
+fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
+    for partition in partitions {
         let broker = broker.clone();
         tokio::spawn(async move {
-            let (latest, topic) = (broker.clone(), partition.topic.clone());
+            let latest = broker.clone();
+            let topic = partition.topic.clone();
             let set = broker.replicas.shards().run_on(partition, move |hosted| {
                 hosted.set_config(latest.log_config(&topic));
                 Ok(())

@@ -14,10 +14,12 @@ const THROTTLED_REPLICAS: [&str; 2] =
 
 /// Adds the settings of broker `former` to those of broker `new`. Passwords stay encrypted with the same secret.
 pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(), String> {
-    let (from, to) = (read(client, former).await?, read(client, new).await?);
+    let from = read(client, former).await?;
+    let to = read(client, new).await?;
     if from.is_empty() {
         return Ok(());
     }
+
     let conflicts = conflicting_keys(&from, &to).join(",");
     if !conflicts.is_empty() {
         return Err(format!(
@@ -26,6 +28,7 @@ pub(super) async fn copy(client: &ZkClient, former: i32, new: i32) -> Result<(),
              --delete-config {conflicts}"
         ));
     }
+
     let names: Vec<&str> = from.keys().map(String::as_str).collect();
     let mut all = to;
     all.extend(from.clone());
@@ -68,24 +71,28 @@ pub(super) async fn replace_throttled(
     client: &ZkClient,
     topic: &str,
     partitions: &BTreeSet<i32>,
-    ids: (i32, i32),
+    former: i32,
+    new: i32,
 ) -> Result<(), Error> {
     let path = paths::topic_config(topic);
     loop {
         let Some((data, stat)) = access::get_readable(client, &path, false).await? else {
             return Ok(());
         };
+
         // unreadable settings have no list, and stay as they are
         let before = json::decode_config(&data);
         let mut config = before.clone();
         for key in THROTTLED_REPLICAS {
             if let Some(list) = config.get_mut(key) {
-                *list = replace_in_list(list, partitions, ids);
+                *list = replace_in_list(list, partitions, former, new);
             }
         }
+
         if config == before {
             return Ok(());
         }
+
         let data = Some(json::encode_config(&config).into());
         let set = Op::SetData { path: path.clone(), data, version: stat.version };
         match client.multi(&[set, access::config_change_op(&format!("topics/{topic}"))]).await {
@@ -97,7 +104,7 @@ pub(super) async fn replace_throttled(
 }
 
 /// Rewrites pairs such as `0:3` (partition and broker).
-fn replace_in_list(list: &str, partitions: &BTreeSet<i32>, (former, new): (i32, i32)) -> String {
+fn replace_in_list(list: &str, partitions: &BTreeSet<i32>, former: i32, new: i32) -> String {
     let replace = |pair: &str| {
         let (partition, broker) = pair.split_once(':')?;
         let partition: i32 = partition.trim().parse().ok()?;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
 use broker_storage::metadata::OFFSETS_TOPIC;
+use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto_client::kafka_client::{CallError, Connection, Options};
 use proto_client::zk_client::ZkClient;
@@ -24,7 +25,6 @@ use super::session::Inbox;
 use crate::lease::{self, Lease, Renewal};
 use crate::replication::fetcher::Peers;
 use crate::service::Broker;
-use crate::service::shared_lease::VOUCH_CLIENT_PREFIX;
 
 /// Wait after a renewal has failed.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -99,6 +99,7 @@ async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &In
                 continue;
             }
         }
+
         let interval_ms = broker.lease.with(|lease, now| lease.renew_interval_ms(now));
         tokio::select! {
             () = sleep(Duration::from_millis(interval_ms)) => {}
@@ -133,31 +134,40 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             }
             continue;
         }
-        let (mut asked, mut tasks) = (BTreeSet::from([broker.id]), JoinSet::new());
+
+        let mut asked = BTreeSet::from([broker.id]);
+        let mut tasks = JoinSet::new();
         let mut has_ended = false;
         while due_in_ms() == 0 {
             let image = broker.metadata.load_full();
             for peer in image.nodes.keys().filter(|peer| asked.insert(**peer)) {
                 tasks.spawn(ask_for_vouches(broker.clone(), BrokerId(*peer)));
             }
+
             if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
                     "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
                      unless this broker reaches all replicas that could take over"
                 );
             }
+
             if client.state().is_connected() {
                 broker.lease.with(Lease::on_connected);
             }
+
             // A member must not time out while its heartbeat waits for the lease.
             let heartbeats_wait =
-                broker.lease.is_in_doubt() && !broker.may_coordinate(OFFSETS_TOPIC);
-            if let Some(groups) = broker.groups.get().filter(|_| heartbeats_wait) {
-                groups.stop_clock_for(RETRY_BACKOFF);
+                broker.lease.is_renewal_late() && !broker.may_coordinate(OFFSETS_TOPIC);
+            if heartbeats_wait {
+                if let Some(groups) = broker.groups.get() {
+                    groups.stop_clock_for(RETRY_BACKOFF);
+                }
             }
+
             sleep(RETRY_BACKOFF).await;
             broker.lease.wake_requests();
         }
+
         if has_ended && broker.lease.is_valid() {
             info!("The lease of this broker is renewed");
         }
@@ -176,6 +186,7 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
     let Some((host, port)) = broker.address_of(peer) else {
         return Ok(());
     };
+
     let options = Options {
         client_id: format!("{VOUCH_CLIENT_PREFIX}{}", broker.id).as_str().into(),
         connect_timeout: ASK_TIMEOUT,
@@ -183,6 +194,7 @@ async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), 
         security: broker.config().peer_security.clone(),
         ..Options::default()
     };
+
     let connection = Connection::connect(&host, port, options).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {

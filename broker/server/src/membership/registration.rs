@@ -29,8 +29,10 @@ pub async fn register(
     for path in paths::PERSISTENT_PATHS {
         access::create_all(client, path, None).await?;
     }
+
     let path = paths::broker_id(id);
-    let (acl, data) = ([OwnedAcl::OPEN], info.encode());
+    let acl = [OwnedAcl::OPEN];
+    let data = info.encode();
     match access::retry(|| client.create(&path, Some(&data), &acl, CreateMode::Ephemeral)).await {
         Ok(_) => {}
         Err(e) if e.code() == Some(ErrorCode::NodeExists) => {
@@ -44,6 +46,7 @@ pub async fn register(
         }
         Err(e) => return Err(e),
     }
+
     let stat = access::retry(|| client.exists(&path, false)).await?;
     Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(BrokerEpoch(stat.czxid))))
 }

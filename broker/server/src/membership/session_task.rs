@@ -28,6 +28,7 @@ use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
 use super::connect::connect;
+use super::controller_requests::handle_request;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
@@ -39,8 +40,8 @@ use super::session::{self, Inbox, SessionEvent};
 use super::tokens::TokenChanges;
 use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
-use crate::controller::log_election::{LogElections, Outcome};
 use crate::controller::request::ControllerRequest;
+use crate::log_recovery::{LogElections, Readiness};
 use crate::service::Broker;
 use crate::service::controller_channels::{Channels, controller_rules};
 use crate::service::local_logs::BrokerLogs;
@@ -58,7 +59,7 @@ const LAST_RUN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The controller, as this broker knows it.
 enum Controllership {
-    /// with the times at which leaders are balanced, if they are
+    /// The controller runs here, with the timer for balancing leaders if that is enabled.
     Here(Box<ActiveController<Channels>>, Option<Interval>),
     /// another broker, or no broker; the watch on /controller or the end of this future triggers the next election
     Elsewhere(Pin<Box<dyn Future<Output = DeadController> + Send>>),
@@ -89,7 +90,7 @@ impl Controllership {
 
 /// Work that is due.
 enum DueWork {
-    /// leaders are to be where they should be
+    /// Leadership returns to the preferred replicas.
     Balance,
     /// the process of the controller, another broker, has died
     Election(DeadController),
@@ -98,7 +99,7 @@ enum DueWork {
 /// Keeps this broker's session with ZooKeeper, its registration, and the controller while it is here.
 pub(crate) struct ClusterMembership {
     pub(crate) broker: Arc<Broker>,
-    /// the session of now
+    /// The current session.
     pub(crate) client: ZkClient,
     pub(crate) client_config: ClientConfig,
     pub(crate) info: BrokerInfo,
@@ -106,7 +107,7 @@ pub(crate) struct ClusterMembership {
     pub(crate) logs: Arc<BrokerLogs>,
     /// used by one step of this task at a time
     pub(crate) elections: Arc<Mutex<LogElections>>,
-    /// until the cluster knows what the logs are worth
+    /// Written and removed once this broker has left the ISRs of its suspect logs.
     pub(crate) boot: Option<BootNotes>,
     /// until this broker has registered
     pub(crate) ids: Option<IdNotes>,
@@ -140,7 +141,8 @@ impl ClusterMembership {
         let mut inbox = Inbox::spawn(events, metrics, self.client.reach());
         let mut next = life.on_event(Seen::Connected, elapsed());
         let mut logged = None;
-        let mut away = None;
+        let mut lost_since = None;
+
         loop {
             let seen = match next {
                 Next::CloseOld => Seen::OldClosed,
@@ -156,9 +158,10 @@ impl ClusterMembership {
                         }
                         tokio::time::sleep(Duration::from_millis(*ms)).await;
                     }
+
                     let seen = self.register().await;
-                    if let (Seen::Registered, Some(since)) = (&seen, away) {
-                        away = None;
+                    if let (Seen::Registered, Some(since)) = (&seen, lost_since) {
+                        lost_since = None;
                         info!(
                             "ZooKeeper is back: registered again with session 0x{:x}, {} ms after the previous one was last usable",
                             self.client.session().id,
@@ -168,25 +171,7 @@ impl ClusterMembership {
                     seen
                 }
                 Next::Serve => {
-                    let client = self.client.clone();
-                    let (broker, info) = (self.broker.clone(), self.info.clone());
-                    let (logs, elections) = (self.logs.clone(), self.elections.clone());
-                    let mut elections = elections.lock().await;
-                    tokio::select! {
-                        never = elections.keep(&client, &*logs) => match never {},
-                        () = self.serve(&client, &inbox) => {}
-                        never = lease_keeper::keep(&broker, &client, &info, &inbox) => match never {},
-                    }
-                    lease_keeper::record_loss(&broker);
-                    let since = inbox.lost_since().unwrap_or_else(Instant::now);
-                    away = Some(since);
-                    warn!(
-                        "ZooKeeper session 0x{:x} has expired ({} ms after its connection was lost); registering again",
-                        client.session().id,
-                        since.elapsed().as_millis()
-                    );
-                    election::record_expiry(client.session().id);
-                    self.broker.zk.set(None);
+                    lost_since = Some(self.serve_until_expiry(&inbox).await);
                     Seen::Ended
                 }
                 Next::Refuse(why) => {
@@ -200,8 +185,35 @@ impl ClusterMembership {
         }
     }
 
+    /// Serves a registered session until it expires. Returns the time at which its connection was lost.
+    async fn serve_until_expiry(&mut self, inbox: &Inbox) -> Instant {
+        let client = self.client.clone();
+        let broker = self.broker.clone();
+        let info = self.info.clone();
+        let logs = self.logs.clone();
+        let elections = self.elections.clone();
+        let mut elections = elections.lock().await;
+        tokio::select! {
+            never = elections.keep(&client, &*logs) => match never {},
+            () = self.serve(&client, inbox) => {}
+            never = lease_keeper::keep(&broker, &client, &info, inbox) => match never {},
+        }
+        lease_keeper::record_loss(&broker);
+
+        let since = inbox.lost_since().unwrap_or_else(Instant::now);
+        warn!(
+            "ZooKeeper session 0x{:x} has expired ({} ms after its connection was lost); registering again",
+            client.session().id,
+            since.elapsed().as_millis()
+        );
+        election::record_expiry(client.session().id);
+        self.broker.zk.set(None);
+        since
+    }
+
     fn log_obstacle(&self, obstacle: &Obstacle) {
-        let (settings, id) = (&self.broker.config().settings, self.broker.id);
+        let settings = &self.broker.config().settings;
+        let id = self.broker.id;
         match obstacle {
             Obstacle::Taken(by) => warn!(
                 "{}: broker.id={id} is taken {by}; waiting for that session to end. After a power cut that is the \
@@ -245,20 +257,23 @@ impl ClusterMembership {
         }
     }
 
-    /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Gives what keeps
-    /// it from that.
+    /// Takes this broker out of the ISRs if its logs may have lost records, before it can be elected. Returns the obstacle
+    /// if that fails.
     async fn leave_isrs_if_unclean(&mut self) -> Option<Seen> {
         let shards = self.broker.shards().clone();
         let outcome =
             self.elections.lock().await.before_registration(&self.client, &*self.logs).await;
         match outcome {
-            Ok(Outcome::Ready { missing, begun }) => self.logs.report_missing(&missing, &begun),
-            Ok(Outcome::Taken(data, session)) => {
+            Ok(Readiness::Ready { missing, recreated }) => {
+                self.logs.report_missing(&missing, &recreated)
+            }
+            Ok(Readiness::Taken { data, session }) => {
                 return Some(self.identify_id_owner(&data, session).await);
             }
             Err(e) if self.client.state().is_alive() => return Some(Seen::Refused(e.to_string())),
             Err(_) => return Some(Seen::Ended),
         }
+
         if let Some(boot) = self.boot.take() {
             let note = async move {
                 shards.recovery().finish().await;
@@ -268,10 +283,11 @@ impl ClusterMembership {
                     );
                 }
             };
+
             if self.broker.shards().recovery().partitions().is_empty() {
                 note.await;
             } else {
-                // what another crash interrupts has to be checked as thoroughly as now
+                // The note follows the recovery. After a crash in between, the next start checks the logs as thoroughly.
                 tokio::spawn(note);
             }
         }
@@ -281,7 +297,8 @@ impl ClusterMembership {
     /// Returns an obstacle if ZooKeeper has got another cluster's data since this broker's start. Java checks only at a start.
     async fn check_cluster_id(&self) -> Option<Seen> {
         let (data, _) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()??;
-        let (found, own) = (json::decode_cluster_id(&data).ok()?, &self.broker.cluster_id);
+        let found = json::decode_cluster_id(&data).ok()?;
+        let own = &self.broker.cluster_id;
         (found != *own).then(|| {
             Seen::Refused(format!(
                 "ZooKeeper now has the cluster {found}, and this broker has started in {own}. Its next start says which side \
@@ -297,6 +314,7 @@ impl ClusterMembership {
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
+
         self.info.timestamp_ms = now_ms();
         match self.try_register(&self.client).await {
             Ok(Seen::Registered) => {
@@ -328,6 +346,7 @@ impl ClusterMembership {
             }
             Registration::Ended => return Ok(Seen::Ended),
         };
+
         // before the controller's requests are served: no partition lies in a directory without an id
         if let Some(ids) = self.ids.clone() {
             let written = tokio::task::spawn_blocking(move || ids.write()).await;
@@ -335,12 +354,13 @@ impl ClusterMembership {
                 return Ok(Seen::Failed(format!("its id cannot be written: {e}")));
             }
         }
+
         if self.info.lease.is_some() {
             lease_keeper::record_renewal(&self.broker, client, sent_ms);
         }
+
         self.broker.set_epoch(epoch);
-        let points = self.info.end_points.iter();
-        let points: Vec<_> = points.map(ToString::to_string).collect();
+        let points: Vec<_> = self.info.end_points.iter().map(ToString::to_string).collect();
         info!(
             "Registered broker {} at path {} with addresses: {}, czxid (broker epoch): {epoch}",
             self.broker.id,
@@ -362,21 +382,24 @@ impl ClusterMembership {
         Seen::Taken { by, lives }
     }
 
-    /// Watches, controllership, commands: until the session ends.
+    /// Handles watches, the controller's election and events, and requests to the controller, until the session ends.
     async fn serve(&mut self, client: &ZkClient, inbox: &Inbox) {
         if self.started.is_none() {
             if let Err(e) = reload(client, &self.broker).await {
                 error!("configurations cannot be read: {e}");
             }
         }
+
         let mut changes = Changes::default();
-        if let Err(e) = changes.handle(client, &self.broker).await {
+        if let Err(e) = changes.handle(client, &self.broker, inbox).await {
             error!("changes of configuration cannot be followed: {e}");
         }
+
         let mut acls = self.load_and_watch_acls(client).await;
         let mut tokens = TokenChanges::default();
         tokens.handle(client, &self.broker).await;
         read_protocols(client, &self.broker).await;
+
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
@@ -384,20 +407,24 @@ impl ClusterMembership {
             Ok(controllership) => controllership,
             Err(lost) => self.resign(client, &lost),
         };
+
         if !client.state().is_alive() {
             return;
         }
-        // its own controller's first requests are on their way to this broker
-        let mut reached = controllership.active().map(|rule| rule.transport().own_queue_drained());
-        if reached.is_none() {
+
+        // A broker that is the controller has joined only when it has applied its own first requests.
+        let mut own_queue_drained =
+            controllership.active().map(|controller| controller.transport().own_queue_drained());
+        if own_queue_drained.is_none() {
             self.mark_joined();
         }
+
         loop {
             let done = tokio::select! {
                 event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
                     SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
-                        self.on_acls_changed(client, &path, &mut acls).await;
+                        self.on_acls_changed(client, inbox, &path, &mut acls).await;
                         Ok(())
                     }
                     SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
@@ -405,9 +432,9 @@ impl ClusterMembership {
                         Ok(())
                     }
                     SessionEvent::TopicsChanged(names, waited) => match controllership.active() {
-                        Some(rule) => {
+                        Some(controller) => {
                             self.broker.metrics.controller.queued.record(waited);
-                            rule.on_topics_changed(names).await
+                            controller.on_topics_changed(names).await
                         }
                         None => Ok(()),
                     },
@@ -415,7 +442,7 @@ impl ClusterMembership {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);
                         }
-                        let done = self.on_watch_fired(client, &path, &mut changes, &mut controllership, &events).await;
+                        let done = self.on_watch_fired(client, inbox, &path, &mut changes, &mut controllership, &events).await;
                         // after the controller's work, which elects leaders
                         if path == paths::BROKER_IDS {
                             read_protocols(client, &self.broker).await;
@@ -423,23 +450,23 @@ impl ClusterMembership {
                         done
                     }
                 },
-                () = wait_for_signal(&mut reached), if reached.is_some() => {
-                    reached = None;
+                () = wait_for_signal(&mut own_queue_drained), if own_queue_drained.is_some() => {
+                    own_queue_drained = None;
                     self.mark_joined();
                     Ok(())
                 }
                 Some(event) = queue.recv() => match controllership.active() {
-                    Some(rule) => rule.handle_event(event).await,
+                    Some(controller) => controller.handle_event(event).await,
                     None => Ok(()),
                 },
                 Some(command) = self.commands.recv() => {
-                    self.handle_request(command, controllership.active(), queue.len()).await
+                    handle_request(command, controllership.active(), queue.len()).await
                 }
                 _ = retry.tick(), if matches!(controllership, Controllership::Resigned) => {
                     self.run_election(client, &events, None).await.map(|elected| controllership = elected)
                 }
                 due = controllership.wait_until_due() => match (due, controllership.active()) {
-                    (DueWork::Balance, Some(rule)) => rule.handle_event(Event::BalanceLeaders).await,
+                    (DueWork::Balance, Some(controller)) => controller.handle_event(Event::BalanceLeaders).await,
                     (DueWork::Balance, None) => Ok(()),
                     (DueWork::Election(dead), _) => {
                         warn!(
@@ -452,6 +479,7 @@ impl ClusterMembership {
                     }
                 },
             };
+
             if let Err(lost) = done {
                 controllership = self.resign(client, &lost);
                 retry.reset();
@@ -470,7 +498,13 @@ impl ClusterMembership {
         followed.map_err(complain).ok()
     }
 
-    async fn on_acls_changed(&self, client: &ZkClient, path: &str, acls: &mut Option<AclChanges>) {
+    async fn on_acls_changed(
+        &self,
+        client: &ZkClient,
+        inbox: &Inbox,
+        path: &str,
+        acls: &mut Option<AclChanges>,
+    ) {
         let Some(control) = &self.broker.access else {
             return;
         };
@@ -478,7 +512,7 @@ impl ClusterMembership {
             *acls = self.load_and_watch_acls(client).await;
             return;
         };
-        if let Err(e) = changes.handle(client, control, path).await {
+        if let Err(e) = changes.handle(client, control, path, inbox).await {
             error!("{path}: changed ACLs cannot be read, and those from before stay in force: {e}");
         }
     }
@@ -510,6 +544,7 @@ impl ClusterMembership {
     async fn on_watch_fired(
         &self,
         client: &ZkClient,
+        inbox: &Inbox,
         path: &str,
         changes: &mut Changes,
         controllership: &mut Controllership,
@@ -517,9 +552,9 @@ impl ClusterMembership {
     ) -> Result<(), ControlLoss> {
         match path {
             paths::CONFIG_CHANGES => {
-                changes.handle(client, &self.broker).await?;
+                changes.handle(client, &self.broker, inbox).await?;
                 match controllership.active() {
-                    Some(rule) => rule.handle_event(Event::TopicConfigs).await,
+                    Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),
                 }
             }
@@ -535,52 +570,10 @@ impl ClusterMembership {
                 Ok(())
             }
             _ => match controllership.active() {
-                Some(rule) => rule.on_watch_fired(path).await,
+                Some(controller) => controller.on_watch_fired(path).await,
                 None => Ok(()),
             },
         }
-    }
-
-    async fn handle_request(
-        &self,
-        command: ControllerRequest,
-        active: Option<&mut ActiveController<Channels>>,
-        events: usize,
-    ) -> Result<(), ControlLoss> {
-        if let ControllerRequest::Metrics { answer } = command {
-            let values =
-                active.as_ref().map(|rule| rule.metrics(events, rule.transport().queued_counts()));
-            let _ = answer.send(values.unwrap_or_default());
-            return Ok(());
-        }
-        let Some(rule) = active else {
-            return Ok(());
-        };
-        match command {
-            ControllerRequest::ControlledShutdown { broker, broker_epoch, answer } => {
-                drop(answer.send(rule.controlled_shutdown(broker, broker_epoch).await?))
-            }
-            ControllerRequest::ChangeIsr { leader, broker_epoch, proposals, answer } => {
-                drop(answer.send(rule.change_isr(leader, broker_epoch, proposals).await?))
-            }
-            ControllerRequest::TopicNames { ids, answer } => {
-                let _ = answer.send(Ok(rule.topic_names(&ids)));
-            }
-            ControllerRequest::Reassign { requests, answer } => {
-                drop(answer.send(Ok(rule.reassign(&requests).await?)));
-            }
-            ControllerRequest::Reassignments { wanted, answer } => {
-                drop(answer.send(Ok(rule.reassignments(wanted.as_deref()))));
-            }
-            ControllerRequest::Elect { partitions, kind, answer } => {
-                drop(answer.send(Ok(rule.elect_leaders(&partitions, kind).await?)))
-            }
-            ControllerRequest::ProducerIds { broker, broker_epoch, answer } => {
-                drop(answer.send(rule.allocate_producer_ids(broker, broker_epoch).await))
-            }
-            ControllerRequest::Metrics { .. } => {}
-        }
-        Ok(())
     }
 
     /// Competes for /controller, and begins as controller where that succeeds. `dead`: takes it from this one.
@@ -598,18 +591,22 @@ impl ClusterMembership {
                 controller_watch::wait_for_controller_death(client.clone(), self.broker.clone());
             return Ok(Controllership::Elsewhere(Box::pin(death)));
         };
+
         let former = self.broker.metadata.load().controller_id;
         election::record_election(
             client,
-            (BrokerId(self.broker.id), epoch),
+            BrokerId(self.broker.id),
+            epoch,
             former.map(BrokerId),
             dead,
         )
         .await;
         reload_topics(client, &self.broker).await?;
+
         let active = ActiveController::take_control(
             client.clone(),
-            (controller_rules(&self.broker, epoch), epoch_version),
+            controller_rules(&self.broker, epoch),
+            epoch_version,
             self.broker.metrics.clone(),
             Channels::new(self.broker.clone(), events.clone()),
         );

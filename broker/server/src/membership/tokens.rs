@@ -31,11 +31,15 @@ async fn remove_expired_loop(broker: Arc<Broker>) {
     let Some(store) = &broker.tokens else {
         return;
     };
+
     let interval = Duration::from_millis(store.rules.check_interval_ms.unsigned_abs());
     loop {
         tokio::time::sleep(interval).await;
         let is_controller = broker.metadata.load().controller_id == Some(broker.id);
-        let Some(client) = broker.zk.client().ok().filter(|_| is_controller) else {
+        if !is_controller {
+            continue;
+        }
+        let Ok(client) = broker.zk.client() else {
             continue;
         };
         let clock = broker.shards().clock().read(now_ms());
@@ -99,7 +103,9 @@ impl TokenChanges {
         } else {
             store.load(client).await?;
         }
-        (self.is_loaded, self.last) = (true, names.last().cloned());
+
+        self.is_loaded = true;
+        self.last = names.last().cloned();
         purge(client, TOKEN_CHANGES, &names).await
     }
 }

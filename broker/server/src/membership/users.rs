@@ -53,8 +53,10 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
             )
         });
     };
+
     if let Some(known) = broker.scram_credential(user, mechanism) {
-        let (salt, iterations) = (known.salt.clone(), known.iterations);
+        let salt = known.salt.clone();
+        let iterations = known.iterations;
         let own = ScramCredential::new(mechanism, password, salt, iterations);
         return (own != known).then(|| {
             // The command below would lock out all brokers that have the right password.
@@ -64,6 +66,7 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
             )
         });
     }
+
     Some(format!(
         "{begin} ZooKeeper has no such user, or this broker may not read it (is its JAAS file named in KAFKA_OPTS?): brokers \
          cannot connect to each other. If there is none, this makes it, with the password from sasl.jaas.config: \
@@ -72,9 +75,10 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
         shell_word(&config.zookeeper_connect),
         mechanism.name(),
         shell_word(user),
-        match config.zookeeper_ssl_client_enable {
-            true => " --zk-tls-config-file FILE, which may be server.properties",
-            false => "",
+        if config.zookeeper_ssl_client_enable {
+            " --zk-tls-config-file FILE, which may be server.properties"
+        } else {
+            ""
         }
     ))
 }

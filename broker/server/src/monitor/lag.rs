@@ -66,6 +66,7 @@ impl LagReader {
         let Some(groups) = broker.groups.get() else {
             return Vec::new();
         };
+
         // offsets before ends: no group is ahead of its topic
         let progress =
             groups.with_machine(|coordinator, _| coordinator.progress(MAX_GROUP_PARTITIONS));
@@ -108,11 +109,16 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             progress.committed.into_iter().flatten().collect();
         let topics: HashSet<&Arc<str>> = committed.keys().map(|at| &at.topic).collect();
         let known = topics.into_iter().filter_map(|topic| Some((topic, image.topic(topic)?)));
-        let topics: Vec<_> = known.collect();
-        let count = topics.iter().map(|(_, known)| known.partitions.len()).sum();
+        let mut topics: Vec<_> = known.collect();
+        let count: usize = topics.iter().map(|(_, known)| known.partitions.len()).sum();
         let fits = count <= room;
-        room -= if fits { count } else { 0 };
-        let topics = topics.into_iter().filter(|_| fits).map(|(topic, known)| {
+        if fits {
+            room -= count;
+        } else {
+            topics.clear();
+        }
+
+        let topics = topics.into_iter().map(|(topic, known)| {
             let partitions = known.partitions.keys().map(|&partition| PartitionLag {
                 partition,
                 committed: committed
@@ -122,6 +128,7 @@ fn lag_partitions(progress: Vec<Progress>, image: &ClusterImage, mut room: usize
             });
             (topic.clone(), partitions.collect())
         });
+
         GroupLag {
             group_id: progress.group_id,
             members: progress.members,

@@ -6,6 +6,7 @@ mod claims;
 mod direct_send;
 mod in_progress;
 mod produce_window;
+mod receive;
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -17,9 +18,8 @@ use std::time::Duration;
 
 use broker_common::names::TopicPartition;
 use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
-use bytes::BufMut;
 use proto::kafka::{ApiKey, FrameOut};
-use tokio::io::{Interest, ReadBuf};
+use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
@@ -175,7 +175,8 @@ impl Connection {
 
     /// Continues after the handshakes of a listener.
     pub(super) fn with_handshake(mut self, entered: AdmittedClient) -> Self {
-        (self.buf, self.session) = (entered.received, entered.session);
+        self.buf = entered.received;
+        self.session = entered.session;
         if let Some(tls) = entered.tls {
             self.outbox.set_tls(tls);
         }
@@ -192,6 +193,7 @@ impl Connection {
                 if let Some(sent) = self.reclaim_request() {
                     last_active = sent.into();
                 }
+
                 let polled = self.poll(cx, &mut last_active, idle.as_mut());
                 if polled.is_pending() {
                     self.lend_request(cx);
@@ -202,11 +204,14 @@ impl Connection {
                 polled
             })
             .await;
-            let session = self.session.take();
-            let Some(session) = session.filter(|_| matches!(end, CloseReason::Reauthenticates))
-            else {
+
+            let Some(session) = self.session.take() else {
                 break end;
             };
+            if !matches!(end, CloseReason::Reauthenticates) {
+                break end;
+            }
+
             let wire =
                 Wire { stream: &self.stream, tls: self.outbox.tls(), received: &mut self.buf };
             // on the heap: other connections have no room for it
@@ -215,6 +220,7 @@ impl Connection {
                 Err(end) => return end,
             }
         };
+
         if let Some(tls) = self.outbox.tls() {
             tls.close(&self.stream);
         }
@@ -236,6 +242,7 @@ impl Connection {
                     None => continue,
                 },
             };
+
             if is_done && !self.is_answering() && self.outbox.is_empty() {
                 // a client that is held back may have sent its last requests
                 let has_more = self.peer.is_muted() && !self.buf.bytes.is_empty();
@@ -244,6 +251,7 @@ impl Connection {
                     return Poll::Ready(end);
                 }
             }
+
             match self.poll_wait(cx) {
                 Poll::Ready(Ok(())) => {
                     *last_active = Instant::now();
@@ -256,14 +264,17 @@ impl Connection {
                 },
                 Poll::Pending => {}
             }
+
             if !is_done {
                 // nothing may come that would wake it for what is in the buffer
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
+
             if idle.as_mut().poll(cx).is_pending() {
                 return Poll::Pending;
             }
+
             let max = self.rules.max_idle.unwrap_or(Duration::MAX);
             if last_active.elapsed() < max {
                 idle.as_mut().reset(*last_active + max);
@@ -309,6 +320,7 @@ impl Connection {
         if self.outbox.is_empty() {
             return Ok(());
         }
+
         self.outbox.write(&self.stream)?;
         let written = self.outbox.written();
         let mut now = None;
@@ -317,6 +329,7 @@ impl Connection {
             self.broker.metrics.requests.record_request(timed, now);
             self.sending.pop_front();
         }
+
         self.unsent.set(self.sending.len());
         Ok(())
     }
@@ -369,6 +382,7 @@ impl Connection {
                 self.start_body_deadline(size);
                 break;
             }
+
             let reserved = self.reserved.take().flatten();
             if self.expects {
                 self.expects = false;
@@ -377,14 +391,17 @@ impl Connection {
             if let Some(session) = &mut self.session {
                 session.check_request(&self.buf.bytes, self.read_at)?;
             }
+
             self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
-            let window = self.window.as_mut().filter(|_| self.last_key == ApiKey::Produce as i16);
+            let is_produce = self.last_key == ApiKey::Produce as i16;
+            let window = if is_produce { self.window.as_mut() } else { None };
             self.last_span = window.map(|window| window.begin(size, self.read_at));
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             if let Some(max) = self.rules.max_read_ahead.filter(|max| size > *max) {
                 // the request's buffer must not outlive its reservation
                 self.buf.shrink(max);
             }
+
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
@@ -429,10 +446,14 @@ impl Connection {
             }
             Handled::Close => return Err(CloseReason::Refused),
         };
+
         // asked before the next one is begun: what it does at once is done in the order of the requests
         let mut request = InProgress::new(work, timed, reserved);
-        (request.is_direct, request.span) = (is_direct, self.last_span);
-        let (place, mut clock) = (self.in_progress.len(), LazyClock::default());
+        request.is_direct = is_direct;
+        request.span = self.last_span;
+
+        let place = self.in_progress.len();
+        let mut clock = LazyClock::default();
         self.answered += request.answer_len();
         self.answered += if place < MAX_POLLED_REQUESTS {
             request.is_fresh = true;
@@ -445,91 +466,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Memory is kept for a request that is not here yet.
-    fn start_body_deadline(&mut self, size: usize) {
-        let is_kept = matches!(self.reserved, Some(Some(_)));
-        if is_kept && !self.expects {
-            self.expects = true;
-            let now = std::time::Instant::now();
-            self.activity.touch(now);
-            self.activity.set_body_deadline(size, now);
-        }
-    }
-
-    /// Whether the request at the start of the buffer has its memory.
-    fn reserve_memory(&mut self, size: usize) -> bool {
-        if self.reserving.is_some() {
-            return false;
-        }
-        self.reserved = self.rules.memory.try_reserve(size);
-        // the API key decides where the request waits
-        if let (None, Some(key)) = (&self.reserved, frames::peek_api_key(&self.buf.bytes)) {
-            self.buf.shrink(READ_SIZE_RANGE.0);
-            let may_overtake = key != ApiKey::Produce as i16;
-            self.reserving = Some(Box::pin(self.rules.memory.clone().reserve(size, may_overtake)));
-        }
-        self.reserved.is_some()
-    }
-
-    /// Reads once; whether anything came.
-    fn read(&mut self) -> Result<bool, CloseReason> {
-        let here = self.buf.bytes.len();
-        let missing = match frames::peek_size(&self.buf.bytes, self.rules.max_request)? {
-            Next::Unknown => 0,
-            Next::Request(size) => frames::bytes_to_reserve(here, size),
-        };
-        let max_ahead = self.rules.max_read_ahead.unwrap_or(usize::MAX);
-        let room =
-            missing.max(self.reach.min(max_ahead).saturating_sub(here)).max(READ_SIZE_RANGE.0);
-        self.buf.make_room(room);
-        let spare = self.buf.spare_capacity().min(room.max(max_ahead));
-        match self.read_some(spare) {
-            Ok(0) => {
-                self.read_closed = true;
-                Ok(false)
-            }
-            Ok(read) => {
-                self.read_at = std::time::Instant::now();
-                // a busy peer's requests come in few reads, an idle one's take little room
-                if read == spare {
-                    self.reach = (self.reach * 2).min(READ_SIZE_RANGE.1);
-                } else if read < self.reach / 4 {
-                    self.reach = (self.reach / 2).max(READ_SIZE_RANGE.0);
-                }
-                Ok(true)
-            }
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-                if self.buf.bytes.is_empty() {
-                    // an idle connection keeps no buffer
-                    self.buf.release();
-                }
-                Ok(false)
-            }
-            Err(e) => Err(e.into()),
-        }
-    }
-
-    /// One call of the system. What did not fill the room was all there was: the socket counts as empty until the
-    /// system reports more, and is not asked a second time only to find nothing.
-    fn read_some(&mut self, spare: usize) -> io::Result<usize> {
-        let Self { stream, buf, .. } = self;
-        if let Some(tls) = self.outbox.tls() {
-            return tls.read(stream, buf);
-        }
-        let mut got = 0;
-        let read = stream.try_io(Interest::READABLE, || {
-            got = stream.try_read_buf(&mut (&mut buf.bytes).limit(spare))?;
-            match (1..spare).contains(&got) {
-                true => Err(io::ErrorKind::WouldBlock.into()),
-                false => Ok(()),
-            }
-        });
-        match got {
-            0 => read.map(|()| 0),
-            _ => Ok(got),
-        }
-    }
-
     /// Waits for the socket, the oldest answer or memory.
     fn poll_wait(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseReason>> {
         if self.poll_answers(cx)? || self.poll_entering(cx)? || self.poll_memory(cx) {
@@ -538,11 +474,13 @@ impl Connection {
         if self.peer.is_muted() && self.poll_held(cx)? {
             return Poll::Ready(Ok(()));
         }
+
         if self.wants_read() {
             if let Poll::Ready(ready) = self.stream.poll_read_ready(cx) {
                 return Poll::Ready(ready.map_err(CloseReason::from));
             }
         }
+
         if self.outbox.poll_loaded(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
@@ -560,9 +498,11 @@ impl Connection {
                 self.answered += request.poll(cx, &mut clock);
             }
         }
+
         if self.in_progress.len() <= MAX_POLLED_REQUESTS {
             return;
         }
+
         self.signals.take_fired(cx, &mut self.rung);
         for number in self.rung.drain(..) {
             // answers have left meanwhile, and the oldest were asked already
@@ -588,11 +528,13 @@ impl Connection {
             let Some(mut request) = self.in_progress.pop_front() else {
                 break;
             };
+
             self.oldest += 1;
             self.answered -= request.answer_len();
             if let Some((window, span)) = self.window.as_mut().zip(request.span) {
                 window.on_answer(span, clock.now());
             }
+
             match request.work {
                 Work::Answered(Answer::Frame(frame, _)) => {
                     if let Some(timed) = &mut request.timed {
@@ -653,6 +595,7 @@ impl Connection {
                 }
             }
         }
+
         loop {
             let until_ms = self.peer.muted_until();
             let left = until_ms.saturating_sub(self.broker.uptime_ms());
@@ -661,11 +604,13 @@ impl Connection {
                 self.held = None;
                 return Ok(true);
             }
+
             let over = Instant::now() + Duration::from_millis(left);
             let held = self.held.get_or_insert_with(|| Box::pin(sleep_until(over)));
             if held.deadline() < over {
                 held.as_mut().reset(over);
             }
+
             if held.as_mut().poll(cx).is_pending() {
                 return Ok(false);
             }

@@ -42,8 +42,10 @@ pub(super) struct AdmittedClient {
 /// Reads key stores and users.
 pub(super) fn load_entrances(config: &KafkaConfig) -> Result<Entrances, SecurityError> {
     config.check_listeners()?;
-    let points = config.listeners.iter();
-    let guarded = points.filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
+    let guarded = config
+        .listeners
+        .iter()
+        .filter(|point| point.protocol.has_tls() || point.protocol.has_sasl());
     let entrance = |point: &EndPoint| {
         let secure = point.protocol.has_tls().then(|| Secure::new(config, point));
         let logins = point.protocol.has_sasl().then(|| Logins::new(config, point));
@@ -66,10 +68,12 @@ pub struct Protection {
 pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityError> {
     let mut found = Protection::default();
     let entrances = load_entrances(config)?;
-    // without any secured listener the line has no news
-    let plain = config.listeners.iter().filter(|_| !entrances.is_empty());
-    let plain = plain.filter(|point| !entrances.contains_key(&point.name));
-    found.users.extend(plain.map(|point| open_listener(&point.name)));
+    // Open listeners are worth a line only if another listener is secured.
+    if !entrances.is_empty() {
+        let plain = config.listeners.iter().filter(|point| !entrances.contains_key(&point.name));
+        found.users.extend(plain.map(|point| open_listener(&point.name)));
+    }
+
     let mut warn = |kind: ProblemKind, lines: Vec<String>| {
         found.warnings.extend(lines.iter().map(|line| kind.on_machine(line)));
     };
@@ -82,6 +86,7 @@ pub fn check_protection(config: &KafkaConfig) -> Result<Protection, SecurityErro
         }
         found.users.extend(entrance.describe_users(&name));
     }
+
     let security = config.read_peer_security()?;
     if let Some(login) = security.login {
         found.users.push(format!("user at other brokers: {login}"));
@@ -122,6 +127,7 @@ impl Entrance {
             entered.received.bytes.extend_from_slice(&accepted.first_bytes);
             entered.tls = Some(Tls::new(accepted.records));
         }
+
         if let Some(logins) = &self.logins {
             let mut wire =
                 Wire { stream, tls: entered.tls.as_mut(), received: &mut entered.received };
@@ -134,8 +140,9 @@ impl Entrance {
 
     /// A line for each thing that keeps clients out, or lets all in.
     pub(super) fn warnings(&self, config: &KafkaConfig) -> Vec<String> {
-        let secure = self.secure.iter();
-        let mut lines: Vec<String> = secure
+        let mut lines: Vec<String> = self
+            .secure
+            .iter()
             .flat_map(|one| [one.missing_name_warnings(config), one.certificate_warnings(config)])
             .flatten()
             .collect();

@@ -80,10 +80,7 @@ impl Activity {
     /// Returns when this connection has to go.
     pub(super) async fn wait_for_eviction(&self) -> Eviction {
         self.evict.notified().await;
-        match self.is_slow.load(Ordering::Relaxed) {
-            true => Eviction::TooSlow,
-            false => Eviction::TooMany,
-        }
+        if self.is_slow.load(Ordering::Relaxed) { Eviction::TooSlow } else { Eviction::TooMany }
     }
 }
 
@@ -126,9 +123,8 @@ impl OpenConnections {
     /// Closes `excess` connections, counting those that are already signalled to close.
     pub(super) fn evict(&self, excess: usize) {
         let going = |a: &&Arc<Activity>| a.going.load(Ordering::Relaxed);
-        let all = self.open.values();
-        let more = excess.saturating_sub(all.clone().filter(going).count());
-        let mut stay: Vec<_> = all.filter(|a| !a.protected && !going(a)).collect();
+        let more = excess.saturating_sub(self.open.values().filter(going).count());
+        let mut stay: Vec<_> = self.open.values().filter(|a| !a.protected && !going(a)).collect();
         stay.sort_unstable_by_key(|activity| activity.last_active());
         for activity in stay.into_iter().take(more) {
             activity.going.store(true, Ordering::Relaxed);
@@ -174,8 +170,7 @@ mod tests {
             activity.touch(now + Duration::from_secs(100 - age));
         }
         let going = || -> Vec<bool> {
-            let all = connections.iter();
-            all.map(|a| a.going.load(Ordering::Relaxed)).collect()
+            connections.iter().map(|a| a.going.load(Ordering::Relaxed)).collect()
         };
         all.evict(1);
         assert_eq!(going(), [false, true, false, false]);

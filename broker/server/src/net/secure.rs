@@ -79,12 +79,14 @@ impl Secure {
             Err(Refusal::Silent) => return None,
             Err(refusal) => refusal.to_string(),
         };
+
         if self.acceptor.may_complain(client, &why) {
             warn!(
                 "connection of {client} closed: {why} (listener {}, for clients with security.protocol={})",
                 self.listener, self.protocol
             );
         }
+
         finish(stream).await;
         None
     }
@@ -93,12 +95,12 @@ impl Secure {
     pub(super) fn missing_name_warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let own = self.acceptor.live().certificates();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
-        let points = config.advertised_listeners.iter();
-        let points = points.filter(|point| point.name == self.listener);
+        let points = config.advertised_listeners.iter().filter(|point| point.name == self.listener);
         let hosts = points.filter_map(|point| match point.host.as_str() {
             "" => canonical_host_name().ok(),
             host => Some(host.to_owned()),
         });
+
         let is_missing = |host: &String| !own.iter().any(|own: &Summary| own.matches_host(host));
         let line = |host: String| {
             format!(
@@ -115,9 +117,10 @@ impl Secure {
     /// A line for each fault that clients or other brokers will find in the certificate.
     pub(super) fn certificate_warnings(&self, config: &KafkaConfig) -> Vec<String> {
         let settings = self.acceptor.live().settings();
-        let usages = match self.listener == config.inter_broker_listener {
-            true => settings.usages_among_peers(),
-            false => &[Usage::Server],
+        let usages = if self.listener == config.inter_broker_listener {
+            settings.usages_among_peers()
+        } else {
+            &[Usage::Server]
         };
         self.name_listener(settings.own_warnings(usages))
     }
@@ -145,6 +148,7 @@ impl Secure {
                 format_date(own.not_after)
             )
         };
+
         let mut lines: Vec<String> = live.certificates().iter().map(line).collect();
         if !self.protocol.has_sasl() && live.settings().client_auth != ClientAuth::Need {
             lines.push(open_listener(&self.listener));

@@ -43,6 +43,7 @@ impl Tls {
         if self.has_ended {
             return Ok(0);
         }
+
         BUFFERS.with_borrow_mut(|(received, plain)| {
             received.resize(MAX_READ_BYTES, 0);
             plain.clear();
@@ -50,14 +51,17 @@ impl Tls {
             let read = stream.try_io(Interest::READABLE, || {
                 got = stream.try_read(received)?;
                 // a short read has emptied the socket
-                match (1..MAX_READ_BYTES).contains(&got) {
-                    true => Err(io::ErrorKind::WouldBlock.into()),
-                    false => Ok(()),
+                if (1..MAX_READ_BYTES).contains(&got) {
+                    Err(io::ErrorKind::WouldBlock.into())
+                } else {
+                    Ok(())
                 }
             });
+
             if got == 0 {
                 return read.map(|()| 0);
             }
+
             let progress = self.records.receive(&mut received[..got], plain, &mut self.sealed);
             // an answer of TLS itself, or the reason of an error
             self.flush(stream)?;
@@ -66,6 +70,7 @@ impl Tls {
             if self.has_ended && plain.is_empty() {
                 return Ok(0);
             }
+
             buffer.make_room(plain.len());
             buffer.bytes.extend_from_slice(plain);
             Ok(got)

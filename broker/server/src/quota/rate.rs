@@ -48,6 +48,7 @@ impl Rate {
         if self.samples.is_empty() {
             self.samples.push(Sample::new(now_ms));
         }
+
         if now_ms.saturating_sub(self.samples[self.current].begun_ms) >= window.length_ms {
             let places = usize::try_from(window.samples).unwrap_or(usize::MAX - 1) + 1;
             self.current = (self.current + 1) % places;
@@ -56,6 +57,7 @@ impl Rate {
                 None => self.samples.push(Sample::new(now_ms)),
             }
         }
+
         let sample = &mut self.samples[self.current];
         sample.sum += value;
         sample.last_ms = now_ms;
@@ -96,10 +98,11 @@ impl Rate {
             return 0;
         }
         let time_ms = self.time_ms(window, now_ms) as f64;
-        match limit > 0.0 {
-            true => round_half_up((rate - limit) / limit * time_ms),
+        if limit > 0.0 {
+            round_half_up((rate - limit) / limit * time_ms)
+        } else {
             // It never is: one look each window. (Java's number overflows here, and the client does not wait.)
-            false => window.all_ms(),
+            window.all_ms()
         }
     }
 }
@@ -138,10 +141,12 @@ impl Bucket {
     /// Time until the rate is within the limit again.
     pub fn excess_ms(&mut self, window: Window, limit: f64, now_ms: u64) -> u64 {
         let tokens = self.tokens(window, limit, now_ms);
-        match limit > 0.0 {
-            _ if tokens >= 0.0 => 0,
-            true => round_half_up(-tokens / limit * 1000.0).max(1),
-            false => window.all_ms(),
+        if tokens >= 0.0 {
+            0
+        } else if limit > 0.0 {
+            round_half_up(-tokens / limit * 1000.0).max(1)
+        } else {
+            window.all_ms()
         }
     }
 }

@@ -85,6 +85,7 @@ impl Table {
             }
             _ => return Vec::new(),
         };
+
         let mut wrong = Vec::new();
         let limits = Kind::ALL.map(|kind| {
             let text = config.get(kind.key())?;
@@ -94,6 +95,7 @@ impl Table {
             }
             value
         });
+
         let entity = Entity { user, client };
         if limits.iter().any(Option::is_some) {
             self.levels |= level;
@@ -113,13 +115,15 @@ impl Table {
     /// With whom this client is counted: a part that is empty does not matter.
     pub fn quota_entity<'a>(&self, kind: Kind, client: Client<'a>) -> Client<'a> {
         let Client { user, id } = client;
-        let (of_user, of_client) = (Client { user, id: "" }, Client { user: "", id });
+        let of_user = Client { user, id: "" };
+        let of_client = Client { user: "", id };
         match self.levels {
             0 | CLIENTS => return of_client,
             USERS => return of_user,
             USERS_CLIENTS => return client,
             _ => {}
         }
+
         let has = |user, client| self.get(kind, user, client).is_some();
         let default = || Some(Name::Default);
         if has(Name::of(user), Name::of(id)) || has(Name::of(user), default()) {

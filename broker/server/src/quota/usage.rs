@@ -107,6 +107,7 @@ impl Usage {
         if !known.is_some_and(|of_user| of_user.contains_key(counted.id)) {
             self.evicted += evict_accounts(accounts, now_ms) as u64;
         }
+
         let of_user = accounts.entry(counted.user.to_owned()).or_default();
         let account = of_user.entry(counted.id.to_owned()).or_default();
         account.last_ms = now_ms;
@@ -165,16 +166,15 @@ impl Usage {
             account.rate.record(window, count, now_ms);
             return Ok(0);
         };
+
         let overdrawn_ms = account.bucket.excess_ms(window, limit, now_ms);
         if is_strict && overdrawn_ms > 0 {
             return Err(overdrawn_ms);
         }
+
         account.rate.record(window, count, now_ms);
         account.bucket.take_tokens(window, limit, count, now_ms);
-        match is_strict {
-            true => Ok(0),
-            false => Ok(account.bucket.excess_ms(window, limit, now_ms)),
-        }
+        if is_strict { Ok(0) } else { Ok(account.bucket.excess_ms(window, limit, now_ms)) }
     }
 
     /// Records the throttle time that was sent to a client.
@@ -191,8 +191,11 @@ impl Usage {
             for (user, of_user) in &mut self.accounts[kind as usize] {
                 for (id, account) in of_user {
                     let client = Client { user, id };
-                    let limit = self.table.limit(kind, client);
-                    let limit = limit.filter(|_| kind == Kind::ControllerMutation);
+                    let limit = if kind == Kind::ControllerMutation {
+                        self.table.limit(kind, client)
+                    } else {
+                        None
+                    };
                     all.push(QuotaMetrics {
                         kind,
                         user: user.clone(),
@@ -253,7 +256,8 @@ mod tests {
     #[test]
     fn producer_that_obeys_throttle_times_keeps_to_its_rate() {
         let mut usage = usage(&[("users/u", "producer_byte_rate", "1000")]);
-        let (mut now, mut sent) = (0, 0.0);
+        let mut now = 0;
+        let mut sent = 0.0;
         while now < 600_000 {
             now += 1 + usage.record(Kind::Produce, CLIENT, 700.0, now);
             sent += 700.0;

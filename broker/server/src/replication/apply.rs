@@ -18,7 +18,8 @@ use super::fork_search::{Comparison, compare_batches};
 /// One thing to do to one log.
 #[derive(Debug)]
 pub(super) enum Work {
-    Look,
+    /// Reads the log's bounds and last epoch, before the first fetch of a role.
+    ReadState,
     /// changes nothing: the disk may have filled, or have room again
     CheckRoom,
     /// what the leader sent from this offset on, with the bounds of its own log
@@ -56,7 +57,7 @@ pub(super) enum Work {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Done {
     pub(super) log: OwnLog,
-    /// after a cut: what is left is the leader's too
+    /// After a truncation: the remaining records are known to match the leader's.
     pub(super) compared: bool,
     /// after a comparison: its result, if the log has a batch to compare
     pub(super) comparison: Option<Comparison>,
@@ -65,12 +66,8 @@ pub(super) struct Done {
     pub(super) later_epoch: Option<LeaderEpoch>,
 }
 
-pub(super) fn apply(
-    partition: &mut Partition,
-    leader_epoch: LeaderEpoch,
-    work: Work,
-    now_ms: i64,
-) -> Result<Done, LogError> {
+/// Refuses work that was decided for another role or leader epoch.
+fn check_follower_epoch(partition: &Partition, leader_epoch: LeaderEpoch) -> Result<(), LogError> {
     let current = match partition.role() {
         Role::Follower { epoch, .. } => *epoch,
         _ => {
@@ -84,21 +81,38 @@ pub(super) fn apply(
             current,
         });
     }
-    let (mut compared, mut comparison) = (true, None);
+    Ok(())
+}
+
+/// Applies one piece of work to a follower's log, and returns the log's new state.
+pub(super) fn apply(
+    partition: &mut Partition,
+    leader_epoch: LeaderEpoch,
+    work: Work,
+    now_ms: i64,
+) -> Result<Done, LogError> {
+    check_follower_epoch(partition, leader_epoch)?;
+
+    let mut compared = true;
+    let mut comparison = None;
     let has_room = partition.has_room();
     let log = &mut partition.log;
+
     // Premise: the leader was elected after all records of this log were written, so its log replaces them.
     let later_epoch = match work {
         Work::Append { .. } | Work::CheckRoom | Work::NoteRequested(_) => None,
         _ => later_epoch(log.last_record_epoch(), leader_epoch),
     };
+
     match work {
         _ if later_epoch.is_some() => compared = false,
         // An epoch in which this broker led and wrote nothing is unknown to the leader, which would refuse each fetch.
-        Work::Look if log.latest_epoch() > Some(leader_epoch) => truncate(log, i64::MAX, now_ms)?,
+        Work::ReadState if log.latest_epoch() > Some(leader_epoch) => {
+            truncate(log, i64::MAX, now_ms)?
+        }
         // the log was truncated or recreated meanwhile: the next fetch begins at its end
         Work::Append { from, .. } if log.log_end() != from => {}
-        Work::Look | Work::CheckRoom => {}
+        Work::ReadState | Work::CheckRoom => {}
         Work::NoteRequested(offset) => log.note_requested(offset),
         Work::Skip { offsets, .. } if log.log_end() != offsets.start => {}
         Work::Skip { offsets, epochs } => log.skip_missing(offsets.end, &epochs, now_ms)?,
@@ -117,14 +131,7 @@ pub(super) fn apply(
             comparison = own.map(|own| compare_batches(offset, &own, &leaders));
         }
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
-        Work::BeginAt(offset) => {
-            match log.truncate_to(log.log_start(), now_ms) {
-                // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
-                Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
-                set_aside => _ = set_aside?,
-            }
-            log.begin_at_leaders_start(offset, now_ms)?;
-        }
+        Work::BeginAt(offset) => restart_log_at(log, offset, now_ms)?,
         Work::CutByEpoch(leader) => {
             let own_end = leader.epoch.and_then(|epoch| log.end_offset_for_epoch(epoch));
             let cut = cut_by_epoch(leader, own_end, log.log_end(), log.high_watermark());
@@ -150,6 +157,7 @@ pub(super) fn apply(
             }
         }
     }
+
     let log = &partition.log;
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
@@ -158,6 +166,17 @@ pub(super) fn apply(
         has_room: partition.has_room(),
         later_epoch,
     })
+}
+
+/// Sets all records aside, and continues with an empty log at `offset`.
+fn restart_log_at(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
+    match log.truncate_to(log.log_start(), now_ms) {
+        // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
+        Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
+        set_aside => _ = set_aside?,
+    }
+    log.begin_at_leaders_start(offset, now_ms)?;
+    Ok(())
 }
 
 /// Reads the header of the first batch that ends at `offset` or later.
@@ -170,8 +189,10 @@ fn read_header(log: &mut Log, offset: i64) -> Result<Option<BatchHeader>, LogErr
 }
 
 fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
-    let (high_watermark, end) = (log.high_watermark(), log.log_end());
+    let high_watermark = log.high_watermark();
+    let end = log.log_end();
     log.truncate_to(offset, now_ms)?;
+
     if offset < high_watermark {
         warn!(
             "Truncating {} to offset {offset} below high watermark {high_watermark}: its leader does not have \
@@ -179,6 +200,7 @@ fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
             log.name()
         );
     }
+
     debug_assert!(log.log_end() <= end, "{}: a cut adds nothing", log.name());
     Ok(())
 }
@@ -235,7 +257,8 @@ mod tests {
 
     #[test]
     fn role_with_an_older_epoch_than_the_log_cuts_nothing() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         follow(&mut shard, &partition, LeaderEpoch(6));
         for work in [
@@ -270,7 +293,8 @@ mod tests {
     #[test]
     fn follower_cuts_other_records_of_the_same_epoch_after_a_jump() {
         for (value, fetched, end) in [(b"a", &[1][..], 2), (b"b", &[1, 0, 0], 1)] {
-            let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+            let dir = tempfile::tempdir().unwrap();
+            let partition = TopicPartition::new("t", 0);
             let mut shard = shard_with_log(dir.path(), &partition);
             let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
             let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
@@ -300,7 +324,8 @@ mod tests {
 
     #[test]
     fn records_that_the_leader_cannot_confirm_are_set_aside_and_keep_their_offsets() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         follow(&mut shard, &partition, LeaderEpoch(1010));
         let done =
@@ -311,7 +336,8 @@ mod tests {
 
     #[test]
     fn follower_with_later_records_sends_nothing_until_its_role_has_their_epoch() {
-        let (dir, partition) = (tempfile::tempdir().unwrap(), TopicPartition::new("t", 0));
+        let dir = tempfile::tempdir().unwrap();
+        let partition = TopicPartition::new("t", 0);
         let mut shard = shard_with_log(dir.path(), &partition);
         let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
         let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));

@@ -1,7 +1,7 @@
-//! Which of the controllers' requests count, partition by partition: they come late, twice, and from controllers that
-//! are none any more. Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
+//! Checks the controllers' requests, partition by partition. They may arrive late, twice, or from a former controller.
+//! Pure. Mirrors the checks of ReplicaManager.becomeLeaderOrFollower and stopReplicas.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
@@ -27,6 +27,27 @@ pub struct HostedReplica {
     /// zero where no controller has given one
     pub topic_id: Uuid,
     pub leads: bool,
+}
+
+/// The last assignment of a partition that has no role now.
+#[derive(Debug, Clone, Copy)]
+struct LastAssignment {
+    leader_epoch: LeaderEpoch,
+    topic_id: Uuid,
+}
+
+impl LastAssignment {
+    fn from_role(assigned: &AssignedRole) -> Self {
+        Self { leader_epoch: assigned.state.leader_epoch, topic_id: assigned.topic_id }
+    }
+
+    /// Whether `assigned` is an older assignment of the same topic. The epochs of a topic that was created again start at 0.
+    fn supersedes(self, assigned: &AssignedRole) -> bool {
+        let may_be_same_topic = self.topic_id.is_zero()
+            || assigned.topic_id.is_zero()
+            || self.topic_id == assigned.topic_id;
+        may_be_same_topic && assigned.state.leader_epoch < self.leader_epoch
+    }
 }
 
 /// Assignment of a partition by the controller.
@@ -55,16 +76,18 @@ impl AssignedRole {
         }
     }
 
-    /// All partitions of a request of any version, those without topics first.
+    /// Returns the assignments in a request of any version. Those that are not grouped by topic are first.
     pub fn from_request(request: &LeaderAndIsrRequest) -> Vec<Self> {
-        let ungrouped = request.ungrouped_partition_states.iter();
-        let mut all: Vec<Self> = ungrouped
+        let mut all: Vec<Self> = request
+            .ungrouped_partition_states
+            .iter()
             .map(|state| Self::new(&(*state.topic_name).into(), Uuid::ZERO, state))
             .collect();
         for topic in &request.topic_states {
             let name: Arc<str> = (*topic.topic_name).into();
-            let states = topic.partition_states.iter();
-            all.extend(states.map(|state| Self::new(&name, topic.topic_id, state)));
+            all.extend(
+                topic.partition_states.iter().map(|state| Self::new(&name, topic.topic_id, state)),
+            );
         }
         all
     }
@@ -73,9 +96,11 @@ impl AssignedRole {
 /// Action that an assignment asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssignmentAction {
-    /// its log has to be opened
+    /// The log has to be opened, or gets its topic id.
     Opens,
+    /// An open log gets a later leader epoch.
     Changes,
+    /// The replica already has this leader epoch.
     Repeats,
 }
 
@@ -97,16 +122,18 @@ impl StopOrder {
             leader_epoch,
             delete,
         };
-        let v0 = request.ungrouped_partitions.iter();
-        let v0 = v0.map(|p| one(&p.topic_name, p.partition_index, epoch, all));
+        let v0 = request
+            .ungrouped_partitions
+            .iter()
+            .map(|p| one(&p.topic_name, p.partition_index, epoch, all));
+
         let v1 = request.topics.iter().flat_map(|topic| {
-            let indexes = topic.partition_indexes.iter();
-            indexes.map(move |index| one(&topic.name, *index, epoch, all))
+            topic.partition_indexes.iter().map(move |index| one(&topic.name, *index, epoch, all))
         });
         let v3 = request.topic_states.iter().flat_map(|topic| {
-            let states = topic.partition_states.iter();
-            states.map(move |state| {
-                let (index, epoch) = (state.partition_index, LeaderEpoch(state.leader_epoch));
+            topic.partition_states.iter().map(move |state| {
+                let index = state.partition_index;
+                let epoch = LeaderEpoch(state.leader_epoch);
                 one(&topic.topic_name, index, epoch, state.delete_partition)
             })
         });
@@ -122,14 +149,14 @@ pub type Reassigned = HashMap<TopicPartition, Vec<BrokerId>>;
 pub struct Fence {
     /// of this broker
     id: BrokerId,
-    hosted: HashMap<TopicPartition, HostedReplica>,
+    hosted: BTreeMap<TopicPartition, HostedReplica>,
     reassigned: Arc<Reassigned>,
     /// assigned, and without a role until their logs are ready
     waiting: HashMap<TopicPartition, AssignedRole>,
     /// leader epochs of those whose logs a full disk has refused
     refused_logs: HashMap<TopicPartition, LeaderEpoch>,
-    /// leader epochs and topic ids of those that were stopped and keep their logs: an older assignment may still be on its way
-    stopped: HashMap<TopicPartition, (LeaderEpoch, Uuid)>,
+    /// Partitions that were stopped and keep their logs. An older assignment may still be on its way.
+    stopped: HashMap<TopicPartition, LastAssignment>,
     /// Topic ids of the partitions that the controller has listed with a replica here, or zero if it gave no id. A
     /// StopReplica has no topic ids.
     listed: HashMap<TopicPartition, Uuid>,
@@ -141,7 +168,7 @@ impl Fence {
     pub fn new(id: BrokerId) -> Self {
         Self {
             id,
-            hosted: HashMap::new(),
+            hosted: BTreeMap::new(),
             reassigned: Arc::default(),
             waiting: HashMap::new(),
             refused_logs: HashMap::new(),
@@ -170,26 +197,23 @@ impl Fence {
         self.hosted.iter()
     }
 
+    /// Partitions of one topic that this broker hosts.
+    pub fn hosted_of(&self, topic: &str) -> impl Iterator<Item = &TopicPartition> {
+        let all = TopicPartition::new(topic, i32::MIN)..=TopicPartition::new(topic, i32::MAX);
+        self.hosted.range(all).map(|(partition, _)| partition)
+    }
+
     /// Returns the action that an assignment asks for, or the reason why it is refused.
     pub fn check(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
         let AssignedRole { partition, topic_id, state } = assigned;
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
+
         let Some(known) = self.hosted.get(partition) else {
-            let waiting = self.waiting.get(partition);
-            let last = waiting.map(|last| (last.state.leader_epoch, last.topic_id));
-            let last = last.or_else(|| self.stopped.get(partition).copied());
-            // the epochs of a topic that was created again start at 0
-            let last = last.filter(|(_, id)| id.is_zero() || topic_id.is_zero() || id == topic_id);
-            if last.is_some_and(|(last, _)| state.leader_epoch < last) {
-                return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
-            }
-            let is_here = state.replicas.contains(&self.id);
-            return is_here
-                .then_some(AssignmentAction::Opens)
-                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            return self.check_unhosted(assigned);
         };
+
         let gives_id = !topic_id.is_zero() && known.topic_id.is_zero();
         if !topic_id.is_zero() && !gives_id && *topic_id != known.topic_id {
             return Err(ErrorCode::INCONSISTENT_TOPIC_ID);
@@ -197,6 +221,7 @@ impl Fence {
         if state.leader_epoch < known.leader_epoch {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
+
         // a new assignment always has a new epoch
         if state.leader_epoch == known.leader_epoch && !gives_id {
             return Ok(AssignmentAction::Repeats);
@@ -207,17 +232,34 @@ impl Fence {
         Ok(if gives_id { AssignmentAction::Opens } else { AssignmentAction::Changes })
     }
 
-    /// A controller that has learnt of topic ids repeats its last assignment, with the id.
-    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
-        let known = self.hosted.get_mut(&assigned.partition);
-        let known = known.filter(|known| known.leader_epoch == assigned.state.leader_epoch);
-        known.is_some_and(|known| {
-            known.topic_id = assigned.topic_id;
-            true
-        })
+    /// Checks the assignment of a partition that has no role here.
+    fn check_unhosted(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
+        let deferred = self.waiting.get(&assigned.partition).map(LastAssignment::from_role);
+        let last = deferred.or_else(|| self.stopped.get(&assigned.partition).copied());
+        if last.is_some_and(|last| last.supersedes(assigned)) {
+            return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
+        }
+        if !assigned.state.replicas.contains(&self.id) {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        Ok(AssignmentAction::Opens)
     }
 
-    /// A partition has taken the role that it was assigned.
+    /// Records the topic id and returns true if the assignment has the current leader epoch. A controller that has learnt of
+    /// topic ids repeats its last assignment, with the id.
+    pub fn only_adds_topic_id(&mut self, assigned: &AssignedRole) -> bool {
+        let Some(known) = self.hosted.get_mut(&assigned.partition) else {
+            return false;
+        };
+        if known.leader_epoch != assigned.state.leader_epoch {
+            return false;
+        }
+
+        known.topic_id = assigned.topic_id;
+        true
+    }
+
+    /// Records that a partition has taken its assigned role.
     pub fn record_role(&mut self, assigned: &AssignedRole) {
         let hosted = HostedReplica {
             leader_epoch: assigned.state.leader_epoch,
@@ -228,6 +270,7 @@ impl Fence {
         self.refused_logs.remove(&assigned.partition);
         self.hosted.insert(assigned.partition.clone(), hosted);
         self.listed.insert(assigned.partition.clone(), assigned.topic_id);
+
         let Assignment { adding, removing, .. } = &assigned.state;
         if !adding.is_empty() || !removing.is_empty() {
             let reassigned = Arc::make_mut(&mut self.reassigned);
@@ -247,7 +290,7 @@ impl Fence {
         &self.reassigned
     }
 
-    /// A partition takes its role once its log is ready.
+    /// Keeps an assignment until its log is ready. See [`Self::take_due`].
     pub fn defer(&mut self, assigned: AssignedRole) {
         self.listed.insert(assigned.partition.clone(), assigned.topic_id);
         self.waiting.insert(assigned.partition.clone(), assigned);
@@ -256,7 +299,8 @@ impl Fence {
     /// Notes that a full disk has refused the log of a partition without a role.
     pub fn record_refused_log(&mut self, assigned: &AssignedRole) {
         if !self.hosted.contains_key(&assigned.partition) {
-            let (partition, epoch) = (assigned.partition.clone(), assigned.state.leader_epoch);
+            let partition = assigned.partition.clone();
+            let epoch = assigned.state.leader_epoch;
             self.refused_logs.insert(partition, epoch);
         }
     }
@@ -275,11 +319,15 @@ impl Fence {
 
     /// Records the topic ids of the partitions that have a replica here. A controller lists a topic before it deletes it.
     pub fn record_topic_ids(&mut self, request: &UpdateMetadataRequest) {
-        let ungrouped = request.ungrouped_partition_states.iter();
-        let ungrouped =
-            ungrouped.map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
-        let grouped = request.topic_states.iter();
-        let grouped = grouped.map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+        let ungrouped = request
+            .ungrouped_partition_states
+            .iter()
+            .map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
+        let grouped = request
+            .topic_states
+            .iter()
+            .map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+
         for (name, topic_id, states) in ungrouped.chain(grouped) {
             let topic: Arc<str> = (**name).into();
             for state in states.iter().filter(|state| state.replicas.contains(&self.id.get())) {
@@ -295,7 +343,7 @@ impl Fence {
         self.listed.get(partition).copied()
     }
 
-    /// Forgets a partition whose folder has lost its name.
+    /// Forgets a partition whose folder was deleted or set aside.
     pub fn record_deleted(&mut self, partition: &TopicPartition) {
         self.listed.remove(partition);
     }
@@ -306,10 +354,13 @@ impl Fence {
         if !partition.is_valid_folder_name() {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
+
         let known = self.hosted.get(partition).copied();
         let waiting = self.waiting.get(partition);
         let current = known.map(|known| known.leader_epoch);
         let current = current.or_else(|| Some(waiting?.state.leader_epoch));
+
+        // A negative epoch stands for a deletion or for a request without epochs, and is never fenced.
         if let Some(current) = current.filter(|now| (LeaderEpoch(0)..*now).contains(leader_epoch)) {
             warn!("{partition}: StopReplica of leader epoch {leader_epoch} ignored, now {current}");
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -317,13 +368,20 @@ impl Fence {
         Ok(known)
     }
 
+    /// Forgets a partition's role. If its log stays, so does its last epoch, which fences late assignments.
     pub fn record_stopped(&mut self, stopped: &StopOrder) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
-        let known = self.hosted.remove(partition).map(|one| (one.leader_epoch, one.topic_id));
+        let known = self.hosted.remove(partition);
         let waiting = self.waiting.remove(partition);
         self.refused_logs.remove(partition);
-        let last = known.or_else(|| waiting.map(|one| (one.state.leader_epoch, one.topic_id)));
+
+        let last = match known {
+            Some(HostedReplica { leader_epoch, topic_id, .. }) => {
+                Some(LastAssignment { leader_epoch, topic_id })
+            }
+            None => waiting.as_ref().map(LastAssignment::from_role),
+        };
         if stopped.delete {
             self.stopped.remove(partition);
         } else if let Some(last) = last {

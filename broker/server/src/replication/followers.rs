@@ -1,6 +1,8 @@
-//! The followers that one fetcher drives: which are to be looked at, which are left alone for a while, and what was
+//! The followers that one fetcher drives: which need work, which are paused, and what was
 //! requested of the leader for each in this session. No I/O; time is an argument. Mirrors the partition states of
 //! kafka.server.AbstractFetcherThread.
+
+mod partition;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -10,8 +12,7 @@ use std::time::Duration;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogError, valid_batch_prefix};
-use broker_storage::partition::NO_ROOM_MAX_BYTES;
-use broker_storage::partition::follower::{EpochEnd, Follower, LeaderFeatures, Next};
+use broker_storage::partition::follower::{EpochEnd, LeaderFeatures, Next};
 use broker_storage::shard::Throttle;
 use hashbrown::HashMap;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
@@ -23,18 +24,19 @@ use tracing::{debug, error, info, warn};
 use super::apply::{Done, Work};
 use super::fetch_notes::FetchNotes;
 use super::fetch_session::{Changes, FetchSession};
-use super::fork_search::{Comparison, ForkSearch, SearchStep};
+use super::fork_search::{Comparison, SearchStep};
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
+use partition::{FollowedPartition, LeaderOffsets};
 
 /// After the first failure; each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 /// Delay until a partition that the replication quota holds back is checked again.
-const HELD_BACK: Duration = Duration::from_millis(200);
+const THROTTLE_DELAY: Duration = Duration::from_millis(200);
 
 /// Interval of the fetches of a partition that is behind and has no room.
-const NO_ROOM: Duration = Duration::from_secs(1);
+const FULL_DISK_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of consecutive failures that the spread of an election's result no longer explains.
 const PERSISTENT_FAILURES: u32 = 5;
@@ -48,67 +50,10 @@ pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     grown.min(most)
 }
 
-#[derive(Debug)]
-struct FollowedPartition {
-    leader_epoch: LeaderEpoch,
-    topic_id: Uuid,
-    /// none until its log was looked at
-    follower: Option<Follower>,
-    /// until its records are known to be the leader's, after a jump of the leader epoch
-    search: Option<ForkSearch>,
-    /// what was last requested of the leader in this session; none: it does not know this partition
-    requested: Option<FetchPartition>,
-    /// high watermark and log start of the leader
-    seen: (i64, i64),
-    /// the log start in this leader's first answer
-    first_start: Option<i64>,
-    failures: u32,
-    paused: bool,
-    has_room: bool,
-    is_room_check_due: bool,
-    /// the leader has sent records that are not in the log
-    is_missing_records: bool,
-    /// its log has records of a later leader epoch, so it waits for another role
-    is_ahead: bool,
-}
-
-impl FollowedPartition {
-    fn search_step(&self) -> SearchStep {
-        self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
-    }
-
-    /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
-    /// could add the follower to the ISR.
-    fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
-        leader.compares_on_fetch &= self.search.is_none();
-        let mut next = self.follower.as_ref()?.next_action(leader);
-        if let (Next::Fetch { offset, .. }, SearchStep::Compare(at)) =
-            (&mut next, self.search_step())
-        {
-            *offset = at;
-        }
-        Some(next)
-    }
-
-    /// Returns the offset below which users have asked to delete records, as far as an answer shows it.
-    fn requested_start(&mut self, notes: &FetchNotes, leaders_start: i64) -> i64 {
-        // Apache's broker does not say why its log's start has risen. It finds lost segments only when it starts.
-        let has_risen_while_leading =
-            leaders_start > *self.first_start.get_or_insert(leaders_start);
-        notes.requested_start.unwrap_or(if has_risen_while_leading { leaders_start } else { 0 })
-    }
-
-    /// Committed records that are not here, by the leader's last answer.
-    fn lag(&self) -> Option<i64> {
-        let end = self.follower.as_ref()?.log().end;
-        (self.seen.0 >= 0).then_some(self.seen.0 - end)
-    }
-}
-
 /// Finished change of a log.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
-    Look,
+    ReadState,
     CheckRoom,
     Append,
     Compare(i64),
@@ -118,7 +63,7 @@ pub(super) enum Step {
 impl Step {
     pub(super) fn from_work(work: &Work) -> Self {
         match work {
-            Work::Look => Self::Look,
+            Work::ReadState => Self::ReadState,
             Work::CheckRoom | Work::NoteRequested(_) => Self::CheckRoom,
             Work::Append { .. } | Work::Skip { .. } => Self::Append,
             Work::Compare(offset, _) => Self::Compare(*offset),
@@ -140,23 +85,23 @@ pub(super) struct Todo {
 
 #[derive(Debug)]
 pub(super) struct Followers {
-    /// how log lines begin
+    /// The prefix of log lines.
     name: String,
     /// replica.fetch.backoff.ms
     pub(super) longest_pause: Duration,
     partitions: HashMap<TopicPartition, FollowedPartition>,
-    /// to be looked at before the next request
+    /// Partitions whose next action has to be decided before the next request.
     due: Vec<TopicPartition>,
-    /// where to fetch from is known, and the leader has to be sent it
+    /// Partitions whose fetch offset is known, and has yet to be sent to the leader.
     ready: Vec<TopicPartition>,
-    /// left alone until then
+    /// Paused partitions, by the end of their pause.
     paused: BTreeSet<(Instant, TopicPartition)>,
     pub(super) session: FetchSession,
     /// partitions that the leader knows in this session
     in_session: usize,
-    /// partitions that it need not know any more
+    /// Partitions that the next request removes from the session.
     forgotten: Vec<(TopicPartition, Uuid)>,
-    /// by their ids
+    /// The names of the topics.
     topics: HashMap<Uuid, Arc<str>>,
     /// of the last call of [`Self::watch_room`]
     room_generation: u64,
@@ -193,21 +138,7 @@ impl Followers {
         leader_epoch: LeaderEpoch,
     ) {
         self.leave(&partition);
-        let followed = FollowedPartition {
-            leader_epoch,
-            topic_id,
-            follower: None,
-            search: None,
-            requested: None,
-            seen: (-1, -1),
-            first_start: None,
-            failures: 0,
-            paused: false,
-            has_room: true,
-            is_room_check_due: false,
-            is_missing_records: false,
-            is_ahead: false,
-        };
+        let followed = FollowedPartition::new(topic_id, leader_epoch);
         self.partitions.insert(partition.clone(), followed);
         self.due.push(partition);
     }
@@ -217,15 +148,16 @@ impl Followers {
         self.partitions.remove(partition);
     }
 
-    /// To be called when partitions have come or gone.
+    /// Rebuilds the map of topic ids after partitions were added or removed, and frees unused memory.
     pub(super) fn refresh_topic_ids(&mut self) {
-        let names_were_ids = self.all_have_topic_ids();
+        let used_topic_ids = self.all_have_topic_ids();
         self.partitions.shrink_to(self.partitions.len() * 2);
         self.due.shrink_to_fit();
         self.ready.shrink_to_fit();
-        let all = self.partitions.iter();
-        self.topics = all.map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
-        if self.all_have_topic_ids() != names_were_ids {
+
+        self.topics = self.partitions.iter().map(|(p, f)| (f.topic_id, p.topic.clone())).collect();
+        // A session cannot change between topic names and topic ids.
+        if self.all_have_topic_ids() != used_topic_ids {
             self.session.reset();
         }
     }
@@ -243,7 +175,7 @@ impl Followers {
         Some(self.partitions.get(partition)?.leader_epoch)
     }
 
-    /// The leader is not to send anything of it.
+    /// Makes the next request remove a partition from the fetch session.
     fn remove_from_session(&mut self, partition: &TopicPartition) {
         if let Some(followed) = self.partitions.get_mut(partition) {
             if followed.requested.take().is_some() {
@@ -253,14 +185,14 @@ impl Followers {
         }
     }
 
-    /// Whether a replica had all that its leader had committed by the last answer.
-    fn has_all(&self, partition: &TopicPartition) -> bool {
+    /// Whether a replica has reached the high watermark of the leader's last answer.
+    fn is_caught_up(&self, partition: &TopicPartition) -> bool {
         let followed = self.partitions.get(partition);
-        let lacks = followed.and_then(FollowedPartition::lag);
-        lacks.is_some_and(|records| records <= 0)
+        let lag = followed.and_then(FollowedPartition::lag);
+        lag.is_some_and(|records| records <= 0)
     }
 
-    /// Not fetched until then, though nothing has failed.
+    /// Pauses a partition without counting a failure.
     fn delay_until(&mut self, partition: &TopicPartition, until: Instant) {
         self.remove_from_session(partition);
         if let Some(followed) = self.partitions.get_mut(partition) {
@@ -269,12 +201,13 @@ impl Followers {
         }
     }
 
-    /// Leaves a partition alone for a while; the others continue.
+    /// Counts and logs a failure of a partition, and pauses it with exponential backoff.
     pub(super) fn pause(&mut self, partition: &TopicPartition, why: &dyn Display, now: Instant) {
         self.remove_from_session(partition);
         let Some(followed) = self.partitions.get_mut(partition) else {
             return;
         };
+
         followed.failures = followed.failures.saturating_add(1);
         followed.paused = true;
         if followed.failures == PERSISTENT_FAILURES {
@@ -282,11 +215,12 @@ impl Followers {
         } else {
             debug!("{} partition {partition}: {why}", self.name);
         }
+
         let until = now + backoff_after(followed.failures, self.longest_pause);
         self.paused.insert((until, partition.clone()));
     }
 
-    /// Has the room of all logs checked if `generation` has changed. An idle partition would not notice a full disk.
+    /// Schedules a check of the free space of all logs if `generation` has changed. An idle partition would not notice a full disk.
     pub(super) fn watch_room(&mut self, generation: u64) {
         if std::mem::replace(&mut self.room_generation, generation) == generation {
             return;
@@ -298,9 +232,10 @@ impl Followers {
         }
     }
 
+    /// Pauses a partition on a full disk. All such partitions resume together, so they share one fetch.
     fn delay_for_room(&mut self, partition: &TopicPartition, now: Instant) {
         let next = self.next_full_fetch.filter(|next| *next > now);
-        let next = *self.next_full_fetch.insert(next.unwrap_or(now + NO_ROOM));
+        let next = *self.next_full_fetch.insert(next.unwrap_or(now + FULL_DISK_FETCH_INTERVAL));
         self.delay_until(partition, next);
     }
 
@@ -321,7 +256,7 @@ impl Followers {
         }
     }
 
-    /// A leader that knows nothing is sent everything.
+    /// Makes all partitions due if the session is new, because its first request has to list them all.
     pub(super) fn begin_session(&mut self) {
         if self.session.is_new() {
             self.in_session = 0;
@@ -337,17 +272,20 @@ impl Followers {
         if self.due.is_empty() {
             return None;
         }
+
         let mut todo = Todo::default();
         // a partition may be due for several reasons
         self.due.sort_unstable();
         self.due.dedup();
+
         for partition in self.due.drain(..) {
             let Some(followed) = self.partitions.get(&partition).filter(|f| !f.paused) else {
                 continue;
             };
+
             let question = match followed.next_action(leader) {
                 None => {
-                    todo.works.push((partition, Work::Look));
+                    todo.works.push((partition, Work::ReadState));
                     continue;
                 }
                 Some(Next::Fetch { .. }) if followed.is_room_check_due => {
@@ -385,29 +323,39 @@ impl Followers {
         let mut changes = Changes::default();
         let mut ready = std::mem::take(&mut self.ready);
         for partition in ready.drain(..) {
-            let concerned = throttle.applies_to(&partition.topic, partition.partition);
-            if concerned && throttle.is_exceeded() && !self.has_all(&partition) {
-                self.delay_until(&partition, now + HELD_BACK);
+            let is_throttled = throttle.applies_to(&partition.topic, partition.partition);
+            if is_throttled && throttle.is_exceeded() && !self.is_caught_up(&partition) {
+                self.delay_until(&partition, now + THROTTLE_DELAY);
             } else {
                 self.add_to_fetch(&partition, leader, max_bytes, &mut changes);
             }
         }
+
         self.ready = ready;
         debug_assert!(self.in_session <= self.partitions.len());
         if self.in_session == 0 {
             return None;
         }
-        let by_id = self.all_have_topic_ids();
-        for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
-            let back = self.partitions.get(&partition);
-            let back = back.filter(|f| !by_id || f.topic_id == topic_id);
-            if back.is_none_or(|f| f.requested.is_none()) {
-                changes.forget_partition(&partition.topic, topic_id, partition.partition);
-            }
-        }
+
+        self.add_forgotten(&mut changes);
         Some(changes)
     }
 
+    /// Adds the partitions that have left the session to `changes`, except those that have joined it again.
+    fn add_forgotten(&mut self, changes: &mut Changes) {
+        let by_id = self.all_have_topic_ids();
+        for (partition, topic_id) in std::mem::take(&mut self.forgotten) {
+            let has_rejoined = self.partitions.get(&partition).is_some_and(|followed| {
+                let is_same_topic = !by_id || followed.topic_id == topic_id;
+                is_same_topic && followed.requested.is_some()
+            });
+            if !has_rejoined {
+                changes.forget_partition(&partition.topic, topic_id, partition.partition);
+            }
+        }
+    }
+
+    /// Adds a partition to `changes`, unless the session already has the same request for it.
     fn add_to_fetch(
         &mut self,
         partition: &TopicPartition,
@@ -423,11 +371,8 @@ impl Followers {
         else {
             return;
         };
-        let partition_max_bytes = match (followed.has_room, partition_max_bytes) {
-            (false, _) => NO_ROOM_MAX_BYTES,
-            (true, NO_ROOM_MAX_BYTES) => NO_ROOM_MAX_BYTES + 1,
-            (true, configured) => configured,
-        };
+
+        let partition_max_bytes = followed.fetch_limit(partition_max_bytes);
         let request = FetchPartition {
             partition: partition.partition,
             current_leader_epoch: followed.leader_epoch.get(),
@@ -437,15 +382,17 @@ impl Followers {
             partition_max_bytes,
             ..FetchPartition::default()
         };
+
         if followed.requested.as_ref() == Some(&request) {
             return;
         }
+
         self.in_session += usize::from(followed.requested.is_none());
         followed.requested = Some(request.clone());
         changes.add_partition(&partition.topic, followed.topic_id, request);
     }
 
-    /// Applies the leader's answer for one partition.
+    /// Reads the leader's answer for one partition, and returns the work that follows for its log.
     pub(super) fn read(
         &mut self,
         partition: &TopicPartition,
@@ -453,16 +400,18 @@ impl Followers {
         now: Instant,
     ) -> Option<Work> {
         let followed = self.partitions.get_mut(partition)?;
-        // for one that has come back meanwhile nothing is requested yet
+        // A partition that was added again during the fetch has no request, so this answer is stale.
         let asked = followed.requested.as_ref()?.fetch_offset;
         if followed.search_step() == SearchStep::Compare(asked) {
             return self.read_for_search(partition, asked, &data, now);
         }
+
         let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
         let notes = FetchNotes::from_tags(&data.unknown_tags);
         if let (Some(end), Some(epochs)) = (notes.missing_until, &notes.epochs_to_skip) {
             return Some(Work::Skip { offsets: asked..end, epochs: epochs.clone() });
         }
+
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
@@ -482,11 +431,13 @@ impl Followers {
                 return None;
             }
         }
+
         if data.diverging_epoch.end_offset >= 0 {
             let end =
                 EpochEnd::from_wire(data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
             return Some(Work::CutByEpoch(end));
         }
+
         let fetched = data.records.bytes().cloned().unwrap_or_default();
         let records = match valid_batch_prefix(&fetched) {
             Ok(records) if records.is_empty() && !fetched.is_empty() && followed.has_room => {
@@ -500,14 +451,17 @@ impl Followers {
                 return None;
             }
         };
-        let seen = (data.high_watermark, data.log_start_offset);
+
+        let leader_offsets =
+            LeaderOffsets { high_watermark: data.high_watermark, log_start: data.log_start_offset };
         let requested_start = followed.requested_start(&notes, data.log_start_offset);
         followed.is_missing_records |= !fetched.is_empty();
-        if followed.has_room && records.is_empty() && followed.seen == seen {
+        if followed.has_room && records.is_empty() && followed.leader_offsets == leader_offsets {
             followed.failures = 0;
             return None;
         }
-        followed.seen = seen;
+
+        followed.leader_offsets = leader_offsets;
         Some(Work::Append {
             from: asked,
             records,
@@ -544,13 +498,14 @@ impl Followers {
                 return None;
             }
         }
-        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
+
+        followed.drop_finished_search();
         // A session would leave out a second answer without records.
         self.delay_until(partition, now);
         None
     }
 
-    /// Something was done to a log, which ends there then.
+    /// Takes the result of a step on a log, and schedules the partition's next one.
     pub(super) fn on_step_done(
         &mut self,
         partition: TopicPartition,
@@ -561,34 +516,12 @@ impl Followers {
         let Some(followed) = self.partitions.get_mut(&partition) else {
             return;
         };
+
         let done = match done {
             Ok(done) => done,
-            Err(LogError::DiskFull { .. }) => {
-                // its log is looked at before anything is fetched for it again
-                followed.follower = None;
-                return self.delay_for_room(&partition, now);
-            }
-            Err(error @ LogError::Missing { .. }) => {
-                // The step is repeated when the damage is inspected or repaired.
-                followed.follower = None;
-                return self.pause(&partition, &error, now);
-            }
-            Err(error) if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
-                warn!(
-                    "{} partition {partition} is not fetched until it is assigned again: {error}",
-                    self.name
-                );
-                followed.paused = true;
-                followed.failures = PERSISTENT_FAILURES;
-                return self.remove_from_session(&partition);
-            }
-            Err(error) => {
-                // what the log holds is not known any more
-                followed.follower = None;
-                followed.seen = (-1, -1);
-                return self.pause(&partition, &error, now);
-            }
+            Err(error) => return self.on_step_failed(&partition, &error, now),
         };
+
         if let Some(later) = done.later_epoch {
             error!(
                 "{} partition {partition} is not fetched and keeps its records: its log has the leader epoch {later}, and \
@@ -597,79 +530,92 @@ impl Followers {
                  out of log.dirs",
                 self.name, followed.leader_epoch
             );
-            (followed.is_ahead, followed.paused, followed.follower) = (true, true, None);
+            followed.is_ahead = true;
+            followed.paused = true;
+            followed.follower = None;
             followed.failures = PERSISTENT_FAILURES;
             return self.remove_from_session(&partition);
         }
-        (followed.has_room, followed.is_room_check_due) = (done.has_room, false);
-        followed.is_missing_records &= !done.has_room;
-        match (step, &mut followed.search) {
-            (Step::Compare(offset), Some(search)) => {
-                search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
-                followed.failures = 0;
-            }
-            (Step::Look, search) | (Step::Cut, search @ Some(_)) => {
-                *search = ForkSearch::begin(done.log, followed.leader_epoch);
-            }
-            _ => {}
-        }
-        followed.search.take_if(|search| search.next_step() == SearchStep::Finish);
-        match (step, &mut followed.follower) {
-            (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
-            (Step::Append, Some(follower)) => {
-                follower.on_fetched(done.log);
-                followed.failures = 0;
-            }
-            (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
-            (_, follower) => *follower = Some(Follower::new(followed.leader_epoch, done.log)),
-        }
-        // The leader would answer at once, with records that are dropped. It first has to learn that there is no room.
-        let is_behind = followed.is_missing_records || followed.lag().is_some_and(|lag| lag > 0);
-        let requested = followed.requested.as_ref();
-        let is_reported = requested.is_some_and(|one| one.partition_max_bytes == NO_ROOM_MAX_BYTES);
-        if matches!(step, Step::Append) && !done.has_room && is_behind && is_reported {
+
+        followed.record_step(step, &done);
+        if matches!(step, Step::Append) && followed.must_wait_for_room() {
             return self.delay_for_room(&partition, now);
         }
         self.due.push(partition);
+    }
+
+    /// Pauses a partition after an error of its log. Clearing `follower` makes it read the log's state before it fetches again.
+    fn on_step_failed(&mut self, partition: &TopicPartition, error: &LogError, now: Instant) {
+        let Some(followed) = self.partitions.get_mut(partition) else {
+            return;
+        };
+
+        match error {
+            LogError::DiskFull { .. } => {
+                followed.follower = None;
+                self.delay_for_room(partition, now);
+            }
+            LogError::Missing { .. } => {
+                // The step is repeated when the damage is inspected or repaired.
+                followed.follower = None;
+                self.pause(partition, error, now);
+            }
+            _ if error.code() == ErrorCode::KAFKA_STORAGE_ERROR => {
+                warn!(
+                    "{} partition {partition} is not fetched until it is assigned again: {error}",
+                    self.name
+                );
+                followed.paused = true;
+                followed.failures = PERSISTENT_FAILURES;
+                self.remove_from_session(partition);
+            }
+            _ => {
+                // The content of the log is no longer known.
+                followed.follower = None;
+                followed.leader_offsets = LeaderOffsets::UNKNOWN;
+                self.pause(partition, error, now);
+            }
+        }
     }
 
     /// Records that each partition is missing, by its leader's last answer.
     pub(super) fn lags(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
         self.partitions.iter().filter_map(|(partition, followed)| {
             followed.follower.as_ref()?;
-            let lacks = followed.lag().unwrap_or(0);
-            Some((partition.clone(), lacks.max(0)))
+            let lag = followed.lag().unwrap_or(0);
+            Some((partition.clone(), lag.max(0)))
         })
     }
 
     /// Partitions that lack committed records; `None`: there are none.
     pub(super) fn lag_summary(&self, throttle: &Throttle) -> Option<LagSummary> {
         let all = self.partitions.iter().filter_map(|(partition, followed)| {
-            // a full disk has a line of its own
+            // A full disk is logged elsewhere.
             let records = followed.lag().filter(|lag| *lag > 0 && followed.has_room)?;
             Some((partition.clone(), records))
         });
-        let mut lacking: Option<LagSummary> = None;
-        for worst in all {
-            let is_held_back = throttle.applies_to(&worst.0.topic, worst.0.partition);
-            let lacking = lacking.get_or_insert_with(|| LagSummary {
+        let mut summary: Option<LagSummary> = None;
+        for (partition, lag) in all {
+            let is_throttled = throttle.applies_to(&partition.topic, partition.partition);
+            let summary = summary.get_or_insert_with(|| LagSummary {
                 partitions: 0,
-                worst: worst.clone(),
+                worst_partition: partition.clone(),
+                max_lag: lag,
                 is_held_back: false,
             });
-            lacking.partitions += 1;
-            lacking.is_held_back |= is_held_back && throttle.is_exceeded();
-            if worst.1 > lacking.worst.1 {
-                lacking.worst = worst;
+            summary.partitions += 1;
+            summary.is_held_back |= is_throttled && throttle.is_exceeded();
+            if lag > summary.max_lag {
+                summary.worst_partition = partition;
+                summary.max_lag = lag;
             }
         }
-        lacking
+        summary
     }
 
     /// Partitions that fail again and again.
     pub(super) fn failing_count(&self) -> usize {
-        let all = self.partitions.values();
-        all.filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
+        self.partitions.values().filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
     }
 }
 

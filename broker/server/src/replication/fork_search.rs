@@ -8,10 +8,8 @@ use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
 use broker_storage::partition::follower::OwnLog;
+use proto::kafka::extensions::MIN_EPOCH_JUMP;
 use proto::records::BatchHeader;
-
-/// The repair of an older ZooKeeper raises a leader epoch by at least this much above every log's.
-const MIN_EPOCH_JUMP: i32 = 500;
 
 /// The next step of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,24 +71,44 @@ impl ForkSearch {
         if let Some(hole) = &self.hole {
             return SearchStep::Compare(hole.end);
         }
-        match (self.low < self.high, self.high < self.log.end) {
-            (true, false) => SearchStep::Compare(self.high - 1),
-            (true, true) => SearchStep::Compare(self.low + (self.high - self.low) / 2),
-            // Each replica compacts for itself, so a missing batch alone proves nothing.
-            (false, true) if !self.has_other_record => SearchStep::Finish,
-            // The follower would take the leader's start, and so delete records that the leader may never have had.
-            (false, _) if self.is_low_deleted => SearchStep::BeginAt(self.low),
-            (false, true) => SearchStep::Cut(self.high),
-            (false, false) => SearchStep::Finish,
+
+        // The last batch is compared first. If it matches, no bisection is needed.
+        let has_unmatched_tail = self.high < self.log.end;
+        if self.low < self.high {
+            let offset = if has_unmatched_tail {
+                self.low + (self.high - self.low) / 2
+            } else {
+                self.high - 1
+            };
+            return SearchStep::Compare(offset);
         }
+
+        // Each replica compacts for itself, so a missing batch alone proves nothing.
+        if has_unmatched_tail && !self.has_other_record {
+            return SearchStep::Finish;
+        }
+
+        // The follower would take the leader's start, and so delete records that the leader may never have had.
+        if self.is_low_deleted {
+            return SearchStep::BeginAt(self.low);
+        }
+
+        if has_unmatched_tail { SearchStep::Cut(self.high) } else { SearchStep::Finish }
     }
 
+    /// Narrows the search by the result of the comparison at `offset`.
     pub(super) fn on_compared(&mut self, offset: i64, comparison: Comparison) {
         debug_assert!((self.low..self.high).contains(&offset), "{offset} in {self:?}");
         let first = self.hole.take().map_or(offset, |hole| hole.start);
         match comparison {
-            Comparison::Same => (self.low, self.is_low_deleted) = (offset + 1, false),
-            Comparison::Different => (self.high, self.has_other_record) = (first, true),
+            Comparison::Same => {
+                self.low = offset + 1;
+                self.is_low_deleted = false;
+            }
+            Comparison::Different => {
+                self.high = first;
+                self.has_other_record = true;
+            }
             Comparison::MissingUntil(next) if next < self.high => self.hole = Some(first..next),
             Comparison::MissingUntil(_) => self.high = first,
         }
@@ -98,7 +116,9 @@ impl ForkSearch {
 
     /// The leader's log starts after this offset.
     pub(super) fn on_deleted(&mut self, offset: i64) {
-        (self.low, self.is_low_deleted, self.hole) = (offset + 1, true, None);
+        self.low = offset + 1;
+        self.is_low_deleted = true;
+        self.hole = None;
     }
 }
 
@@ -109,14 +129,18 @@ pub(super) fn compare_batches(offset: i64, own: &BatchHeader, leaders: &BatchHea
     if next > offset {
         return Comparison::MissingUntil(next);
     }
+
     // A batch of an older format does not show whether compaction has changed it.
     if own.magic.min(leaders.magic) < 2 && own.crc != leaders.crc {
         return Comparison::MissingUntil(offset + 1);
     }
+
     let origin = |batch: &BatchHeader| {
         let offsets = (batch.offset, batch.last_offset_delta);
         (offsets, batch.leader_epoch, batch.producer_id, batch.base_sequence)
     };
+
+    // Checksums are comparable only if compaction has changed neither batch.
     let is_as_written =
         |batch: &BatchHeader| batch.count > batch.last_offset_delta && !batch.has_delete_horizon();
     let has_other_records = is_as_written(own) && is_as_written(leaders) && own.crc != leaders.crc;
@@ -146,11 +170,10 @@ mod tests {
         for (fork, leader_start) in (3..=20).flat_map(|fork| (0..25).map(move |at| (fork, at))) {
             let mut search = ForkSearch::begin(LOG, LeaderEpoch(1005)).unwrap();
             while let SearchStep::Compare(offset) = search.next_step() {
-                match offset < leader_start {
-                    true => search.on_deleted(offset),
-                    false => {
-                        search.on_compared(offset, if offset < fork { Same } else { Different })
-                    }
+                if offset < leader_start {
+                    search.on_deleted(offset)
+                } else {
+                    search.on_compared(offset, if offset < fork { Same } else { Different })
                 }
             }
             let expected = match fork {
@@ -193,9 +216,10 @@ mod tests {
             let is_in_both = |at: i64| own & leaders & (1 << at) != 0;
             for fork in 0..=END {
                 let confirmed = (0..fork).rfind(|at| is_in_both(*at)).map_or(0, |at| at + 1);
-                let expected = match (fork..END).any(is_in_both) {
-                    true => SearchStep::Cut(confirmed),
-                    false => SearchStep::Finish,
+                let expected = if (fork..END).any(is_in_both) {
+                    SearchStep::Cut(confirmed)
+                } else {
+                    SearchStep::Finish
                 };
                 let found = search_with_holes(END, [own, leaders], fork);
                 assert_eq!(found, expected, "{own:b} {leaders:b} {fork}");

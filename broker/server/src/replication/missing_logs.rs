@@ -1,7 +1,5 @@
 //! Assignments of partitions whose logs are missing from this broker's disks, and the record that tells them from new ones.
 
-use std::sync::Arc;
-
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
@@ -39,9 +37,10 @@ pub fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
 impl ReplicaManager {
     /// Decides whether a log may be opened for this assignment.
     pub(super) fn action_before_opening(&self, assigned: &AssignedRole) -> MissingLogAction {
-        match self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
-            true => action_for(self.id(), &assigned.state),
-            false => MissingLogAction::Create,
+        if self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
+            action_for(self.id(), &assigned.state)
+        } else {
+            MissingLogAction::Create
         }
     }
 
@@ -62,8 +61,10 @@ impl ReplicaManager {
         change: fn(&Inventory, &[TopicPartition]),
         partitions: Vec<TopicPartition>,
     ) {
-        if let Some(inventory) = self.inventory().filter(|_| !partitions.is_empty()).map(Arc::clone)
-        {
+        if partitions.is_empty() {
+            return;
+        }
+        if let Some(inventory) = self.inventory().cloned() {
             let _ = tokio::task::spawn_blocking(move || change(&inventory, &partitions)).await;
         }
     }

@@ -41,9 +41,11 @@ pub(crate) async fn fetch_end_offsets(
             by_leader.entry(state.leader).or_default().push(at);
         }
     }
+
     let mut answers = JoinSet::new();
     for (leader, partitions) in by_leader {
-        let (broker, connections) = (broker.clone(), connections.clone());
+        let broker = broker.clone();
+        let connections = connections.clone();
         answers.spawn(async move {
             let answered = async {
                 if leader == broker.id {
@@ -95,6 +97,7 @@ pub(crate) async fn list_offsets(
             ..ListOffsetsPartition::default()
         });
     }
+
     let topics = topics.into_iter().map(|(name, partitions)| ListOffsetsTopic {
         name: Str::from(&*name),
         partitions,
@@ -108,11 +111,11 @@ pub(crate) async fn list_offsets(
     let Ok(answer) = connection.call(&request).await else {
         return Vec::new();
     };
+
     let mut ends = Vec::new();
     for topic in answer.topics {
         let name: Arc<str> = topic.name.as_str().into();
-        let sound = topic.partitions.iter();
-        let sound = sound.filter(|found| found.error_code == ErrorCode::NONE);
+        let sound = topic.partitions.iter().filter(|found| found.error_code == ErrorCode::NONE);
         ends.extend(sound.map(|found| {
             let at = TopicPartition { topic: name.clone(), partition: found.partition_index };
             // version 0 answers with a list

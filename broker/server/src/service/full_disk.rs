@@ -10,7 +10,7 @@ use broker_storage::partition::Withdrawal;
 use tracing::debug;
 
 use super::Broker;
-use crate::controller::full_disk::withdraw;
+use crate::log_recovery::full_disk::withdraw;
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -27,13 +27,16 @@ async fn run(broker: Arc<Broker>) {
     loop {
         tokio::time::sleep(ROUND_INTERVAL).await;
         // an offer stops a leader's producers until ZooKeeper has answered
-        let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
+        let Ok(client) = broker.zk.client() else { continue };
+        if !broker.zk.is_connected() {
             continue;
-        };
+        }
+
         let mut offers = broker.replicas.withdrawals_without_log();
         if has_offers || broker.shards().has_full_dir() || broker.shards().has_damage_handover() {
             offers.extend(broker.replicas.offer_withdrawals().await);
         }
+
         offers.retain(|(partition, offer)| may_apply(&broker, partition, offer));
         has_offers = !offers.is_empty();
         match withdraw(&client, BrokerId(broker.id), offers).await {

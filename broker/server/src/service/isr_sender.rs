@@ -84,7 +84,8 @@ struct IsrSender {
 impl IsrSender {
     /// One request at a time: what is wanted meanwhile goes with the next.
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<IsrEvent>) {
-        let (mut events, mut wanted) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut wanted = Vec::new();
         let mut is_failing = false;
         loop {
             self.log_report();
@@ -97,14 +98,17 @@ impl IsrSender {
                     () = tokio::time::sleep_until(due), if self.report_due.is_some() => {}
                 }
             }
+
             while events.len() < MAX_CHANGES {
                 let Ok(one) = inbox.try_recv() else { break };
                 events.push(one);
             }
+
             for one in events.drain(..) {
                 match one {
                     IsrEvent::Wanted(one) => {
-                        let (tp, asked) = (&one.partition, &one.proposal);
+                        let tp = &one.partition;
+                        let asked = &one.proposal;
                         self.broker.lease.with(|lease, _| {
                             lease.on_isr_proposed(tp, asked.partition_epoch, &asked.isr)
                         });
@@ -113,9 +117,11 @@ impl IsrSender {
                     IsrEvent::Left(partition, gone) => self.report.record_left(&partition, &gone),
                 }
             }
+
             if wanted.is_empty() {
                 continue;
             }
+
             match self.submit_changes(&wanted).await {
                 Ok(answers) => {
                     is_failing = false;
@@ -133,6 +139,7 @@ impl IsrSender {
                     self.controller = None;
                 }
             }
+
             if !wanted.is_empty() {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
@@ -144,6 +151,7 @@ impl IsrSender {
         if self.report.is_empty() && !self.report.has_events() {
             return;
         }
+
         let now = Instant::now();
         if now >= *self.report_due.get_or_insert(now + REPORT_WINDOW) {
             self.report_due = None;
@@ -168,17 +176,26 @@ impl IsrSender {
     ) -> Vec<RequestedIsrChange> {
         let metrics = self.broker.metrics.clone();
         let meters = &metrics.isr;
-        let mut again = Vec::new();
-        for (one, answer) in wanted.into_iter().zip(answers) {
-            let RequestedIsrChange { partition, proposal } = one;
-            let isr = proposal.isr.clone();
-            let answered = self.broker.shards().run_on(partition.clone(), move |hosted| {
+
+        let items = wanted
+            .iter()
+            .zip(answers)
+            .map(|(one, answer)| (one.partition.clone(), (one.proposal.clone(), answer)));
+        let outcomes =
+            self.broker.shards().run_on_each(items.collect(), |hosted, (proposal, answer)| {
                 Ok(hosted.on_isr_answer(&proposal, answer))
             });
+        let outcomes = outcomes.await.unwrap_or_default();
+
+        let mut again = Vec::new();
+        for (RequestedIsrChange { partition, proposal }, outcome) in
+            wanted.into_iter().zip(outcomes)
+        {
             // a partition that is gone wants nothing
-            let Ok(Ok(outcome)) = answered.await else {
+            let Ok(outcome) = outcome else {
                 continue;
             };
+
             match outcome {
                 IsrChangeResult::Changed(change) => {
                     match change {
@@ -191,7 +208,7 @@ impl IsrSender {
                             self.report.record_removed(&partition, &gone);
                         }
                     }
-                    debug!(target: LOGGER, "[{partition}] ISR updated to {isr:?}");
+                    debug!(target: LOGGER, "[{partition}] ISR updated to {:?}", proposal.isr);
                 }
                 IsrChangeResult::Late => {}
                 IsrChangeResult::Refused | IsrChangeResult::Unknown => meters.failed_updates.add(1),
@@ -232,6 +249,7 @@ impl IsrSender {
             version: one.proposal.partition_epoch,
             keeps_refused: false,
         });
+
         let (answer, answered) = oneshot::channel();
         let command = ControllerRequest::ChangeIsr {
             leader: BrokerId(self.broker.id),
@@ -258,6 +276,7 @@ impl IsrSender {
         if !wanted.iter().all(has_id) {
             version = version.min(1);
         }
+
         let request = AlterPartitionRequest {
             broker_id: self.broker.id,
             broker_epoch: self.broker.epoch().get(),
@@ -286,6 +305,7 @@ impl IsrSender {
                 return Ok(connection.clone());
             }
         }
+
         let timeouts = Timeouts::from_config(&config);
         let options = Options {
             client_id: self.broker.id.to_string().as_str().into(),
@@ -308,7 +328,9 @@ impl IsrSender {
         let changed = changed.map(|(one, _)| (&*one.partition.topic, one.partition.partition));
         let note = json::encode_partitions(changed);
         let prefix = format!("{}/isr_change_", paths::ISR_CHANGES);
-        let (acl, mode) = ([OwnedAcl::OPEN], CreateMode::PersistentSequential);
+        let acl = [OwnedAcl::OPEN];
+        let mode = CreateMode::PersistentSequential;
+
         // one more than is needed does no harm
         access::retry(|| client.create(&prefix, Some(&note), &acl, mode))
             .await
@@ -330,6 +352,7 @@ async fn write_one(
         let Some((data, stat)) = access::get(client, &path, false).await? else {
             return Ok(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         };
+
         let now = LeaderAndIsr::decode(&data)?.into_typed();
         if (now.leader, now.leader_epoch) != (proposal.leader, proposal.leader_epoch) {
             return Ok(Err(ErrorCode::FENCED_LEADER_EPOCH));
@@ -340,6 +363,7 @@ async fn write_one(
         if PartitionEpoch(stat.version) != proposal.partition_epoch {
             return Ok(Err(ErrorCode::INVALID_UPDATE_VERSION));
         }
+
         // the rest stays, above all the epoch of the controller that has chosen this leader
         let next = LeaderAndIsr { isr: proposal.isr.clone(), ..now };
         let data = next.encode();
@@ -375,6 +399,7 @@ fn request_topics(
             partition_epoch: proposal.partition_epoch.get(),
             ..RequestPartitionData::default()
         };
+
         if version < 3 {
             data.new_isr = BrokerId::numbers(&proposal.isr);
         } else {
@@ -416,6 +441,7 @@ fn match_answers(
             found.insert((key.clone(), one.partition_index), answer);
         }
     }
+
     let answer = |one: &RequestedIsrChange| {
         let topic = &one.partition.topic;
         let key = key(&Str::from(&**topic), image.topic_id(topic));

@@ -1,4 +1,4 @@
-//! The logs of this broker, as the elections by logs see them (`controller/log_election`), and the lines about missing ones.
+//! The logs of this broker, as the elections by logs see them (`log_recovery`), and the lines about missing ones.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tracing::{error, warn};
 
 use super::Broker;
-use crate::controller::log_election::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
+use crate::log_recovery::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
 use crate::replication::strays::Identity;
 
 /// Partitions that a line of the log names.
@@ -56,6 +56,7 @@ impl LocalLogs for BrokerLogs {
         let Ok(summaries) = summaries.await else {
             return vec![LocalLog::Failed; partitions.len()];
         };
+
         let mut described = Vec::with_capacity(partitions.len());
         for ((partition, topic_id), summary) in partitions.iter().zip(summaries) {
             let identity = match topic_id {
@@ -116,9 +117,11 @@ impl BrokerLogs {
     }
 
     /// Logs the partitions that have no log here: those that wait for it, and those that start empty. Java logs nothing.
-    pub(crate) fn report_missing(&self, missing: &[TopicPartition], begun: &[TopicPartition]) {
-        let (config, id) = (self.broker.config(), self.broker.id);
-        let (place, dirs) = (config.place_of_log_dirs(), config.log_dirs.join(","));
+    pub(crate) fn report_missing(&self, missing: &[TopicPartition], recreated: &[TopicPartition]) {
+        let config = self.broker.config();
+        let id = self.broker.id;
+        let place = config.place_of_log_dirs();
+        let dirs = config.log_dirs.join(",");
         if !missing.is_empty() {
             error!(
                 target: STARTUP,
@@ -130,15 +133,16 @@ impl BrokerLogs {
                 join_names(missing)
             );
         }
-        // what may lie on a disk that has failed does not begin
-        if !begun.is_empty() && !self.has_failed_dir() {
+
+        // No log starts empty while it may be on a directory that has failed.
+        if !recreated.is_empty() && !self.has_failed_dir() {
             warn!(
                 target: STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on this broker are not there, and start empty ({}). Those with \
                  another replica in sync are fetched again. Is the disk mounted, and does log.dirs name the folder that had them? If not, stop this broker before more is \
                  written, and put that right",
-                begun.len(),
-                join_names(begun)
+                recreated.len(),
+                join_names(recreated)
             );
         }
     }

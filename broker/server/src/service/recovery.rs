@@ -17,8 +17,8 @@ use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::warn;
 
 use super::Broker;
-use crate::controller::log_election::LogSummary;
-use crate::controller::log_election::decisions::{self, Decision, DecisionError};
+use crate::log_recovery::LogSummary;
+use crate::log_recovery::decisions::{self, Decision, DecisionError};
 use crate::replication::recovery::{Assigned, FolderError};
 
 /// Time for the controller to send a topic's new id to this broker.
@@ -101,7 +101,7 @@ async fn describe_logs(
 ) -> Result<Vec<ReplicaLog>, FolderError> {
     // A log that becomes ready after this is found in its shard.
     let recovering = broker.shards().recovery().partitions();
-    let has_failed_dir = broker.replicas.describe_log_dirs().await.iter().any(|dir| dir.has_failed);
+    let has_failed_dir = broker.replicas.log_dirs().await.iter().any(|(_, has_failed)| *has_failed);
 
     let items = assigned.iter().map(|one| (one.partition.clone(), ())).collect();
     let extents = broker.shards().run_on_each(items, |partition, ()| {
@@ -198,12 +198,14 @@ impl Execution<'_> {
                 if !self.replicas_of(&partition)?.contains(&leader) {
                     return Err(RecoveryError::NotAssigned(leader));
                 }
+
                 let decision = Decision::Elect {
                     leader,
                     latest_epoch: LeaderEpoch(*latest_epoch),
                     is_in_sync: *is_in_sync,
                 };
                 self.decide(&partition, &decision, *leader_epoch).await?;
+
                 let sentence = format!(
                     "An operator has made broker {leader} the leader of {name} with {COMMAND}."
                 );

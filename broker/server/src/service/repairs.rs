@@ -23,6 +23,9 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(15);
 /// A partition whose damage remains may use one part in this many of the time for further attempts.
 const RETRY_TIME_PARTS: u32 = 4;
 
+/// The pause after a round, for each partition that waits for a retry.
+const PAUSE_PER_RETRY: Duration = Duration::from_micros(20);
+
 /// Steps of one partition before the others get their turn.
 const MAX_STEPS_PER_ROUND: usize = 64;
 
@@ -45,7 +48,20 @@ struct Retry {
     pause: Duration,
 }
 
-/// Once, within a tokio runtime.
+impl Retry {
+    /// Schedules the attempt after one that started at `begun`. The pause doubles, and is longer after a slow retry.
+    fn after(last: Option<Self>, begun: Instant) -> Self {
+        let Some(last) = last else {
+            return Self { due: Instant::now() + FIRST_RETRY_PAUSE, pause: FIRST_RETRY_PAUSE };
+        };
+
+        let pause = MAX_RETRY_PAUSE.min(last.pause * 2);
+        let min_idle_time = begun.elapsed() * RETRY_TIME_PARTS;
+        Self { due: Instant::now() + pause.max(min_idle_time), pause }
+    }
+}
+
+/// Starts the task. To be called once, within a tokio runtime.
 pub(crate) fn start(broker: &Arc<Broker>) {
     tokio::spawn(run(broker.clone()));
 }
@@ -66,21 +82,23 @@ async fn run(broker: Arc<Broker>) {
             let begun = Instant::now();
             let healer = Healer { broker: &broker, partition: &partition, sources: &mut sources };
             match healer.run_round().await {
-                Ok(true) => continue,
-                Ok(false) => {}
+                Ok(is_whole) if is_whole => continue,
+                Ok(_) => {}
                 Err(RoundError::Gone(_) | RoundError::Cancelled(_)) => return,
                 Err(error) => debug!("[{partition}] The repair is retried: {error}"),
             }
 
-            let pause = last.map_or(FIRST_RETRY_PAUSE, |last| MAX_RETRY_PAUSE.min(last.pause * 2));
-            let share = if last.is_some() { begun.elapsed() * RETRY_TIME_PARTS } else { pause };
-            retries.insert(partition, Retry { due: Instant::now() + pause.max(share), pause });
+            retries.insert(partition, Retry::after(last, begun));
         }
         drop(sources);
 
+        // Each round visits all damaged partitions. With thousands of them, it has to serve more than one.
+        let waiting = u32::try_from(retries.len()).unwrap_or(u32::MAX);
+        tokio::time::sleep(PAUSE_PER_RETRY * waiting).await;
+
         match retries.values().map(|retry| retry.due).min() {
-            Some(due) => drop(tokio::time::timeout_at(due, board.wait_for_news()).await),
-            None => board.wait_for_news().await,
+            Some(due) => drop(tokio::time::timeout_at(due, board.wait_for_change()).await),
+            None => board.wait_for_change().await,
         }
     }
 }

@@ -11,12 +11,6 @@ use tokio::sync::watch;
 use super::Broker;
 use crate::lease::Lease;
 
-/// The client id of a watcher's connection.
-pub(crate) const WATCHER_CLIENT_ID: &str = "broker-watch";
-
-/// The client id of requests for a vouch, before the id of the broker that asks.
-pub(crate) const VOUCH_CLIENT_PREFIX: &str = "broker-vouch-";
-
 #[derive(Debug)]
 pub(crate) struct SharedLease {
     lease: Mutex<Lease>,
@@ -55,7 +49,7 @@ impl SharedLease {
     }
 
     /// Whether the lease has ended, and a renewal may still come.
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_renewal_late(&self) -> bool {
         !self.is_valid() && self.with(|lease, now| lease.may_be_renewed(now))
     }
 

@@ -58,7 +58,8 @@ impl TokenStore {
     ) -> Option<ScramCredential> {
         let slot = &stored.credentials[usize::from(mechanism == Mechanism::Sha512)];
         if slot.get().is_none() {
-            let (rules, id) = (self.rules.clone(), stored.token.id.clone());
+            let rules = self.rules.clone();
+            let id = stored.token.id.clone();
             let derived = tokio::task::spawn_blocking(move || rules.credential(&id, mechanism));
             let _ = slot.set(derived.await.ok()?);
         }
@@ -89,12 +90,14 @@ impl TokenStore {
             let Some((data, stat)) = node else {
                 continue;
             };
+
             let Some(token) = DelegationToken::decode(&data).filter(|token| token.id == id) else {
                 error!(
                     "{TOKENS}/{id} is not a delegation token that this version reads: no client can log in with it"
                 );
                 continue;
             };
+
             let stored = StoredToken {
                 token,
                 hmac: self.rules.hmac(&id),
@@ -126,7 +129,8 @@ impl TokenStore {
         stored: &StoredToken,
         expires_ms: Option<i64>,
     ) -> Result<bool, Error> {
-        let (path, version) = (DelegationToken::path(&stored.token.id), stored.version);
+        let path = DelegationToken::path(&stored.token.id);
+        let version = stored.version;
         let change = match expires_ms {
             None => Op::Delete { path, version },
             Some(expires_ms) => {
@@ -136,6 +140,7 @@ impl TokenStore {
                 Op::SetData { path, data, version }
             }
         };
+
         match self.write(client, &stored.token.id, change).await {
             Ok(()) => Ok(true),
             Err(Error::Multi { index: 0, code: ErrorCode::NoNode }) => Ok(expires_ms.is_none()),

@@ -34,9 +34,12 @@ type Queue = mpsc::UnboundedSender<Markers>;
 /// coordinator's lock.
 pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
     let partitions = std::mem::take(&mut markers.partitions);
-    let (strong, shared) = (broker.upgrade(), Arc::new(markers.clone()));
+    let strong = broker.upgrade();
+    let shared = Arc::new(markers.clone());
     for partition in partitions {
-        let (broker, all, at) = (broker.clone(), shared.clone(), partition.clone());
+        let broker = broker.clone();
+        let all = shared.clone();
+        let at = partition.clone();
         let done = Box::new(move |code| {
             if let Some(broker) = broker.upgrade() {
                 notify_coordinator(&broker, &all, vec![(at, MarkerResult::Answered(code))]);
@@ -47,6 +50,7 @@ pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: M
             markers.partitions.push(partition);
         }
     }
+
     if !markers.partitions.is_empty() {
         // its task ends with the broker
         let _ = queue.send(markers);
@@ -60,12 +64,14 @@ pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceive
         let Some(strong) = broker.upgrade() else {
             return;
         };
+
         // a broker that has just started knows no partitions, and none of them is deleted
         strong.cluster_known.wait().await;
         let (leaders, failed) = group_by_leader(&strong.metadata.load(), &markers);
         if !failed.is_empty() {
             notify_coordinator(&strong, &markers, failed);
         }
+
         for (leader, markers) in leaders {
             let begin = || {
                 let (queue, waiting) = mpsc::unbounded_channel();
@@ -91,16 +97,22 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
         let Ok(place) = places.clone().acquire_owned().await else {
             return;
         };
+
         let mut all = Vec::new();
         let count = waiting.recv_many(&mut all, MAX_TXNS_PER_REQUEST).await;
-        let Some(broker) = broker.upgrade().filter(|_| count > 0) else {
+        if count == 0 {
+            return;
+        }
+        let Some(broker) = broker.upgrade() else {
             return;
         };
+
         tokio::spawn(async move {
             let request = build_request(&all);
-            let answers = match leader == broker.id {
-                true => Some(write_markers(&broker, &request.markers).await),
-                false => send_request(&broker, leader, &request).await,
+            let answers = if leader == broker.id {
+                Some(write_markers(&broker, &request.markers).await)
+            } else {
+                send_request(&broker, leader, &request).await
             };
             report_results(&broker, &all, answers);
             drop(place);

@@ -27,7 +27,7 @@ pub async fn answer(broker: &Broker, question: &Question) -> Answer {
         Question::Controller => answer.add_note(&describe_controller(&image)),
         Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
         Question::Topic(topic, partition) => {
-            describe_topic(broker, &image, (topic, *partition), &mut answer).await;
+            describe_topic(broker, &image, topic, *partition, &mut answer).await;
             describe_damage(broker, &image, Some(topic), &mut answer).await;
             answer.add_note(&describe_controller(&image));
         }
@@ -100,17 +100,21 @@ async fn describe_damage(
 async fn describe_topic(
     broker: &Broker,
     image: &ClusterImage,
-    (topic, wanted): (&str, Option<i32>),
+    topic: &str,
+    wanted: Option<i32>,
     answer: &mut Answer,
 ) {
     let Some(known) = image.topic(topic) else {
         let topic = text::format_name(topic);
         return answer.add(Note::topic(&topic, "does not exist, or is being deleted"));
     };
+
     let count = text::format_count(known.partitions.len(), "partition");
-    let all = known.partitions.values();
-    let states: Vec<_> =
-        all.filter(|state| wanted.is_none_or(|index| index == state.index)).collect();
+    let states: Vec<_> = known
+        .partitions
+        .values()
+        .filter(|state| wanted.is_none_or(|index| index == state.index))
+        .collect();
     for state in states.iter().take(MAX_DESCRIBED_PARTITIONS) {
         let tp = TopicPartition::new(topic, state.index);
         let leader = match state.leader {
@@ -124,11 +128,13 @@ async fn describe_topic(
             answer.add(Note::segments(broker.id, &kept));
         }
     }
+
     if states.iter().any(|state| state.leader < 0) {
         answer.add_note(&format!(
             "{COMMAND} shows what a partition without a leader waits for, and the choices."
         ));
     }
+
     if states.is_empty() {
         answer.add(Note::topic(topic, &format!("has only {count}")));
     } else if states.len() > MAX_DESCRIBED_PARTITIONS {

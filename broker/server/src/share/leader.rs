@@ -80,6 +80,7 @@ impl ShareLeader {
                 }
             }
         }
+
         if cfg!(debug_assertions) {
             self.check_invariants();
         }
@@ -94,13 +95,17 @@ impl ShareLeader {
         if self.groups.len().max(self.session_count) > MAX_CHECKED_ITEMS {
             return;
         }
-        let (mut sessions, mut partitions, mut states) = (0, 0, 0);
+
+        let mut sessions = 0;
+        let mut partitions = 0;
+        let mut states = 0;
         for group in self.groups.values() {
             debug_assert!(!group.sessions.is_empty() || !group.partitions.is_empty());
             sessions += group.sessions.len();
             partitions += group.sessions.values().map(|one| one.partitions.len()).sum::<usize>();
             states += group.partitions.len();
         }
+
         debug_assert_eq!(sessions, self.session_count);
         debug_assert_eq!(partitions, self.session_partition_count);
         debug_assert_eq!(states, self.state_count);
@@ -129,7 +134,8 @@ impl ShareLeader {
     ) -> Option<T> {
         let group = self.groups.get_mut(name)?;
         let partition = group.partitions.get_mut(&key)?;
-        (self.ctx.now_ms, partition.settings) = (now_ms, group.settings);
+        self.ctx.now_ms = now_ms;
+        partition.settings = group.settings;
         self.touched.push((name.clone(), key));
         Some(input(partition, &mut self.ctx))
     }
@@ -170,10 +176,12 @@ impl ShareLeader {
         if request.epoch == OPENING_EPOCH {
             self.open(&request)?;
         }
+
         let not_found = || Refusal::from(ErrorCode::SHARE_SESSION_NOT_FOUND);
         let id = self.session_id(&request).ok_or_else(not_found)?;
         let group = self.groups.get_mut(&id.group).ok_or_else(not_found)?;
         group.settings = request.settings;
+
         let session = group.session(&id).ok_or_else(not_found)?;
         session.advance(request.epoch)?;
         let room = MAX_SESSION_PARTITIONS - self.session_partition_count;
@@ -184,6 +192,7 @@ impl ShareLeader {
         for key in request.forgotten {
             session.partitions.remove(key);
         }
+
         self.session_partition_count += session.partitions.len();
         self.session_partition_count -= before;
         if added.len() > room {
@@ -193,6 +202,7 @@ impl ShareLeader {
             );
             return Err(Refusal::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, why));
         }
+
         // the group may have been empty and reset before this member joined
         for key in added {
             self.update(now_ms, &id.group, key, SharePartition::store);
@@ -215,6 +225,7 @@ impl ShareLeader {
             );
             return Err(Refusal::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, why));
         }
+
         let session = Session::new(self.ctx.next_number(), request.connection);
         let group = self.groups.entry(request.group.into()).or_default();
         match group.sessions.insert(request.member.into(), session) {
@@ -232,6 +243,7 @@ impl ShareLeader {
         let Some(count) = group.session(id).map(|session| session.partitions.len()) else {
             return;
         };
+
         group.sessions.remove(&id.member);
         self.session_count -= 1;
         self.session_partition_count -= count;
@@ -247,6 +259,7 @@ impl ShareLeader {
                 self.remove_partition(&id.group, key);
             }
         }
+
         self.ctx.wake(&id.group);
         self.remove_if_unused(&id.group);
     }
@@ -255,14 +268,15 @@ impl ShareLeader {
     pub fn on_disconnect(&mut self, now_ms: u64, connection: u64) {
         let mut ended = Vec::new();
         for (name, group) in &self.groups {
-            let sessions = group.sessions.iter();
-            let sessions = sessions.filter(|(_, session)| session.connection == connection);
+            let sessions =
+                group.sessions.iter().filter(|(_, session)| session.connection == connection);
             ended.extend(sessions.map(|(member, session)| SessionId {
                 group: name.clone(),
                 member: member.clone(),
                 number: session.number,
             }));
         }
+
         for id in ended {
             self.close(now_ms, &id);
         }

@@ -199,16 +199,21 @@ impl SharePartition {
         limit: AcquireLimit,
         ctx: &mut Context,
     ) -> Option<(Vec<Acquired>, Ticket)> {
-        let is_open = self.is_open();
-        let window = self.window.as_mut().filter(|_| is_open)?;
+        if !self.is_open() {
+            return None;
+        }
+
+        let window = self.window.as_mut()?;
         let number = ctx.next_number();
         if window.advance_to(slice.log_start) | window.skip_gaps(slice) {
             self.wanted = number;
         }
-        let acquired = window.reserve(slice, limit, (member, number), &self.settings);
+
+        let acquired = window.reserve(slice, limit, member, number, &self.settings);
         if acquired.is_empty() {
             return None;
         }
+
         self.waiters.push(Waiter { ticket: number, deadline_ms: ctx.now_ms + CONFIRM_TIMEOUT_MS });
         self.wanted = number;
         Some((acquired, self.ticket(number)))
@@ -253,15 +258,18 @@ impl SharePartition {
         ctx: &mut Context,
         matches: impl Fn(&Waiter) -> bool,
     ) {
-        let (key, window) = (self.key, &mut self.window);
+        let key = self.key;
+        let window = &mut self.window;
         self.waiters.retain(|waiter| {
             if !matches(waiter) {
                 return true;
             }
             let number = waiter.ticket;
             debug_assert!(result.is_err() || number < self.confirmed, "a later write is committed");
-            if let Some(window) = window.as_mut().filter(|_| result.is_err()) {
-                window.cancel(number);
+            if result.is_err() {
+                if let Some(window) = window.as_mut() {
+                    window.cancel(number);
+                }
             }
             let ticket = Ticket { key, number };
             ctx.effects.push(Effect::Confirmed(ticket, result.clone()));
@@ -307,7 +315,8 @@ impl SharePartition {
         match (self.link, &self.window, &self.stored) {
             (Link::Closed, ..) if !self.waiters.is_empty() => self.read(ctx),
             (Link::Open, Some(window), Some(stored)) if self.wanted > self.confirmed => {
-                let (state_epoch, state) = (stored.state_epoch, window.to_state());
+                let state_epoch = stored.state_epoch;
+                let state = window.to_state();
                 let call = self.call(ctx);
                 self.link = Link::Writing(call.id);
                 self.attempted = Some(state.clone());
@@ -337,6 +346,7 @@ impl SharePartition {
         if self.link != Link::Reading(id) {
             return;
         }
+
         match result {
             Ok(found) => {
                 if !self.is_continued_by(&found) {
@@ -363,14 +373,18 @@ impl SharePartition {
         if self.link != Link::Writing(id) {
             return;
         }
+
         // The write may still be committed. The read after the pause shows whether it was.
         if !is_stored {
             return self.pause(ctx);
         }
+
         if let (Some(stored), Some(state)) = (self.stored.take(), self.attempted.take()) {
             self.set_stored(OpenedState { state, ..stored }, ctx);
         }
-        (self.confirmed, self.failures) = (id.0, 0);
+
+        self.confirmed = id.0;
+        self.failures = 0;
         if let Some(window) = &mut self.window {
             window.lock_reserved(id.0, ctx.now_ms + self.settings.lock_duration_ms);
         }
@@ -378,8 +392,11 @@ impl SharePartition {
     }
 
     fn set_stored(&mut self, stored: OpenedState, ctx: &Context) {
-        (self.stored, self.attempted, self.reads) = (Some(stored), None, 0);
-        (self.link, self.stored_ms) = (Link::Open, ctx.now_ms);
+        self.stored = Some(stored);
+        self.attempted = None;
+        self.reads = 0;
+        self.link = Link::Open;
+        self.stored_ms = ctx.now_ms;
     }
 
     fn pause(&mut self, ctx: &Context) {
@@ -394,7 +411,9 @@ impl SharePartition {
 
     /// Forgets the window, and fails all of its tickets.
     fn discard(&mut self, ctx: &mut Context) {
-        (self.window, self.stored, self.attempted) = (None, None, None);
+        self.window = None;
+        self.stored = None;
+        self.attempted = None;
         self.answer(Err(state_replaced()), ctx, |_| true);
         self.loaded = ctx.next_number();
         self.confirmed = self.loaded;
@@ -422,12 +441,14 @@ impl SharePartition {
     /// Does what is due. Returns whether the partition is still needed.
     pub(super) fn on_timer(&mut self, ctx: &mut Context) -> bool {
         let now_ms = ctx.now_ms;
-        (self.timer, self.timer_ms) = (None, u64::MAX);
+        self.timer = None;
+        self.timer_ms = u64::MAX;
         let settings = self.settings;
         let expire = |window: &mut Window| window.release(&settings, |_, until| until <= now_ms);
         if self.window.as_mut().is_some_and(expire) {
             self.store(ctx);
         }
+
         let why = "The group's coordinator has not stored the state of the partition in time.";
         let late = Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, why);
         self.answer(Err(late), ctx, |waiter| waiter.deadline_ms <= now_ms);
@@ -435,6 +456,7 @@ impl SharePartition {
             self.link = Link::Closed;
             ctx.wake(&self.group);
         }
+
         self.flush(ctx);
         self.idle_at_ms().is_none_or(|at_ms| at_ms > now_ms)
     }
@@ -451,10 +473,12 @@ impl SharePartition {
             Link::Writing(id) => debug_assert!(self.attempted.is_some() && id.0 > self.confirmed),
             Link::Reading(_) | Link::Pausing { .. } => {}
         }
+
         for Waiter { ticket, .. } in &self.waiters {
             debug_assert!(*ticket > self.confirmed, "a stored ticket is answered");
             debug_assert!(*ticket <= self.wanted, "a write is due for each ticket");
         }
+
         if let Some(window) = &self.window {
             window.check_invariants(|ticket| self.waiters.iter().any(|one| one.ticket == ticket));
         }
@@ -469,10 +493,12 @@ impl SharePartition {
             (Position::At(before), Position::At(offset)) => offset < before,
             (before, _) => before != position,
         };
+
         self.announced = position;
         if is_news {
             ctx.wake(&self.group);
         }
+
         let pause = match self.link {
             Link::Pausing { until_ms } => Some(until_ms),
             _ => None,
@@ -480,6 +506,7 @@ impl SharePartition {
         let waiter = self.waiters.first().map(|waiter| waiter.deadline_ms);
         let deadlines = [pause, waiter, self.next_expiry_ms(), self.idle_at_ms()];
         let due_ms = deadlines.into_iter().flatten().min().unwrap_or(u64::MAX);
+
         // a timer that is too early stays, so most requests do not touch the timers
         if due_ms < self.timer_ms {
             self.timer_ms = due_ms;

@@ -65,20 +65,28 @@ pub fn scan(
     let mut aborted = plan.aborted.clone().unwrap_or_default();
     aborted.sort_unstable_by_key(|txn| (txn.producer_id, txn.first_offset));
     let first_offset = limit.read_offset.max(limit.next_offset);
-    let (mut batches, mut positions) = (Vec::new(), Vec::new());
-    let (mut position, end) = (plan.position, plan.position + plan.len as u64);
-    let (mut offset, mut record_count, mut byte_count) = (limit.read_offset, 0, 0);
-    let (mut chunk, mut size) = (Bytes::new(), plan.first_batch_len);
+    let mut batches = Vec::new();
+    let mut positions = Vec::new();
+    let mut position = plan.position;
+    let end = plan.position + plan.len as u64;
+    let mut offset = limit.read_offset;
+    let mut record_count = 0;
+    let mut byte_count = 0;
+    let mut chunk = Bytes::new();
+    let mut size = plan.first_batch_len;
+
     for _ in 0..MAX_SCANNED_BATCHES {
         let left = (end - position) as usize;
         if left == 0 || record_count >= limit.max_records {
             break;
         }
+
         if chunk.len() < V2_OVERHEAD.min(left) {
             let is_small = size <= SMALL_BATCH_BYTES;
             let wanted = if is_small { CHUNK_BYTES } else { V2_OVERHEAD };
             chunk = read(position, wanted.min(left))?;
         }
+
         // the plan may end inside a batch; damage is left to the read that begins there
         let header = BatchHeader::parse(&chunk).ok().flatten();
         let is_whole = |header: &BatchHeader| header.size <= left && header.next_offset() > offset;
@@ -89,12 +97,14 @@ pub fn scan(
             }
             break;
         };
+
         size = header.size;
         if header.next_offset() > first_offset {
             byte_count += size;
             if byte_count > limit.max_bytes && !(batches.is_empty() && limit.min_one_batch) {
                 break;
             }
+
             // a compressed message of the old formats has only the offset of its last record
             let is_wrapper = header.magic < 2 && header.is_compressed();
             let start = if is_wrapper { offset } else { header.offset };
@@ -104,21 +114,27 @@ pub fn scan(
             if is_deliverable {
                 record_count += offsets.end - offsets.start;
             }
+
             positions.push(position);
             batches.push(LogBatch { offsets, is_deliverable });
         }
-        (offset, position) = (header.next_offset(), position + size as u64);
+
+        offset = header.next_offset();
+        position += size as u64;
         chunk = chunk.slice(size.min(chunk.len())..);
     }
+
     positions.push(position);
     if plan.first_batch_len == 0 {
         // compaction has left no batch up to the end of what the group may see
         let is_read_committed = plan.aborted.is_some();
-        offset = offset.max(match is_read_committed {
-            true => plan.offsets.last_stable,
-            false => plan.offsets.high_watermark,
+        offset = offset.max(if is_read_committed {
+            plan.offsets.last_stable
+        } else {
+            plan.offsets.high_watermark
         });
     }
+
     let slice = LogSlice {
         log_start: plan.offsets.log_start,
         offsets: first_offset..offset.max(first_offset),

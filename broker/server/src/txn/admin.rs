@@ -15,6 +15,7 @@ impl TransactionCoordinator {
         if transactional_id.is_empty() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         let found = self.find(transactional_id)?;
         let state = &found.ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND)?.state;
         Ok(Description {
@@ -31,15 +32,19 @@ impl TransactionCoordinator {
         if self.partitions.is_loading() {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
+
         let passes = |transaction: &Transaction| {
             let state = &transaction.state;
-            let (status, id) = (state.status.name(), state.producer.id);
+            let status = state.status.name();
+            let id = state.producer.id;
             (filter.states.is_empty() || filter.states.iter().any(|wanted| wanted == status))
                 && (filter.producer_ids.is_empty() || filter.producer_ids.contains(&id))
                 && (filter.duration_ms < 0 || now.wall_ms - state.started_ms > filter.duration_ms)
         };
-        let all = self.transactions.iter();
-        Ok(all
+
+        Ok(self
+            .transactions
+            .iter()
             .filter(|(_, transaction)| passes(transaction))
             .map(|(id, transaction)| Listing {
                 transactional_id: id.clone(),

@@ -123,6 +123,7 @@ impl Log {
                 converted: None,
             });
         };
+
         batch.assign_offset(self.log_end, leader_epoch.get());
         let log_append_time = match self.config.timestamp_type {
             TimestampType::LogAppendTime => batch.header.max_timestamp,
@@ -131,12 +132,15 @@ impl Log {
         let converted = batch.converted.then_some(batch.records.len());
         let header = batch.header;
         self.check_fits(header.size)?;
+
         let marker = if header.is_control() {
             let whole = [&batch.head[..], &batch.records].concat();
             marker_of(&Batch { header, bytes: &whole })?
         } else {
             None
         };
+
+        // A producer's retry is answered with the offsets of the original batch.
         if let Some(first) = self.check_producer(&header, marker.map(|m| m.0), origin, now_ms)? {
             return Ok(AppendInfo {
                 first_offset: first.first_offset(),
@@ -147,10 +151,12 @@ impl Log {
                 converted,
             });
         }
+
         let content = Content::Parts(batch.head, batch.records);
         let taken = self.append_batch(&header, content, marker, now_ms);
         self.check_append_result(taken, now_ms)?;
-        let (first_offset, last_offset) = (header.offset, header.last_offset());
+        let first_offset = header.offset;
+        let last_offset = header.last_offset();
         Ok(AppendInfo {
             first_offset,
             last_offset,
@@ -166,14 +172,14 @@ impl Log {
         self.active_segment().copy_unwritten()
     }
 
-    /// Writes what was taken, all batches with one call, and flushes if that is due. After an error
+    /// Writes the staged batches with one call, and flushes if that is due. After an error
     /// nothing of it is in the log.
     pub fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
         let written = self.active_segment().write_buffered();
         self.check_append_result(written, now_ms)?;
-        self.room.written_end = self.log_end;
+        self.free_space.written_end = self.log_end;
         self.assert_offsets();
         self.flush_if_due(now_ms)
     }
@@ -184,7 +190,26 @@ impl Log {
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
         self.check_room()?;
-        self.begin_with(records, now_ms)?;
+        self.truncate_overlap(records, now_ms)?;
+        self.check_fetched(records)?;
+
+        let mut batches = Batches::new(records);
+        let mut at = 0;
+        while let Some(batch) = batches.next() {
+            let batch = batch?;
+            let content = Content::Piece(records, at..batches.position());
+            at = batches.position();
+            let marker = marker_of(&batch)?;
+            let taken = self.append_batch(&batch.header, content, marker, now_ms);
+            self.check_append_result(taken, now_ms)?;
+        }
+
+        self.write_staged(now_ms)?;
+        Ok(self.log_end)
+    }
+
+    /// Checks that the offsets of fetched batches rise from the log's end on, and that each batch fits into a segment.
+    fn check_fetched(&self, records: &Bytes) -> Result<(), LogError> {
         let mut next = self.log_end;
         for batch in Batches::new(records) {
             let header = batch?.header;
@@ -199,28 +224,20 @@ impl Log {
             self.check_fits(header.size)?;
             next = header.next_offset();
         }
-        let mut batches = Batches::new(records);
-        let mut at = 0;
-        while let Some(batch) = batches.next() {
-            let batch = batch?;
-            let content = Content::Piece(records, at..batches.position());
-            at = batches.position();
-            let marker = marker_of(&batch)?;
-            let taken = self.append_batch(&batch.header, content, marker, now_ms);
-            self.check_append_result(taken, now_ms)?;
-        }
-        self.write_staged(now_ms)?;
-        Ok(self.log_end)
+        Ok(())
     }
 
-    /// After DeleteRecords a leader's log may start inside a batch, and a log that is to continue there gets the
-    /// batch as a whole. An empty one begins where the batch does; what another has of those offsets is not the
-    /// leader's.
-    fn begin_with(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
+    /// Truncates the log to the start of the first fetched batch, if the log ends inside that batch.
+    ///
+    /// After DeleteRecords a leader's log may start inside a batch, and the follower gets that batch as a whole. Any records
+    /// that the follower has at those offsets are not the leader's.
+    fn truncate_overlap(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
         let Some(batch) = Batch::first(records)? else {
             return Ok(());
         };
-        let (first, last) = (first_offset(&batch.header), batch.header.last_offset());
+
+        let first = first_offset(&batch.header);
+        let last = batch.header.last_offset();
         if first < self.log_end && last >= self.log_end {
             if self.log_start == self.log_end {
                 self.truncate_fully(first, now_ms)?;
@@ -260,6 +277,7 @@ impl Log {
         } else if let Some(epoch) = LeaderEpoch(header.leader_epoch).known() {
             self.epochs.assign(epoch, header.offset);
         }
+
         // A new segment begins where the log ends, also before a gap. So a gap between two segments shows that one was lost.
         let roll_at = header.last_offset() - i64::from(i32::MAX);
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;

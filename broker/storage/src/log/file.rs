@@ -121,8 +121,8 @@ impl WriteBack {
 pub(super) struct DataFile {
     path: PathBuf,
     file: Option<Arc<File>>,
-    /// of another owner: it is not made where it has gone
-    is_foreign: bool,
+    /// Another owner writes the file, so it is not created if it is missing.
+    is_read_only: bool,
     len: u64,
     /// write-back was started for everything below
     written_back: u64,
@@ -143,7 +143,7 @@ impl DataFile {
         Ok(Self {
             path,
             file: None,
-            is_foreign: false,
+            is_read_only: false,
             len,
             written_back: len - len % WRITE_BACK_BYTES,
             unwritten: Vec::new(),
@@ -153,7 +153,7 @@ impl DataFile {
 
     /// Marks the file as read-only, as another owner writes it.
     pub(super) fn set_read_only(&mut self) {
-        self.is_foreign = true;
+        self.is_read_only = true;
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -174,10 +174,11 @@ impl DataFile {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
+
         let file = OpenOptions::new()
             .read(true)
-            .write(!self.is_foreign)
-            .create(!self.is_foreign)
+            .write(!self.is_read_only)
+            .create(!self.is_read_only)
             .truncate(false)
             .open(&self.path)
             .map_err(|e| with_path_context(&self.path, "open", e))?;
@@ -219,12 +220,12 @@ impl DataFile {
 
     /// Returns the buffered batches with their file and position, up to [`MAX_COPIED_BYTES`].
     pub(super) fn copy_unwritten(&self) -> Option<(Arc<File>, u64, Bytes)> {
-        let batches = self.unwritten.iter();
-        let len: usize = batches.map(|(head, rest)| head.len() + rest.len()).sum();
+        let len: usize = self.unwritten.iter().map(|(head, rest)| head.len() + rest.len()).sum();
         if !(1..=MAX_COPIED_BYTES).contains(&len) {
             return None;
         }
-        let (file, mut bytes) = (self.file.clone()?, Vec::with_capacity(len));
+        let file = self.file.clone()?;
+        let mut bytes = Vec::with_capacity(len);
         for (head, records) in &self.unwritten {
             bytes.extend_from_slice(head);
             bytes.extend_from_slice(records);
@@ -232,7 +233,7 @@ impl DataFile {
         Some((file, self.len - len as u64, bytes.into()))
     }
 
-    /// Appends a part of `bytes`, with the bytes that follow it there.
+    /// Buffers a part of `bytes`. Adjacent parts of the same buffer are written with one call.
     pub(super) fn append_piece(&mut self, bytes: &Bytes, part: Range<usize>) -> io::Result<()> {
         let size = part.len() as u64;
         match &mut self.piece {
@@ -244,6 +245,7 @@ impl DataFile {
                 self.piece = Some((bytes.clone(), part));
             }
         }
+
         self.len += size;
         Ok(())
     }
@@ -257,6 +259,7 @@ impl DataFile {
         if self.unwritten.is_empty() {
             return Ok(());
         }
+
         let mut batches = std::mem::take(&mut self.unwritten);
         let mut slices = [IoSlice::new(&[]); 2 * MAX_BATCHES_PER_WRITE];
         let mut len = 0;
@@ -265,6 +268,7 @@ impl DataFile {
             slots[0] = IoSlice::new(head);
             slots[1] = IoSlice::new(records);
         }
+
         let written = self.write_at(self.len - len, &mut slices[..2 * batches.len()]);
         batches.clear();
         self.unwritten = batches;
@@ -284,7 +288,7 @@ impl DataFile {
         written
     }
 
-    /// A write that failed may have left a part.
+    /// Removes the bytes that a failed write may have left after `len`.
     fn cut_to_len(&mut self) {
         if let Some(file) = &self.file {
             // where that fails too, recovery does it
@@ -305,7 +309,11 @@ impl DataFile {
     /// Returns the pieces that were completed since the last call.
     pub(super) fn take_write_back(&mut self) -> Option<WriteBack> {
         let is_written = self.unwritten.is_empty() && self.piece.is_none();
-        let file = self.file.as_ref().filter(|_| is_written)?;
+        if !is_written {
+            return None;
+        }
+
+        let file = self.file.as_ref()?;
         let end = self.len - self.len % WRITE_BACK_BYTES;
         let start = std::mem::replace(&mut self.written_back, end);
         (start < end).then(|| WriteBack { file: file.clone(), range: start..end })
@@ -335,6 +343,7 @@ impl DataFile {
         if self.file.is_none() {
             self.open_from_memory(position, out.len())?;
         }
+
         let file = self.handle()?;
         let mut done = 0;
         while done < out.len() {
@@ -390,11 +399,11 @@ impl DataFile {
                 sectors::copy_readable(&file, range, &copy)
             })
             .map_err(|e| with_path_context(to, "write", e))?;
-        match copied == len {
-            true => Ok(()),
-            false => {
-                Err(with_path_context(&self.path, "read", io::ErrorKind::UnexpectedEof.into()))
-            }
+
+        if copied == len {
+            Ok(())
+        } else {
+            Err(with_path_context(&self.path, "read", io::ErrorKind::UnexpectedEof.into()))
         }
     }
 
@@ -404,7 +413,8 @@ impl DataFile {
         crash::step()?;
         match exchange(&self.path, head) {
             Ok(()) => {
-                (self.file, self.len) = (None, len);
+                self.file = None;
+                self.len = len;
                 self.written_back = len - len % WRITE_BACK_BYTES;
                 Ok(())
             }
@@ -454,7 +464,7 @@ impl DataFile {
             .map_or(0, |d| d.as_millis() as i64)
     }
 
-    /// Has it look as if it was last written then.
+    /// Sets the file's modification time.
     pub(super) fn set_modified(&mut self, ms: i64) -> io::Result<()> {
         let time = UNIX_EPOCH + Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         let set = self.handle()?.set_modified(time);
@@ -675,12 +685,15 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
                 Err(e) => return Err(with_path_context(&path, "stat", e)),
             };
         }
-        if if dirs { kind.is_dir() } else { kind.is_file() } {
+
+        let is_wanted = if dirs { kind.is_dir() } else { kind.is_file() };
+        if is_wanted {
             if let Ok(name) = entry.file_name().into_string() {
                 names.push(name);
             }
         }
     }
+
     names.sort();
     Ok(names)
 }

@@ -80,8 +80,10 @@ impl<const N: usize> Entries<N> {
         disk: Disk,
         below: impl Fn(&[u8; N]) -> bool,
     ) -> io::Result<Found<N>> {
-        let (mut low, mut high) = (0, self.len());
-        let (mut last, mut next) = (None, None);
+        let mut low = 0;
+        let mut high = self.len();
+        let mut last = None;
+        let mut next = None;
         let mut near = [0; LINEAR_SEARCH_BYTES];
         let mut near_from = usize::MAX;
         while low < high {
@@ -90,6 +92,7 @@ impl<const N: usize> Entries<N> {
                 near_from = low;
                 self.get_all(low, &mut near[..(high - low) * N], disk)?;
             }
+
             let entry = match near_from {
                 usize::MAX => self.get(mid, disk)?,
                 from => entry_at(&near, mid - from),

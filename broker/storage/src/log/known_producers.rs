@@ -39,17 +39,14 @@ impl KnownProducers {
         self.count() < self.most
     }
 
-    /// More than a quarter: only those that are active are kept.
+    /// Returns whether more than a quarter of the limit is used. Inactive producers then expire sooner.
     pub fn is_crowded(&self) -> bool {
         self.count() > self.most / 4
     }
 
     /// Expiry of an inactive producer, for a given `producer.id.expiration.ms`.
     pub(super) fn expiration_ms(&self, configured_ms: i64) -> i64 {
-        match self.is_crowded() {
-            true => configured_ms.min(ACTIVE_MS),
-            false => configured_ms,
-        }
+        if self.is_crowded() { configured_ms.min(ACTIVE_MS) } else { configured_ms }
     }
 }
 
@@ -65,7 +62,7 @@ impl Share {
         &self.all
     }
 
-    /// Is counted there from now on.
+    /// Moves this partition's count to the total `all`.
     pub(super) fn join(&mut self, all: Arc<KnownProducers>) {
         let own = self.own;
         self.set(0);

@@ -90,11 +90,14 @@ impl Log {
             (Some(old), None) => file::remove_if_exists(&path(old)).map(drop),
             _ => return Ok(true),
         };
+
         if self.is_out_of_room(&stored) {
             return Ok(false);
         }
+
         self.poison_on_error(stored)?;
-        (self.shared.offset, self.dir_changed) = (offset, true);
+        self.shared.offset = offset;
+        self.dir_changed = true;
         Ok(true)
     }
 
@@ -152,12 +155,14 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<Vec<StableSegment>, LogError> {
         self.check_usable()?;
-        let (mut found, last_stable) = (Vec::new(), self.last_stable());
+        let mut found = Vec::new();
+        let last_stable = self.last_stable();
         for i in 0..self.segments.len() {
             let end_offset = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
             if end_offset > last_stable || self.is_last_and_empty(i) {
                 break;
             }
+
             // a producer whose clock is ahead must not displace all other topics
             let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
             let modified_ms = self.segments[i].modified_ms();

@@ -77,28 +77,33 @@ impl Output {
         self.segment.discard();
     }
 
-    /// Writes what was taken; gives its size.
+    /// Writes the buffered batches and aborted transactions. Returns the size of the batches.
     pub(super) fn write(&mut self) -> io::Result<usize> {
         let bytes = Bytes::from(std::mem::take(&mut self.bytes));
         if self.segment.size() + bytes.len() as u64 > MAX_SEGMENT_BYTES {
             return Err(io::Error::other("the new segment has more than 2 GB"));
         }
+
         for (header, part) in self.batches.drain(..) {
             let piece = Content::Piece(&bytes, part);
             self.segment.append(&header, piece, self.interval)?;
         }
+
         self.segment.write_buffered()?;
         if let Some(range) = self.segment.take_write_back() {
             range.start();
         }
+
         for txn in self.aborted.drain(..) {
             self.segment.append_aborted(txn)?;
         }
+
         self.unsynced += bytes.len() as u64;
         if self.unsynced >= SYNC_EACH {
             file::sync(&*self.segment.handle()?)?;
             self.unsynced = 0;
         }
+
         let written = bytes.len();
         // The segment no longer refers to the buffer, so this takes it back without a copy.
         self.bytes = bytes.into();
@@ -106,7 +111,7 @@ impl Output {
         Ok(written)
     }
 
-    /// Everything is on stable storage. The file is as old as what it replaces: retention may go by that.
+    /// Seals and syncs the segment. It gets the modification time of the segments that it replaces, which retention may use.
     /// `has_no_lawful_gap`: offsets between this segment and the next one would be missing.
     pub(super) fn finish(
         mut self,

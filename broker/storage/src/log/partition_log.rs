@@ -24,10 +24,10 @@ use super::file::{self, WriteBack};
 use super::known_producers::KnownProducers;
 use super::limit::SharedStart;
 use super::producer::{Producer, ProducerState};
-use super::room::Room;
+use super::room::FreeSpace;
 use super::segment::{Segment, damaged_path, file_name};
 use super::set_aside::SetAsideState;
-use super::sole_isr::Alone;
+use super::sole_isr::SoleIsr;
 use super::start::RecordedStart;
 use crate::mutants::{self, Mutant};
 
@@ -41,7 +41,7 @@ pub struct Offsets {
     pub recovery_point: i64,
 }
 
-/// A log at one time: another may get its name, and its end may be cut off.
+/// The identity of an open log and its number of truncations. The result of background work is valid only while both are unchanged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Lineage {
     log: Arc<()>,
@@ -77,18 +77,18 @@ pub struct Log {
     /// everything below is on stable storage
     pub(super) recovery_point: i64,
     pub(super) poisoned: bool,
-    pub(super) room: Room,
+    pub(super) free_space: FreeSpace,
     pub(super) set_aside: SetAsideState,
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
     pub(super) files_to_delete: Vec<FileToDelete>,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
-    /// what its tickets know it by
+    /// Shows whether the result of a flush, a compaction or a repair still applies.
     pub(super) lineage: Lineage,
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
-    pub(super) alone: Alone,
+    pub(super) sole_isr: SoleIsr,
     pub(super) shared: SharedStart,
     pub(super) start: RecordedStart,
     pub(super) damage: LogDamage,
@@ -164,13 +164,15 @@ impl FlushJob {
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
         for handle in &self.files {
-            // a sync that fails has lost data, for want of room too
+            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;
         }
+
         self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
         if let Some(path) = &self.snapshot {
             file::sync_path(path)?;
         }
+
         self.dir.as_deref().map_or(Ok(()), file::sync_dir)?;
         if let Some(times) = &self.times {
             times.record(begun.elapsed());
@@ -284,7 +286,8 @@ impl Log {
         let id = header.producer_id;
         let status = self.txn_status(id);
         if status != ProducerTxnStatus::InTransaction {
-            let (epoch, first) = (header.producer_epoch, header.base_sequence);
+            let epoch = header.producer_epoch;
+            let first = header.base_sequence;
             self.producers.begin_verification(id, epoch, first);
         }
         status
@@ -384,18 +387,17 @@ impl Log {
         max_timestamp: i64,
         now_ms: i64,
     ) -> io::Result<()> {
-        let (max_bytes, max_index) = (self.config.segment_bytes, self.config.segment_index_bytes);
+        let max_bytes = self.config.segment_bytes;
+        let max_index = self.config.segment_index_bytes;
         let max_ms = self.config.max_segment_ms();
         let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
+
         let active = self.active_segment();
-        let full = active.size() + size as u64 > max_bytes;
-        let due = active.size() > 0
+        let has_batches = active.size() > 0;
+        let is_full = has_batches && active.size() + size as u64 > max_bytes;
+        let is_old = has_batches
             && active.age_for_roll(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
-        if full && active.size() > 0
-            || due
-            || active.is_index_full(max_index)
-            || !active.can_hold(last_offset)
-        {
+        if is_full || is_old || active.is_index_full(max_index) || !active.can_hold(last_offset) {
             self.roll(first_offset, now_ms)?;
         }
         Ok(())
@@ -411,6 +413,45 @@ impl Log {
             // entry. It is good enough as it is.
             return Ok(());
         }
+
+        self.free_segment_names(base)?;
+        let next = Segment::create(&self.dir, base, now_ms)?;
+        let files = match self.seal_segments() {
+            Ok(files) => files,
+            // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
+            Err(error) => return next.remove().and(Err(error)),
+        };
+
+        self.flush_asked = base;
+        // A truncation in a gap of compaction leaves the log's end above its last batch.
+        if self.active_segment().next_offset().is_ok_and(|end| end == Some(base)) {
+            self.active_segment().write_end_note();
+        }
+
+        let note = self.commit_note();
+        self.segments.push_back(next);
+        self.renew_commit_note(note);
+        self.producers.set_map_end_offset(base);
+
+        let snapshot = self.producers.take_snapshot()?;
+        let ticket = self.flush_ticket(base);
+        self.flush_jobs.push(FlushJob {
+            files,
+            epochs: self.epoch_file.to_write(&self.epochs),
+            snapshot,
+            dir: Some(self.dir.clone()),
+            ticket,
+            times: self.flush_times.clone(),
+        });
+
+        // A flush that overtakes this job must see to the directory as well.
+        self.dir_changed = true;
+        tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
+        Ok(())
+    }
+
+    /// Removes the files that have the names of a new segment at `base`. A data file with records is renamed instead.
+    fn free_segment_names(&self, base: i64) -> io::Result<()> {
         // Premise: a file with the name of the new segment has no records. Other records are kept.
         let data = self.dir.join(file_name(base, ".log"));
         if file::DataFile::at_path(data.clone())?.len() > 0 {
@@ -422,6 +463,7 @@ impl Log {
             );
             file::rename_if_exists(&data, &kept)?;
         }
+
         for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
             let path = self.dir.join(file_name(base, suffix));
             if file::remove_if_exists(&path)? {
@@ -431,34 +473,6 @@ impl Log {
                 );
             }
         }
-        let next = Segment::create(&self.dir, base, now_ms)?;
-        let files = match self.seal_segments() {
-            Ok(files) => files,
-            // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
-            Err(error) => return next.remove().and(Err(error)),
-        };
-        self.flush_asked = base;
-        // A truncation in a gap of compaction leaves the log's end above its last batch.
-        if self.active_segment().next_offset().is_ok_and(|end| end == Some(base)) {
-            self.active_segment().write_end_note();
-        }
-        let note = self.commit_note();
-        self.segments.push_back(next);
-        self.renew_commit_note(note);
-        self.producers.set_map_end_offset(base);
-        let snapshot = self.producers.take_snapshot()?;
-        let ticket = self.flush_ticket(base);
-        self.flush_jobs.push(FlushJob {
-            files,
-            epochs: self.epoch_file.to_write(&self.epochs),
-            snapshot,
-            dir: Some(self.dir.clone()),
-            ticket,
-            times: self.flush_times.clone(),
-        });
-        // A flush that overtakes this job must see to the directory as well.
-        self.dir_changed = true;
-        tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
         Ok(())
     }
 
@@ -491,6 +505,7 @@ impl Log {
         if self.recovery_point >= self.log_end {
             return Ok(None);
         }
+
         self.flush_jobs.clear(); // this one covers them
         let from = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let active = self.segments.len() - 1;
@@ -499,6 +514,7 @@ impl Log {
             let more = self.segments[i].files_to_sync();
             files.extend(self.poison_on_error(more)?);
         }
+
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
         let data = self.segments[active].handle();
         files.push(self.poison_on_error(data)?);
@@ -532,6 +548,7 @@ impl Log {
         if let Some(refused) = self.disk_full_flush_error(&result) {
             return Err(refused);
         }
+
         self.poison_on_error(result)?;
         self.check_usable()?;
         if ticket.lineage == self.lineage {
@@ -556,7 +573,7 @@ impl Log {
         self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
     }
 
-    /// Leaves a flush to be taken away where `flush.ms` is over.
+    /// Queues a job for [`Self::take_flush_jobs`] if `flush.ms` has passed.
     pub fn queue_due_flush(&mut self, now_ms: i64) -> Result<(), LogError> {
         if self.is_flush_due(now_ms) {
             let job = self.flush_job()?;
@@ -600,21 +617,23 @@ impl Log {
         file::sync_dir(&self.dir)
     }
 
-    /// Takes the place of a log whose records it has: what they do not tell goes over.
+    /// Copies the state that is not in the records from `other`, which this log replaces at the end of a move.
     pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
         self.config = other.config.clone();
         self.flush_times = other.flush_times.clone();
-        self.alone = other.alone;
+        self.sole_isr = other.sole_isr;
         self.set_aside = other.set_aside;
         self.start.requested = other.start.requested;
         self.producers.count_as(&other.producers);
+
         for entry in other.epochs.entries() {
             // a leader that wrote nothing in its epoch has left an entry
             if self.latest_epoch().is_none_or(|own| own < entry.epoch) {
                 self.epochs.assign(entry.epoch, entry.start_offset);
             }
         }
-        self.room.broker = other.room.broker;
+
+        self.free_space.broker = other.free_space.broker;
         self.set_high_watermark(other.high_watermark);
         self.advance_log_start(other.log_start)?;
         if !self.store_shared_start(other.is_shortened().then(|| other.shared_start()))? {
@@ -623,7 +642,7 @@ impl Log {
         Ok(())
     }
 
-    /// The directory was renamed; open files go with it, and what is to be synced or removed has another name.
+    /// Updates all paths after the log's folder was renamed to `dir`.
     pub fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
         self.segments.iter_mut().for_each(|s| s.set_dir(dir));
@@ -632,6 +651,8 @@ impl Log {
         for old in &mut self.files_to_delete {
             old.path = dir.join(old.path.file_name().unwrap_or_default());
         }
+
+        // Queued flushes have the former paths, so one new job replaces them.
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
             self.dir_changed = true;
             // where that fails, the log takes nothing more and says so

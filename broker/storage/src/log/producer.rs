@@ -120,15 +120,21 @@ pub(super) struct ProducerState {
     ongoing: BTreeMap<i64, i64>,
     /// ended transactions whose marker is above the high watermark: first to last offset
     unreplicated: BTreeMap<i64, i64>,
-    /// those that ended below it are not among them: a snapshot does not name them
+    /// `unreplicated` has no transaction that ended below this offset, because a snapshot does not store those.
     ends_known_from: i64,
     /// offsets that have a snapshot file
     snapshots: BTreeSet<i64>,
     map_end_offset: i64,
     last_snapshot_offset: i64,
-    /// of producers that are not known here: the epoch and the lowest first sequence number of a batch that waits until its
-    /// transaction is verified
-    verifying: HashMap<i64, (i16, i32)>,
+    /// The waiting batches of producers that have no state here yet.
+    verifying: HashMap<i64, Verification>,
+}
+
+/// The earliest batch of a producer's latest epoch that waits for the verification of its transaction.
+#[derive(Debug, Clone, Copy)]
+struct Verification {
+    epoch: i16,
+    sequence: i32,
 }
 
 /// Limit of the producers that wait for verification. Further ones may begin with any sequence number.
@@ -160,7 +166,8 @@ impl ProducerState {
     /// Clears the state, and keeps the existing snapshots.
     pub(super) fn forget_all(&mut self) {
         self.clear();
-        (self.map_end_offset, self.last_snapshot_offset) = (0, 0);
+        self.map_end_offset = 0;
+        self.last_snapshot_offset = 0;
     }
 
     pub(super) fn producers(&self) -> &HashMap<i64, Producer> {
@@ -212,24 +219,30 @@ impl ProducerState {
         if !batch.has_producer_id() {
             return Ok(None);
         }
+
         let none = Producer::default();
         let known = self.producers.get(&batch.producer_id);
         if known.is_none() && origin == Origin::Client && !self.share.all().has_room() {
             return Err(LogError::TooManyProducers { partition: self.partition.clone() });
         }
+
         let known = known.unwrap_or(&none);
         if origin == Origin::Client {
             if let Some(duplicate) = known.duplicate_of(batch) {
                 return Ok(Some(duplicate));
             }
         }
-        let (id, offset, partition) = (batch.producer_id, batch.offset, &self.partition);
+
+        let id = batch.producer_id;
+        let offset = batch.offset;
+        let partition = &self.partition;
         if batch.producer_epoch < known.epoch {
             return Err(LogError::InvalidProducerEpoch(format!(
                 "Epoch of producer {id} at offset {offset} in {partition} is {}, which is smaller than the last seen epoch {}",
                 batch.producer_epoch, known.epoch
             )));
         }
+
         if let Some(marker) = marker {
             if marker.coordinator_epoch < known.coordinator_epoch {
                 return Err(LogError::CoordinatorFenced(format!(
@@ -239,9 +252,11 @@ impl ProducerState {
             }
             return Ok(None);
         }
+
         if origin == Origin::Client {
             self.check_sequence(known, batch)?;
         }
+
         if known.txn_first_offset.is_some() && !batch.is_transactional() {
             return Err(LogError::InvalidTxnState(format!(
                 "Expected transactional write from producer {id} at offset {offset} in partition {partition}"
@@ -251,20 +266,23 @@ impl ProducerState {
     }
 
     fn check_sequence(&self, known: &Producer, batch: &BatchHeader) -> Result<(), LogError> {
-        let (id, offset, partition, first) =
-            (batch.producer_id, batch.offset, &self.partition, batch.base_sequence);
-        // Without a current epoch (all its records were deleted) any sequence is taken, but for one whose batch before that
-        // has been here.
+        let id = batch.producer_id;
+        let offset = batch.offset;
+        let partition = &self.partition;
+        let first = batch.base_sequence;
+
+        // An unknown producer may begin with any sequence, unless that overtakes a batch which waits for verification.
         if known.epoch == NO_PRODUCER_EPOCH {
-            let before = self.verifying.get(&id);
-            let before =
-                before.filter(|(epoch, lowest)| *epoch == batch.producer_epoch && *lowest < first);
-            return before.map_or(Ok(()), |(_, lowest)| {
+            let overtaken = self.verifying.get(&id).filter(|waiting| {
+                waiting.epoch == batch.producer_epoch && waiting.sequence < first
+            });
+            return overtaken.map_or(Ok(()), |Verification { sequence: lowest, .. }| {
                 Err(LogError::OutOfOrderSequence(format!(
                     "Out of order sequence number for producer {id} at offset {offset} in partition {partition}: {first} (incoming seq. number), {lowest} (earliest seen sequence)"
                 )))
             });
         }
+
         if batch.producer_epoch != known.epoch {
             if first == 0 {
                 return Ok(());
@@ -274,10 +292,12 @@ impl ProducerState {
                 batch.producer_epoch, known.epoch
             )));
         }
+
         let last = known.last_sequence();
         if i64::from(first) == i64::from(last) + 1 || (first == 0 && last == i32::MAX) {
             return Ok(());
         }
+
         Err(LogError::OutOfOrderSequence(format!(
             "Out of order sequence number for producer {id} at offset {offset} in partition {partition}: {first} (incoming seq. number), {last} (current end sequence number)"
         )))
@@ -302,10 +322,11 @@ impl ProducerState {
         if self.producers.contains_key(&id) || self.verifying.len() >= MAX_VERIFYING {
             return;
         }
-        let lowest = self.verifying.entry(id).or_insert((epoch, first));
-        match epoch.cmp(&lowest.0) {
-            Ordering::Greater => *lowest = (epoch, first),
-            Ordering::Equal => lowest.1 = lowest.1.min(first),
+        let new = Verification { epoch, sequence: first };
+        let lowest = self.verifying.entry(id).or_insert(new);
+        match epoch.cmp(&lowest.epoch) {
+            Ordering::Greater => *lowest = new,
+            Ordering::Equal => lowest.sequence = lowest.sequence.min(first),
             Ordering::Less => {}
         }
     }
@@ -321,11 +342,13 @@ impl ProducerState {
         if !batch.has_producer_id() {
             return None;
         }
+
         let id = batch.producer_id;
         self.verifying.remove(&id);
         if !self.producers.contains_key(&id) {
             self.share.set(self.producers.len() + 1);
         }
+
         let producer = self.producers.entry(id).or_default();
         producer.seen_ms = now_ms;
         if batch.is_control() {
@@ -337,6 +360,7 @@ impl ProducerState {
             producer.last_timestamp = timestamp;
             return Some(self.complete_txn(id, first_offset?, batch.offset, !marker.commit));
         }
+
         producer.set_epoch(batch.producer_epoch);
         if producer.batches.is_empty() {
             producer.searchable_from = batch.offset;
@@ -344,6 +368,7 @@ impl ProducerState {
         if producer.batches.len() == MAX_BATCHES_PER_PRODUCER {
             producer.batches.pop_front();
         }
+
         producer.batches.push_back(BatchMeta {
             last_sequence: batch.last_sequence(),
             last_offset: batch.last_offset(),
@@ -423,8 +448,8 @@ impl ProducerState {
         self.share.set(self.producers.len());
     }
 
-    /// As a snapshot has it, which does not say whose end all replicas lack: that is over for readers, and compaction may
-    /// have gone by it.
+    /// Forgets the ended transactions whose markers may be uncommitted, as a reload from a snapshot does. Readers and compaction
+    /// may already have treated them as complete.
     pub(super) fn forget_unreplicated(&mut self) {
         self.unreplicated.clear();
         self.ends_known_from = self.map_end_offset;
@@ -453,6 +478,7 @@ impl ProducerState {
             self.on_log_start_offset(start);
             return Ok(());
         }
+
         self.clear();
         while let Some(offset) = self.snapshots.last().copied() {
             match self.read_snapshot(offset)? {
@@ -478,6 +504,7 @@ impl ProducerState {
                 }
             }
         }
+
         self.last_snapshot_offset = start;
         self.map_end_offset = start;
         Ok(())
@@ -508,8 +535,8 @@ impl ProducerState {
 
     /// Content of a snapshot: the producers in the order of their ids.
     fn encode_snapshot(&self) -> Vec<u8> {
-        let producers = self.producers.iter();
-        let mut entries: Vec<_> = producers.map(|(id, one)| one.to_entry(*id)).collect();
+        let mut entries: Vec<_> =
+            self.producers.iter().map(|(id, one)| one.to_entry(*id)).collect();
         entries.sort_unstable_by_key(|entry| entry.id);
         ProducerEntry::format_all(&entries)
     }
@@ -519,12 +546,14 @@ impl ProducerState {
         if self.map_end_offset <= self.last_snapshot_offset {
             return Ok(None);
         }
+
         let path = snapshot_path(&self.dir, self.map_end_offset);
         match file::write_plain(&path, &self.encode_snapshot()) {
             // without it a start reads more of the log
             Err(e) if file::is_full(&e) => return file::remove_if_exists(&path).map(|_| None),
             written => written?,
         }
+
         self.snapshots.insert(self.map_end_offset);
         self.last_snapshot_offset = self.map_end_offset;
         Ok(Some(path))

@@ -139,16 +139,19 @@ impl Log {
         }
     }
 
-    /// Where another log parts from this one, if it does: it ends at `offset`, with a record of this epoch.
+    /// Returns where another log diverges from this one, if it does. That log ends at `offset` with a record of `epoch`.
     pub fn find_divergence(
         &self,
         epoch: LeaderEpoch,
         offset: i64,
     ) -> Result<Option<EpochEnd>, LogError> {
-        let end = self.end_offset_for_epoch(epoch);
-        let Some((found, end_offset)) = end.filter(|_| offset >= self.first_offset()) else {
+        if offset < self.first_offset() {
+            return Err(self.out_of_range_error(offset));
+        }
+        let Some((found, end_offset)) = self.end_offset_for_epoch(epoch) else {
             return Err(self.out_of_range_error(offset));
         };
+
         let end = EpochEnd { epoch: found, end_offset };
         Ok((found < epoch || end_offset < offset).then_some(end))
     }
@@ -272,13 +275,11 @@ impl Log {
 
     /// Where in a segment the batches below `bound` end.
     fn end_position(&mut self, at: usize, bound: i64, disk: Disk) -> Result<u64, ScanError> {
-        let last = at + 1 == self.segments.len();
-        if last && bound >= self.log_end
-            || self.segments.get(at + 1).is_some_and(|next| next.base_offset <= bound)
-        {
-            return Ok(self.segments[at].size());
-        }
         let size = self.segments[at].size();
+        let segment_end = self.segments.get(at + 1).map_or(self.log_end, |next| next.base_offset);
+        if segment_end <= bound {
+            return Ok(size);
+        }
         Ok(self.segments[at].locate(bound, disk)?.map_or(size, |b| b.position))
     }
 
@@ -395,6 +396,7 @@ impl Log {
             if header.max_timestamp < timestamp || header.last_offset() < from_offset {
                 continue;
             }
+
             if disk == Disk::Never && header.offset >= from_offset && is_slow_to_decompress(&header)
             {
                 return Err(LogError::DeferredSearch(Box::new(Search {
@@ -406,10 +408,12 @@ impl Log {
                     limit,
                 })));
             }
+
             scanner.seek(position);
             let Some((_, batch)) = scanner.next_batch()? else {
                 return Ok(None);
             };
+
             let found = first_at(&batch, timestamp, from_offset, scratch, limit)?;
             if found.is_some() {
                 return Ok(found);
@@ -434,6 +438,7 @@ impl Log {
         if self.active_segment().size() > 0 {
             times.push((self.log_end, now_ms));
         }
+
         let count = match timestamp {
             -1 => times.len(),
             -2 => 1,
@@ -441,6 +446,7 @@ impl Log {
                 times.iter().rposition(|(_, modified)| *modified <= timestamp).map_or(0, |i| i + 1)
             }
         };
+
         times[0].0 = self.first_offset();
         let mut found: Vec<i64> = times[..count].iter().rev().take(max).map(|t| t.0).collect();
         found.sort_by(|a, b| b.cmp(a));

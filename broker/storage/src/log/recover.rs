@@ -11,6 +11,7 @@ use proto::records::{BatchHeader, EndTxnMarker};
 
 use super::append::marker_of;
 use super::checkpoint::PARTITION_METADATA;
+use super::damage::shows_compaction;
 use super::error::LogError;
 use super::file;
 use super::load::Observer;
@@ -244,6 +245,7 @@ impl Log {
                 kept.display()
             );
         }
+
         segment.truncate_data(end.position)?;
         Ok(cut)
     }
@@ -287,6 +289,8 @@ impl Log {
         Ok(self.recovery_point)
     }
 
+    /// Recovers the segments from the recovery point on. After a power cut, the log ends with the first one that has lost its end.
+    /// `whole` means that the machine has not restarted, so only the last segment can be torn.
     pub(super) fn recover_unflushed(
         &mut self,
         whole: bool,
@@ -296,7 +300,7 @@ impl Log {
         let mut rest =
             self.segments.split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
-            // What the file has of these is older than their records, or of a leader's that were cut off.
+            // The file of epochs may be outdated for these segments, so their epochs are read from the batches.
             self.epochs.truncate_from_end(first.base_offset);
         }
 
@@ -327,7 +331,7 @@ impl Log {
             let has_later_records = rest.iter().any(|later| later.size() > 0);
             let is_torn = end.position < segment.size() && end.flaw != Some(Flaw::Unreadable);
             let has_lost_end = end.position == segment.size()
-                && self.has_lost_end(&end, next_base, has_later_records);
+                && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
                 self.segments.push_back(segment);
                 continue;
@@ -349,14 +353,33 @@ impl Log {
     }
 
     /// Returns whether a power cut explains that a segment ends before the next one begins. A later file may reach the disk first.
-    fn has_lost_end(&self, end: &SoundEnd, next_base: i64, has_later_records: bool) -> bool {
+    fn has_lost_end(
+        &self,
+        next_base: i64,
+        end: &SoundEnd,
+        has_later_records: bool,
+    ) -> io::Result<bool> {
         let is_unflushed = end.offset >= self.recovery_point.max(self.cleaned_to.unwrap_or(0));
         let is_deleted = next_base <= self.log_start;
+        if end.offset >= next_base || !is_unflushed || is_deleted {
+            return Ok(false);
+        }
+        if self.recovery_point > 0 {
+            return Ok(true);
+        }
 
         // Without checkpoints, nothing shows how far Apache's cleaner has come.
-        let is_compacted = end.has_gaps || (has_later_records && self.may_be_compacted(end.offset));
-        let may_be_lawful = self.recovery_point == 0 && is_compacted;
-        end.offset < next_base && is_unflushed && !is_deleted && !may_be_lawful
+        if end.has_gaps {
+            return Ok(false);
+        }
+        if !has_later_records {
+            return Ok(true);
+        }
+
+        // The settings may have changed since. Only signs after the gap show that a compaction has passed it.
+        let is_compacted =
+            self.may_be_compacted(end.offset) || shows_compaction(&self.dir, next_base)?;
+        Ok(!is_compacted)
     }
 
     fn remove_behind_gap(&self, segment: Segment) -> io::Result<()> {
@@ -364,6 +387,7 @@ impl Log {
         if segment.size() == 0 {
             return segment.remove();
         }
+
         let base = segment.base_offset;
         let kept = segment.keep_as_damaged()?;
         tracing::warn!(
@@ -405,7 +429,7 @@ impl Log {
         Ok(sound.offset)
     }
 
-    /// The log's end; makes the one segment that a log must have.
+    /// Returns the log's end. Begins an empty segment at the log start if no usable segment is left.
     pub(super) fn recover_log_end(
         &mut self,
         clean: bool,
@@ -416,6 +440,7 @@ impl Log {
             if end >= self.log_start {
                 return Ok(end);
             }
+
             if clean {
                 // Nothing was lost, so it is the checkpoint that is wrong.
                 tracing::warn!(
@@ -426,17 +451,20 @@ impl Log {
                 self.log_start = self.segments[0].base_offset;
                 return Ok(end);
             }
+
             tracing::warn!(
                 "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
                 self.name,
                 self.log_start
             );
+
             // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
             for segment in self.segments.drain(..) {
                 segment.keep_as_damaged()?;
             }
             self.epochs.clear();
         }
+
         self.segments.push_back(Segment::open(&self.dir, self.log_start, recovery.now_ms)?);
         Ok(self.log_start)
     }

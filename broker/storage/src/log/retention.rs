@@ -46,7 +46,8 @@ impl Log {
     /// Premise: the records below `offset` are committed, so no replica still needs them from this log.
     pub fn advance_log_start(&mut self, offset: i64) -> Result<bool, LogError> {
         if offset > self.high_watermark {
-            let (start, end) = (self.log_start, self.high_watermark);
+            let start = self.log_start;
+            let end = self.high_watermark;
             return Err(LogError::OffsetOutOfRange {
                 partition: self.name.clone(),
                 offset,
@@ -55,6 +56,7 @@ impl Log {
                 requested_start: self.start.requested,
             });
         }
+
         self.shorten_lost_start(offset)?;
         if self.shared.offset.is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start).then_some(offset))?;
@@ -76,7 +78,8 @@ impl Log {
 
     /// Applies retention at a time that is known to be right; returns how many segments went.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize, LogError> {
-        let (limits, clock) = (self.retention_limits().into_iter(), AgeClock::trusted(now_ms));
+        let limits = self.retention_limits().into_iter();
+        let clock = AgeClock::trusted(now_ms);
         limits.map(|limit| self.delete_beyond(limit, &clock)).sum()
     }
 
@@ -112,14 +115,16 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<usize, LogError> {
         self.check_usable()?;
-        let (mut count, mut size) = (0, self.size());
+        let mut count = 0;
+        let mut size = self.size();
         while count < self.segments.len()
             && self.is_replicated(count)
-            && self.is_beyond_limit(limit, (count, size), clock)?
+            && self.is_beyond_limit(limit, count, size, clock)?
         {
             size -= self.segments[count].size();
             count += 1;
         }
+
         let reason = match limit {
             Limit::LogStart => "log start offset",
             Limit::Bytes(_) => "log retention size",
@@ -132,7 +137,8 @@ impl Log {
     fn is_beyond_limit(
         &mut self,
         limit: Limit,
-        (i, size): (usize, u64),
+        i: usize,
+        size: u64,
         clock: &AgeClock,
     ) -> Result<bool, LogError> {
         Ok(match limit {
@@ -162,6 +168,7 @@ impl Log {
         *self.segments[i].stored_at_ms.get_or_insert(mono_ms)
     }
 
+    /// Returns the timestamp from which the age of segment `i` counts.
     pub(super) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
         let newest = self.segments[i].largest_timestamp(Disk::Wait);
         let newest = self.poison_on_error(newest)?;
@@ -182,11 +189,12 @@ impl Log {
     pub(super) fn retention_reason(&mut self, clock: &AgeClock) -> Result<Kept, LogError> {
         self.check_usable()?;
         for limit in self.retention_limits() {
-            if self.is_beyond_limit(limit, (0, self.size()), clock)? {
+            if self.is_beyond_limit(limit, 0, self.size(), clock)? {
                 let is_replicated = self.is_replicated(0);
                 return Ok(if is_replicated { Kept::Due } else { Kept::Unreplicated });
             }
         }
+
         Ok(if self.is_last_and_empty(0) {
             Kept::Empty
         } else if !self.config.delete {
@@ -209,6 +217,8 @@ impl Log {
         i + 1 == self.segments.len() && self.segments[i].size() == 0
     }
 
+    /// Deletes the oldest `count` segments, and raises the log start. Returns the number of deleted segments, which is one less
+    /// if a full disk prevents the roll of the active one.
     pub(super) fn delete_first(
         &mut self,
         count: usize,
@@ -218,18 +228,23 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
+
         debug_assert!(self.is_replicated(count - 1), "{}: uncommitted", self.name);
         if count == self.segments.len() {
             self.roll_for_deletion(now_ms)?;
         }
+
         let count = count.min(self.segments.len() - 1);
         let Some(next) = self.segments.get(count) else {
             return Ok(0);
         };
+
+        // The new start is recorded first. After a crash, the deleted segments would otherwise count as lost.
         let start = next.base_offset.min(self.high_watermark);
         self.record_start(start)?;
         self.damage.lost_start = None;
         self.raise_own_start(start);
+
         let old: Vec<Segment> = self.segments.drain(..count).collect();
         for segment in old {
             let base = segment.base_offset;
@@ -252,6 +267,7 @@ impl Log {
         if !self.is_out_of_room(&rolled) {
             return self.poison_on_error(rolled);
         }
+
         let created = Segment::create(&self.dir, self.log_end, now_ms);
         if !self.is_out_of_room(&created) {
             let next = self.poison_on_error(created)?;

@@ -33,7 +33,11 @@ impl RetentionReport {
         for limit in log.retention_limits() {
             let size = log.size();
             let segments = log.delete_beyond(limit, clock)?;
-            let name = log.name().rsplit_once('-').filter(|_| segments > 0);
+            if segments == 0 {
+                continue;
+            }
+
+            let name = log.name().rsplit_once('-');
             if let Some((topic, Ok(partition))) = name.map(|(topic, n)| (topic, n.parse())) {
                 let mut all = self.0.borrow_mut();
                 let deleted = all.entry(limit).or_default();
@@ -56,6 +60,7 @@ impl RetentionReport {
                 Limit::Bytes(bytes) => format!("the log was larger than retention.bytes={bytes}"),
                 Limit::Age(ms) => format!("all their records were older than {}", retention_ms(ms)),
             };
+
             let mut sentence = format!(
                 "Retention deleted {} ({} bytes) of {}: {why}.",
                 text::format_count(deleted.segments, "segment"),
@@ -65,6 +70,7 @@ impl RetentionReport {
             if deleted.partitions.len() == 1 {
                 sentence += &format!(" The log starts at offset {}.", deleted.log_start);
             }
+
             history::record(
                 Event::new(Kind::Retention, &sentence).with_partitions(deleted.partitions),
             );
@@ -79,12 +85,15 @@ fn retention_ms(ms: i64) -> String {
 impl Log {
     /// Explains why the oldest segment is not deleted.
     pub fn explain_kept(&mut self, clock: &AgeClock) -> Result<String, LogError> {
-        let (kept, now_ms) = (self.retention_reason(clock)?, clock.wall_ms());
-        let (name, config) = (&self.name, &self.config);
+        let kept = self.retention_reason(clock)?;
+        let now_ms = clock.wall_ms();
+        let name = &self.name;
+        let config = &self.config;
         let by_size = match config.retention_bytes {
             ..0 => "retention.bytes sets no limit".to_owned(),
             bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
         };
+
         let why = match kept {
             Kept::Empty => return Ok(format!("{name} has no records.")),
             Kept::Due => "it is due, and the next check deletes it (log.retention.check.interval.ms)".to_owned(),
@@ -97,12 +106,15 @@ impl Log {
             Kept::Young { newest_ms } => {
                 let limit = retention_ms(config.retention_ms);
                 let corrected_ms = clock.correct(newest_ms);
-                let (newest, due) = (text::format_time(newest_ms), corrected_ms.saturating_add(config.retention_ms));
-                if let Some(doubt) = clock.describe_doubt().filter(|_| due < now_ms) {
+                let newest = text::format_time(newest_ms);
+                let due = corrected_ms.saturating_add(config.retention_ms);
+                let doubt = if due < now_ms { clock.describe_doubt() } else { None };
+                if let Some(doubt) = doubt {
                     return Ok(self.describe_kept(&format!(
                         "its newest record is from {newest}, which is older than {limit}, but {doubt}"
                     )));
                 }
+
                 let remark = if corrected_ms > newest_ms {
                     ". The clock of this machine has jumped forward since that record, and the jump does not count"
                 } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {

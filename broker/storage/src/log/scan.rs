@@ -209,6 +209,7 @@ impl<'a> Scanner<'a> {
         if self.position >= self.end {
             return Ok(None);
         }
+
         let need = (self.end - self.position).min(V2_OVERHEAD as u64) as usize;
         let bytes = self.fill_buffer(need, self.piece.unwrap_or(CHUNK))?;
         let Some(header) = BatchHeader::parse(bytes)? else {
@@ -217,6 +218,7 @@ impl<'a> Scanner<'a> {
         if self.position + header.size as u64 > self.end {
             return Ok(None);
         }
+
         let at = self.position;
         self.position += header.size as u64;
         Ok(Some((at, header)))
@@ -232,6 +234,23 @@ impl<'a> Scanner<'a> {
         let mut bytes = [0; V2_OVERHEAD];
         let count = self.source.read(&mut bytes[..len], position, &mut self.unreadable)?;
         Ok(BatchHeader::parse(&bytes[..count]).ok().flatten())
+    }
+
+    /// Reads a batch together with the header after it. Past the page cache, that header would cost a request to the disk.
+    fn read_ahead(&mut self, batch: &Range<u64>) -> io::Result<()> {
+        let (Source::Direct(_), Some(piece)) = (&self.source, self.piece) else {
+            return Ok(());
+        };
+        let end = self.end.min(batch.end + V2_OVERHEAD as u64);
+        let need = (end - batch.start) as usize;
+        if need > MAX_UNCONFIRMED_BATCH_BYTES {
+            return Ok(());
+        }
+
+        self.position = batch.start;
+        self.fill_buffer(need, piece)?;
+        self.position = batch.end;
+        Ok(())
     }
 
     /// Judges the next batch. `needs_checksum` gets its header and the following one, and decides whether its records are read.
@@ -253,6 +272,7 @@ impl<'a> Scanner<'a> {
         };
 
         let bytes = position..self.position;
+        self.read_ahead(&bytes)?;
         let following = self.peek_header(bytes.end)?;
         let is_size_confirmed =
             bytes.end == self.end || following.is_some_and(|next| next.offset > header.offset);
@@ -296,7 +316,8 @@ impl<'a> Scanner<'a> {
     /// Checks a batch without holding it in memory.
     fn has_right_checksum(&mut self, position: u64, header: &BatchHeader) -> io::Result<bool> {
         let is_legacy = header.magic < 2;
-        let (mut checksum, mut legacy_checksum) = (0, crc32fast::Hasher::new());
+        let mut checksum = 0;
+        let mut legacy_checksum = crc32fast::Hasher::new();
         let mut buffer = vec![0; 16 * CHUNK];
         let mut at = position + if is_legacy { LEGACY_CHECKSUM_START } else { CHECKSUM_START };
         let end = position + header.size as u64;

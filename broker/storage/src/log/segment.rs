@@ -112,7 +112,7 @@ impl Segment {
         Self::open_as(dir, base_offset, "", now_ms)
     }
 
-    /// One whose files have this at the end of their names.
+    /// Opens a segment whose file names have the suffix `end`.
     fn open_as(dir: &Path, base_offset: i64, end: &str, now_ms: i64) -> io::Result<Self> {
         let path = |suffix: &str| -> PathBuf {
             dir.join(format!("{}{end}", file_name(base_offset, suffix)))
@@ -148,7 +148,7 @@ impl Segment {
         now_ms: i64,
     ) -> io::Result<Self> {
         let open = || Self::open_as(dir, base_offset, end, now_ms);
-        // what was interrupted
+        // An interrupted attempt may have left files with these names.
         open()?.remove()?;
         open()
     }
@@ -162,8 +162,7 @@ impl Segment {
 
     /// Data, offsets, times and transactions.
     fn files(&mut self) -> [&mut DataFile; 4] {
-        let indexes = (self.offsets.file(), self.times.file(), self.txns.file());
-        [&mut self.log, indexes.0, indexes.1, indexes.2]
+        [&mut self.log, self.offsets.file(), self.times.file(), self.txns.file()]
     }
 
     /// Makes the files exist, as Java's do from the start. A new segment's data stays open for appends; what a start finds
@@ -227,7 +226,7 @@ impl Segment {
             && self.txns.is_sane(self.base_offset)?;
         let sane = sane && self.is_time_index_valid()?;
         if sane {
-            // retention asks for it, and is not to read then
+            // This caches the timestamp, so that retention need not read the disk.
             self.newest_timestamp(Disk::Wait)?;
         }
         self.close_handles();
@@ -249,6 +248,7 @@ impl Segment {
         }
     }
 
+    /// Returns the newest timestamp, and the last offset of its batch.
     pub(super) fn newest_timestamp(&mut self, disk: Disk) -> io::Result<(i64, i64)> {
         if let Some(newest) = self.max_timestamp {
             return Ok(newest);
@@ -312,18 +312,21 @@ impl Segment {
             Content::Piece(bytes, piece) => self.log.append_piece(bytes, piece)?,
             Content::Parts(head, records) => self.log.append_soon(head, records)?,
         }
+
         if position == 0 {
             self.rolling_timestamp = Some(header.max_timestamp);
         }
+
         self.index_batch(header, position, interval)?;
         if self.recent.len() == MAX_RECENT_POSITIONS {
             self.recent.pop_front();
         }
+
         self.recent.push_back(BatchPosition::new(position, header));
         Ok(())
     }
 
-    /// Forgets the batches that were appended since.
+    /// Discards the buffered batches that are not written yet.
     pub(super) fn drop_unwritten(&mut self) {
         self.log.drop_unwritten();
     }
@@ -353,12 +356,14 @@ impl Segment {
         if header.max_timestamp > newest.0 && header.count > 0 {
             self.max_timestamp = Some((header.max_timestamp, header.last_offset()));
         }
+
         if self.bytes_since_index > interval {
             let (timestamp, offset) = self.newest_timestamp(Disk::Wait)?;
             self.offsets.append(header.last_offset(), position)?;
             self.times.maybe_append(timestamp, offset)?;
             self.bytes_since_index = 0;
         }
+
         self.bytes_since_index += header.size as u64;
         Ok(())
     }
@@ -408,6 +413,7 @@ impl Segment {
                     return Ok(Some((position, header)));
                 }
             }
+
             // A damaged size that reaches beyond the file does not hide the batches behind it.
             let end = scanner.position();
             if end >= self.log.len() {
@@ -416,6 +422,7 @@ impl Segment {
             let Some(behind) = self.offsets.offset_at_or_after(end + 1, disk)? else {
                 return Ok(None);
             };
+
             let next_start = self.offsets.lookup(behind, disk)?;
             // A damaged index may lead back.
             if next_start <= start {
@@ -486,7 +493,7 @@ impl Segment {
         self.index_batch(header, position, interval)
     }
 
-    /// Every batch is in the indexes.
+    /// Completes the rebuilt indexes, and writes them.
     pub(super) fn finish_reindex(&mut self) -> io::Result<()> {
         self.finish_active_reindex()?;
         self.close_indexes()
@@ -554,15 +561,18 @@ impl Segment {
         self.offsets.truncate_to(offset)?;
         self.times.truncate_to(offset)?;
         self.txns.truncate_to(offset)?;
+
         match (cut, head) {
             (Some(cut), Some(head)) => self.log.truncate_by_exchange(cut.position, head)?,
             (Some(cut), None) => self.log.truncate(cut.position)?,
             (None, _) => {}
         }
+
         if self.log.len() == 0 {
             self.created_ms = now_ms;
             self.rolling_timestamp = None;
         }
+
         self.recent.retain(|b| b.last_offset < offset);
         self.forget_damage_from(offset);
         self.bytes_since_index = 0;
@@ -577,9 +587,11 @@ impl Segment {
         let mut scanner = self.scan_from(at, Disk::Wait)?;
         while let Some((_, header)) = scanner.next_header_past_damage(base)? {
             if header.max_timestamp > newest {
-                (newest, at) = (header.max_timestamp, header.last_offset());
+                newest = header.max_timestamp;
+                at = header.last_offset();
             }
         }
+
         self.max_timestamp = Some((newest, at));
         Ok(())
     }
@@ -617,7 +629,7 @@ impl Segment {
         Ok(files)
     }
 
-    /// Gives its files names that end so.
+    /// Renames the segment's files to their usual names plus the suffix `end`.
     pub(super) fn rename(&mut self, end: &str) -> io::Result<()> {
         let base = self.base_offset;
         let kinds = [".log", ".index", ".timeindex", ".txnindex"];

@@ -104,6 +104,7 @@ impl Log {
         {
             return Ok(None);
         }
+
         let scope = self.find_scope(offset, is_full_cut);
         let scope = self.poison_on_error(scope)?;
         let note = Note {
@@ -113,31 +114,46 @@ impl Log {
             time_ms: now_ms,
             cause,
         };
+
         let error = match self.write_cut(&scope, note) {
             Ok(prepared) => return Ok(Some(prepared)),
             Err(error) => error,
         };
         remove_unfinished_cut(&self.dir);
-        let (name, first, last) = (&self.name, note.first_offset, note.end_offset - 1);
-        match (file::is_full(&error), self.room.broker) {
-            // Premise: no record of the cut is known to be committed.
-            (true, _) if !note.is_committed() => {
-                tracing::info!(
-                    "[{name}] The uncommitted offsets {first} to {last} are not set aside: {error}"
-                );
-                Ok(None)
-            }
-            (true, Some(broker)) => {
-                if !std::mem::replace(&mut self.set_aside.is_wait_logged, true) {
-                    tracing::error!(
-                        "[{name}] This replica waits for disk space: its leader does not have the committed offsets {first} to \
-                         {last}, and they are cut only after they are set aside ({error}). Make room on that disk"
-                    );
-                }
-                Err(LogError::DiskFull { broker })
-            }
-            _ => self.poison_on_error(Err(error)),
+        self.check_cut_without_copy(note, error)?;
+        Ok(None)
+    }
+
+    /// Succeeds if the records of `note` may be removed although `error` has prevented their copy. Committed records wait for
+    /// free space, and any other error of the disk stops the log.
+    fn check_cut_without_copy(&mut self, note: Note, error: io::Error) -> Result<(), LogError> {
+        if !file::is_full(&error) {
+            return self.poison_on_error(Err(error));
         }
+
+        let name = &self.name;
+        let first = note.first_offset;
+        let last = note.end_offset - 1;
+
+        // Premise: no record of the cut is known to be committed.
+        if !note.is_committed() {
+            tracing::info!(
+                "[{name}] The uncommitted offsets {first} to {last} are not set aside: {error}"
+            );
+            return Ok(());
+        }
+
+        let Some(broker) = self.free_space.broker else {
+            return self.poison_on_error(Err(error));
+        };
+        if !self.set_aside.is_wait_logged {
+            self.set_aside.is_wait_logged = true;
+            tracing::error!(
+                "[{name}] This replica waits for disk space: its leader does not have the committed offsets {first} to \
+                 {last}, and they are cut only after they are set aside ({error}). Make room on that disk"
+            );
+        }
+        Err(LogError::DiskFull { broker })
     }
 
     /// Prepares to keep whole segments. Returns `None` if they have no bytes, or if the disk refuses the cut. The log is unchanged.
@@ -167,12 +183,16 @@ impl Log {
         }
     }
 
+    /// Finds the segments and bytes that have the records from `offset` on. A full cut takes only whole segments.
     fn find_scope(&mut self, offset: i64, is_full_cut: bool) -> io::Result<Scope> {
-        let index = self.segment_index_of(offset);
-        let Some(index) = index.filter(|_| !is_full_cut) else {
-            let whole = index.unwrap_or(0)..self.segments.len();
-            return Ok(Scope { first_offset: offset, whole, tail_position: None });
+        let index = match self.segment_index_of(offset) {
+            Some(index) if !is_full_cut => index,
+            index => {
+                let whole = index.unwrap_or(0)..self.segments.len();
+                return Ok(Scope { first_offset: offset, whole, tail_position: None });
+            }
         };
+
         let batch = self.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
         Ok(Scope {
             first_offset: batch.map_or(offset, |batch| batch.first_offset.min(offset)),
@@ -181,14 +201,17 @@ impl Log {
         })
     }
 
+    /// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
     fn write_cut(&mut self, scope: &Scope, note: Note) -> io::Result<Prepared> {
         let parent = self.dir.join(FOLDER);
         let last = set_aside::numbered_folders(&self.dir)?.pop();
         let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
-        let (dir, unfinished) = (parent.join(number.to_string()), parent.join(UNFINISHED));
+        let dir = parent.join(number.to_string());
+        let unfinished = parent.join(UNFINISHED);
         remove_unfinished_cut(&self.dir);
         file::require_space(&self.dir, CUT_OVERHEAD_BYTES)?;
         file::create_dir(&unfinished)?;
+
         let mut written = vec![unfinished.join(NOTE_FILE)];
         let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
         let mut first_moved = scope.whole.start;
@@ -197,7 +220,10 @@ impl Log {
             let name = file_name(segment.base_offset, ".log");
             let copied = choose_part(segment.size(), position, &unfinished)?;
             file::require_space(&self.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
-            if copied.end < segment.size() {
+
+            // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
+            let is_head_copied = copied.end < segment.size();
+            if is_head_copied {
                 prepared.head = Some(prepared.dir.join(&name));
                 first_moved -= 1;
             }
@@ -205,24 +231,30 @@ impl Log {
             prepared.bytes += segment.size() - position;
             written.push(unfinished.join(name));
         }
+
         for segment in self.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
             // A rename over this empty file needs no room in the folder.
             file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
             prepared.whole.push(segment.base_offset);
             prepared.bytes += segment.size();
         }
+
         file::write_plain(&written[0], note.to_text().as_bytes())?;
+
+        // No flush of the log covers a file that has moved into the cut, so those files are synced now.
         let first_unflushed = self.segment_index_of(self.recovery_point).unwrap_or(0);
         let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
         for segment in self.segments.range_mut(unflushed) {
-            // a sync of the log that fails has lost data, for want of room too
+            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
         }
+
         written.iter().try_for_each(|path| file::sync_path(path))?;
         file::sync_dir(&unfinished)?;
         if !file::rename_if_exists(&unfinished, &prepared.dir)? {
             return Err(io::Error::other(format!("{} was removed", unfinished.display())));
         }
+
         file::sync_dir(&parent)?;
         if last.is_none() {
             file::sync_dir(&self.dir)?;
@@ -236,15 +268,19 @@ impl Log {
         let Some(prepared) = prepared else {
             return Ok(());
         };
+
         let synced = prepared.sync_renames(&self.dir);
         self.poison_on_error(synced)?;
-        let (name, note, place) = (&self.name, prepared.note, prepared.dir.display());
+        let name = &self.name;
+        let note = prepared.note;
+        let place = prepared.dir.display();
         let size = format_size(prepared.bytes);
         let offsets = format!("offsets {} to {} ({size})", note.first_offset, note.end_offset - 1);
         if !note.is_committed() {
             tracing::info!("[{name}] The uncommitted {offsets} are set aside in {place}");
             return Ok(());
         }
+
         let what = match note.cause {
             Cause::LeadersStart => "has deleted records that this replica's retention would keep",
             Cause::Truncation | Cause::Repair => "does not have committed records of this replica",
@@ -292,6 +328,7 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
             file::copy(&cut.path, &target)?;
             continue;
         }
+
         let names = match file::list(&cut.path, false) {
             // the limits have removed it meanwhile
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -301,6 +338,7 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
         names.iter().try_for_each(|name| file::copy(&cut.path.join(name), &target.join(name)))?;
         file::sync_dir(&target)?;
     }
+
     if !cuts.is_empty() {
         file::sync_path(&to.join(FOLDER))?;
         file::sync_dir(to)?;

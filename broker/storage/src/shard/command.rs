@@ -9,6 +9,7 @@ use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::kafka::ErrorCode;
+use proto::kafka::extensions::NO_ROOM_MAX_BYTES;
 use proto::records::{Origin, RecordsError, Validated};
 use tokio::sync::oneshot;
 
@@ -18,7 +19,6 @@ use crate::log::{
     AppendInfo, Disk, FlushTicket, Isolation, LoadOptions, Log, LogError, LogSummary, Offsets,
     ProducerTxnStatus, ReadPlan, TimestampAndOffset,
 };
-use crate::partition::NO_ROOM_MAX_BYTES;
 use crate::partition::leader::Position;
 use crate::threads::ThreadSlot;
 
@@ -56,7 +56,7 @@ pub struct Checked {
 #[derive(Debug)]
 pub struct Appended {
     pub result: Result<AppendInfo, LogError>,
-    /// it is in the log, and why that is not all that was asked for (acks=all)
+    /// With acks=all, the error for records that are in the log but are not known to be on enough replicas.
     pub uncommitted: Option<ErrorCode>,
     /// after the append; zeros if the partition is not here
     pub offsets: Offsets,
@@ -67,7 +67,7 @@ pub struct Appended {
 }
 
 impl Appended {
-    /// Whether other replicas have it may still turn out.
+    /// Returns whether the append still waits for other replicas.
     pub(super) fn is_open(&self) -> bool {
         self.uncommitted == Some(ErrorCode::REQUEST_TIMED_OUT)
     }

@@ -51,6 +51,7 @@ pub(super) fn advice_for(error: &io::Error) -> String {
         let command = Runner::of_this_process().open_files_command("NUMBER");
         return format!("a partition needs one open file or more, so raise their limit: {command}");
     }
+
     let advice = match error.kind() {
         io::ErrorKind::PermissionDenied => {
             let advice = Runner::of_this_process().folder_access_advice(Service::Kafka);
@@ -89,7 +90,8 @@ impl MetaProperties {
             Properties::parse(&name, bytes).map_err(|e| StartError::Meta(e.to_string()))?;
         let mut meta = Self::default();
         for property in properties.iter() {
-            let (key, value) = (property.key.as_str(), trim(&property.value));
+            let key = property.key.as_str();
+            let value = trim(&property.value);
             match key {
                 "cluster.id" => meta.cluster_id = Some(value.to_owned()),
                 "broker.id" => {
@@ -124,7 +126,7 @@ impl MetaProperties {
 #[derive(Debug)]
 pub struct LogDirs {
     dirs: Vec<(PathBuf, MetaProperties)>,
-    /// those that the disk does not give
+    /// The directories that could not be opened.
     offline: Vec<PathBuf>,
     /// real path, and the configured one from the root on
     names: Vec<(PathBuf, PathBuf)>,
@@ -144,6 +146,7 @@ impl LogDirs {
             let real = path.canonicalize().unwrap_or_else(|_| path.clone());
             let name = std::path::absolute(path).unwrap_or_else(|_| real.clone());
             this.names.push((real, name));
+
             match added {
                 Ok(()) => {}
                 Err(StartError::Io(error)) => {
@@ -154,9 +157,11 @@ impl LogDirs {
                 Err(other) => return Err(other),
             }
         }
+
         if this.dirs.is_empty() && !failures.is_empty() {
             return Err(failures.swap_remove(0));
         }
+
         for failure in failures {
             tracing::error!("{failure}. The broker runs without it, and without its partitions");
         }
@@ -172,12 +177,14 @@ impl LogDirs {
                 path.display()
             )));
         }
+
         if [RESTORE_COPYING, RESTORE_COPIED].iter().any(|name| path.join(name).is_dir()) {
             return Err(StartError::Load(format!(
                 "{} has an unfinished restore. Run kafka-backup.sh --restore-logs again to finish it",
                 path.display()
             )));
         }
+
         let lock = lock(&path)?;
         let meta = match file::read_if_exists(&path.join(META))? {
             Some(bytes) => MetaProperties::parse(&path.join(META), &bytes)?,
@@ -203,7 +210,7 @@ impl LogDirs {
         self.names.len()
     }
 
-    /// As the configuration has it, from the root on: so it is shown to operators, as by Java.
+    /// Returns the absolute path as configured, with links unresolved. Operators see this path, as with Java.
     pub fn configured_path(&self, dir: &Path) -> PathBuf {
         let known = self.names.iter().find(|(real, _)| real == dir);
         known.map_or_else(|| dir.to_owned(), |(_, name)| name.clone())
@@ -260,12 +267,16 @@ impl LogDirs {
     pub fn check_broker_id(&self, configured: i32, former: i32) -> Result<Option<i32>, StartError> {
         let stored = self.common_value("broker.id", |path, meta| {
             let stored = meta.broker_id?;
-            match configured >= 0 && stored != configured {
-                true if !has_partitions(path) => None,
-                true if stored == former => Some(configured),
-                _ => Some(stored),
+            let is_other_id = configured >= 0 && stored != configured;
+            if !is_other_id {
+                return Some(stored);
             }
+            if !has_partitions(path) {
+                return None;
+            }
+            Some(if stored == former { configured } else { stored })
         })?;
+
         match stored {
             Some(stored) if configured >= 0 && stored != configured => {
                 Err(StartError::OtherBroker { configured, stored })
@@ -285,8 +296,9 @@ impl LogDirs {
 
     /// Marks the directories as an outdated copy: their broker runs elsewhere, and its new writes are missing here.
     pub fn mark_outdated(&mut self, broker_id: i32) -> io::Result<()> {
-        let dirs = self.dirs.iter_mut();
-        for (path, meta) in dirs.filter(|(_, meta)| meta.broker_id == Some(broker_id)) {
+        for (path, meta) in
+            self.dirs.iter_mut().filter(|(_, meta)| meta.broker_id == Some(broker_id))
+        {
             meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
             let mark = (OUTDATED_COPY_OF.to_owned(), broker_id.to_string());
             meta.other.push(mark);
@@ -300,6 +312,7 @@ impl LogDirs {
         let Some(stored) = self.cluster_id()?.filter(|stored| stored != cluster_id) else {
             return Ok(());
         };
+
         let partitions = self.partition_count();
         let since =
             self.paths().filter_map(|p| modified_ms(&p.join(META))).min().unwrap_or(i64::MAX);
@@ -375,7 +388,7 @@ impl IdNotes {
     }
 }
 
-/// One that cannot be read may have some.
+/// Returns whether a directory may have partitions. An unreadable one may.
 fn has_partitions(dir: &Path) -> bool {
     file::list(dir, true).map_or(true, |names| names.iter().any(|name| is_partition(name)))
 }
@@ -398,6 +411,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
         .read(true)
         .write(true)
         .open(&path)?;
+
     let whole = libc::flock {
         l_type: libc::F_WRLCK as _,
         l_whence: libc::SEEK_SET as _,
@@ -405,6 +419,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
         l_len: 0,
         l_pid: 0,
     };
+
     match fcntl(&lock, FcntlArg::F_SETLK(&whole)) {
         Ok(_) => Ok(lock),
         Err(nix::errno::Errno::EACCES | nix::errno::Errno::EAGAIN) => {
@@ -415,9 +430,10 @@ fn lock(dir: &Path) -> Result<File, StartError> {
             Err(StartError::Locked {
                 dir: dir.display().to_string(),
                 by: if known { format!(" (process {})", holder.l_pid) } else { String::new() },
-                stop: match known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
-                    true => "it is this container's broker. Use it, or ",
-                    false => "stop it, or ",
+                stop: if known && is_needed_by_container(holder.l_pid.unsigned_abs()) {
+                    "it is this container's broker. Use it, or "
+                } else {
+                    "stop it, or "
                 },
             })
         }
@@ -467,7 +483,7 @@ fn parse_with_unique_id(name: &str) -> Option<TopicPartition> {
     let (partition, id) = name.rsplit_once('.')?;
     let is_id =
         id.len() == 32 && id.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    parse_partition(partition).filter(|_| is_id)
+    if is_id { parse_partition(partition) } else { None }
 }
 
 /// Builds `TOPIC-PARTITION.ID-SUFFIX`, with the topic cut so that the name has at most 255 bytes.

@@ -43,7 +43,8 @@ impl Shards {
     ) -> Vec<T> {
         let (reply, answers) = std::sync::mpsc::channel();
         for sender in self.senders() {
-            let (reply, describe) = (reply.clone(), describe.clone());
+            let reply = reply.clone();
+            let describe = describe.clone();
             let visit = move |hosted: &mut Partition| drop(reply.send(describe(hosted)));
             let _ = sender.blocking_send(Command::Survey(Box::new(visit)));
         }
@@ -71,6 +72,7 @@ impl Shards {
             self.send(shard, run).await?;
             answers.push(answer);
         }
+
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
             results.push(answer.await.map_err(|_| ShardGone)?);

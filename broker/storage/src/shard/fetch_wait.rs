@@ -117,7 +117,8 @@ impl Worker {
         pending: Option<PendingShard>,
         tries: Tries,
     ) {
-        let (mut cold, mut again) = (Vec::new(), Vec::new());
+        let mut cold = Vec::new();
+        let mut again = Vec::new();
         let mut budget = MAX_CHECKED_BYTES;
         for mut read in reads.drain(..) {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
@@ -126,25 +127,30 @@ impl Worker {
                 read.deliver(found, &mut self.ready_fetches);
                 continue;
             };
+
             let result = partition.read(&mut read.item, tries.disk_access(), &mut budget);
             // the position of a follower may have committed records
             if partition.should_wake_waiters() {
                 self.to_wake.push(partition.name.clone());
             }
+
             if let Some(range) = result.as_ref().err().and_then(LogError::not_cached) {
                 cold.push(range.clone());
                 again.push(read);
                 continue;
             }
+
             let is_idle = partition.is_idle(&read.item, &result);
             if read.deliver(Found { result, is_idle }, &mut self.ready_fetches) {
                 partition.reads.push(read);
             }
         }
+
         if again.is_empty() {
             let waker = pending.and_then(PendingShard::finish);
             return self.ready_fetches.extend(waker);
         }
+
         let again = Command::Subscribe { reads: again, pending, tries: tries.incremented() };
         self.load_first(cold, again);
     }
@@ -158,18 +164,22 @@ impl Worker {
                 hosted.take_concerned_reads(&mut reads);
                 let has_copy = hosted.last_write.is_some();
                 self.repeat_reads(&mut reads);
-                if let Some(hosted) =
-                    has_copy.then(|| self.partitions.get_mut(&partition)).flatten()
-                {
-                    hosted.last_write = None;
+
+                // The copy of the last write was only for the followers that were waiting.
+                if has_copy {
+                    if let Some(hosted) = self.partitions.get_mut(&partition) {
+                        hosted.last_write = None;
+                    }
                 }
             }
         }
+
         self.concerned_reads = reads;
         // Sessions know of an append before its producer does: a fetch that follows the answer finds the records.
         for (reply, appended) in self.finished_appends.drain(..) {
             reply.send(appended);
         }
+
         // one answer has all partitions that were written together
         self.ready_fetches.drain(..).for_each(|fetch| fetch.wake());
     }

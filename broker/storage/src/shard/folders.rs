@@ -41,7 +41,10 @@ fn read_topic_id(folder: &Path) -> io::Result<Option<String>> {
 fn parse_segment_name(name: &str) -> Option<(i64, &str)> {
     let (base, extension) = name.split_once('.')?;
     let is_padded = base.len() == 20 && base.bytes().all(|byte| byte.is_ascii_digit());
-    Some((base.parse().ok().filter(|_| is_padded)?, extension))
+    if !is_padded {
+        return None;
+    }
+    Some((base.parse().ok()?, extension))
 }
 
 /// Whether a folder with a partition's name is a log. A user's `photos-1` has such a name too, and loading it would
@@ -50,6 +53,7 @@ pub(super) fn is_log(folder: &Path) -> io::Result<bool> {
     if folder.join(TOPIC_ID_FILE).exists() || folder.join(EPOCHS_FILE).exists() {
         return Ok(true);
     }
+
     let is_of_log = |name: &str| {
         parse_segment_name(name).is_some()
             || [TOPIC_ID_FILE, EPOCHS_FILE].iter().any(|file| name.starts_with(file))
@@ -107,29 +111,30 @@ pub(super) fn read_extent(folder: &Path) -> io::Result<Extent> {
     let mut extent = Extent { start, end: base_of(segments.last()), epoch: -1 };
 
     for (base, path) in segments.iter().rev() {
-        // The index spares the read of a whole segment, unless a crash has left it wrong.
-        let indexed = read_last_indexed(path, *base)?;
-        let mut last = None;
-        if let Some((offset, position)) = indexed {
-            let mut is_right = false;
-            visit_batches_from(path, position, |batch| {
-                is_right |= batch.last_offset == offset;
-                last = Some(batch);
-                ControlFlow::Continue(())
-            })?;
-            last.take_if(|_| !is_right);
-        }
-        if last.is_none() {
-            last = find_last_batch_of(path)?;
-        }
-
-        if let Some(last) = last {
+        if let Some(last) = find_last_batch_by_index(path, *base)? {
             extent.end = extent.end.max(last.last_offset.saturating_add(1));
             extent.epoch = last.epoch();
             break;
         }
     }
     Ok(extent)
+}
+
+/// Returns the last batch of a segment. The index spares the read of the whole segment, unless a crash has left it wrong.
+fn find_last_batch_by_index(segment: &Path, base: i64) -> io::Result<Option<BatchStart>> {
+    let Some((offset, position)) = read_last_indexed(segment, base)? else {
+        return find_last_batch_of(segment);
+    };
+
+    let mut last = None;
+    let mut is_index_right = false;
+    visit_batches_from(segment, position, |batch| {
+        is_index_right |= batch.last_offset == offset;
+        last = Some(batch);
+        ControlFlow::Continue(())
+    })?;
+
+    if is_index_right { Ok(last) } else { find_last_batch_of(segment) }
 }
 
 /// Returns the offset and the position of the last entry in the index of a segment.
@@ -172,19 +177,27 @@ fn visit_batches_from(
 ) -> io::Result<()> {
     const OFFSET_AND_LENGTH_BYTES: u64 = 12;
     const ATTRIBUTES_AND_DELTA_BYTES: i64 = 6;
+
     let mut file = File::open(path)?;
     let mut left = file.metadata()?.len().saturating_sub(position);
     file.seek(SeekFrom::Start(position))?;
     let mut reader = BufReader::new(file);
-    let (mut offset, mut length, mut rest) = ([0; 8], [0; 4], [0; 9]);
+    let mut offset = [0; 8];
+    let mut length = [0; 4];
+    let mut rest = [0; 9];
+
     while left >= OFFSET_AND_LENGTH_BYTES + rest.len() as u64 {
         reader.read_exact(&mut offset)?;
         reader.read_exact(&mut length)?;
         reader.read_exact(&mut rest)?;
         let length = u32::from_be_bytes(length);
         let mut unread = i64::from(length) - rest.len() as i64;
-        let after = left.checked_sub(OFFSET_AND_LENGTH_BYTES + u64::from(length));
-        let Some(after) = after.filter(|_| unread >= 0) else { break };
+        if unread < 0 {
+            break;
+        }
+        let Some(after) = left.checked_sub(OFFSET_AND_LENGTH_BYTES + u64::from(length)) else {
+            break;
+        };
 
         // In the older formats, the offset is that of the last record.
         let offset = i64::from_be_bytes(offset);
@@ -233,10 +246,12 @@ pub(super) fn has_records_of(log: &Path, copy: &Path) -> io::Result<bool> {
     if read_topic_id(log)?.zip(read_topic_id(copy)?).is_some_and(|(one, other)| one != other) {
         return Ok(false);
     }
+
     let segments = list_segments(log)?;
     let Some((_, path)) = segments.iter().rfind(|(base, _)| *base <= last.offset) else {
         return Ok(!segments.is_empty());
     };
+
     let mut is_found = false;
     visit_batches(path, |batch| {
         is_found = batch == last;

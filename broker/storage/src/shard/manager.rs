@@ -16,12 +16,10 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::{oneshot, watch};
 
 use super::boot;
+use super::checkpoints::{Written, collect_checkpoints, query_shards, write_checkpoints};
 use super::command::{Command, LogCheckpoint};
 use super::context::ShardContext;
-use super::control::{
-    Event, Written, collect_checkpoints, query_shards, run_control_loop, spawn_follower_checks,
-    write_checkpoints,
-};
+use super::control::{Event, run_control_loop, spawn_follower_checks};
 use super::dirs::{LogDirs, StartError};
 use super::flusher;
 use super::load::load_all;
@@ -128,22 +126,28 @@ impl LogManager {
             throttles,
         ));
         context.set_keeps_cuts(!settings.set_aside.is_off());
+
         let full = context.full.clone();
         if let Some(broker) = settings.broker_id {
             full.enable(broker);
         }
+
         let routes = Routes::new(log_dirs.paths().map(Path::to_owned).collect(), cores);
         let threads = Threads::start(THREADS, routes.thread_count(settings.io_threads))?;
-        let (mut senders, mut inline) = (Vec::new(), Vec::new());
+        let mut senders = Vec::new();
+        let mut inline = Vec::new();
         for i in 0..routes.shard_count() {
             let (sender, commands) = tokio::sync::mpsc::channel(MAX_QUEUED_COMMANDS);
-            let (own, events) = (sender.downgrade(), events.clone());
-            let (times, context) = (flush_times.clone(), context.clone());
+            let own = sender.downgrade();
+            let events = events.clone();
+            let times = flush_times.clone();
+            let context = context.clone();
             let worker = Worker::new(flushes.clone(), own, events, times, context);
             let seat = threads.slot_at(i);
             inline.extend(seat.map(|seat| super::runner::start(worker, commands, seat)));
             senders.push(sender);
         }
+
         let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
         let offline = log_dirs.offline().map(Path::to_owned).collect();
         let dirs = Arc::new(Dirs {
@@ -158,6 +162,7 @@ impl LogManager {
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
+
         let shards = Shards::new(senders, inline, routes, threads, flush_times, context);
         shards.context().scrubber.attach(&dirs, settings.scrub);
         let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;
@@ -166,20 +171,25 @@ impl LogManager {
             (job, config)
         });
         recovery::recover(later.collect(), &dirs, &shards, settings.recovery_threads)?;
+
         let threads = settings.move_threads.unwrap_or(dirs.log_dirs.count());
         let moves = Moves::new(shards.clone(), dirs.clone(), threads);
         let control = {
-            let (dirs, shards, settings) = (dirs.clone(), shards.clone(), settings.clone());
+            let dirs = dirs.clone();
+            let shards = shards.clone();
+            let settings = settings.clone();
             let thread = std::thread::Builder::new().name("log-control".into());
             let removals = Removals::start()?;
             let space = SpaceWatch::new(settings.min_free_bytes, full);
             thread.spawn(move || {
-                run_control_loop(&inbox, &dirs, &shards, &settings, (removals, space))
+                run_control_loop(&inbox, &dirs, &shards, &settings, removals, space)
             })?
         };
+
         shards.context().limiter.attach(&dirs, settings.min_free_bytes);
         spawn_follower_checks(&shards, settings.replica_lag_max)?;
         shards.configure_cleaner(settings.cleaner)?;
+
         for (partition, copy) in interrupted {
             if let Err(error) = moves.resume(&partition, copy) {
                 tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
@@ -207,12 +217,14 @@ impl LogManager {
 
     /// All log directories with what lies in them.
     pub async fn describe(&self) -> Result<Vec<LogDir>, ShardGone> {
-        let (dirs, shards, moves) = (self.dirs.clone(), self.shards.clone(), self.moves.clone());
+        let dirs = self.dirs.clone();
+        let shards = self.shards.clone();
+        let moves = self.moves.clone();
         run_blocking(move || dirs.describe(&collect_checkpoints(&shards), &moves)).await
     }
 
-    /// Moves a partition's log to the directory that an operator names, while it serves. `exists`: where there is no
-    /// log yet it may come, and begins there.
+    /// Moves a partition's log to the directory that an operator names, while it serves. If the partition `exists` but has no
+    /// log here, the move is refused, and a later log is created in that directory.
     pub async fn move_to(
         &self,
         partition: &TopicPartition,
@@ -221,10 +233,12 @@ impl LogManager {
     ) -> Result<(), MoveRefused> {
         let found = self.dirs.log_dirs.find(Path::new(dir));
         let to = found.ok_or(MoveRefused::NoDir)?.to_owned();
+
         // a partition may have other logs where a disk has failed
         if self.dirs.any_has_failed() {
             return Err(MoveRefused::Failed);
         }
+
         let name = partition.to_string();
         match self.dirs.dir_of(&name) {
             None => {
@@ -234,7 +248,8 @@ impl LogManager {
                 Err(MoveRefused::NoLog)
             }
             Some(source) => {
-                let (moves, partition) = (self.moves.clone(), partition.clone());
+                let moves = self.moves.clone();
+                let partition = partition.clone();
                 let begun = run_blocking(move || {
                     if source.parent() == Some(&to) {
                         moves.cancel(&partition);
@@ -250,7 +265,7 @@ impl LogManager {
         }
     }
 
-    /// Moves that were begun or called off are not forgotten by a power cut from now on.
+    /// Syncs the log directories, so that started and cancelled moves survive a power cut.
     pub async fn sync_moves(&self) {
         let dirs = self.dirs.clone();
         if let Ok(Err(error)) = run_blocking(move || dirs.sync()).await {
@@ -264,7 +279,8 @@ impl LogManager {
     }
 
     /// Makes a partition's log, in the directory that has the fewest, if it is not there. The topic
-    /// id goes into `partition.metadata`. One that is not new may lie in a directory that has failed.
+    /// id goes into `partition.metadata`. While a directory has failed, only a new partition gets a new
+    /// log, because any other may have one there.
     pub async fn create(
         &self,
         partition: TopicPartition,
@@ -272,14 +288,16 @@ impl LogManager {
         is_new: bool,
         config: LogConfig,
     ) -> Result<Result<(), LogError>, ShardGone> {
-        // two would write to its folder
+        // A recovery thread may still be writing to the partition's folder.
         self.shards.recovery().wait_for(&partition).await;
         let prepared = {
             let dirs = self.dirs.clone();
-            let (name, topic_id) = (partition.to_string(), topic_id.map(str::to_owned));
+            let name = partition.to_string();
+            let topic_id = topic_id.map(str::to_owned);
             run_blocking(move || dirs.ensure_partition_dir(&name, topic_id.as_deref(), is_new))
                 .await?
         };
+
         let dir = match prepared {
             Ok(dir) => dir,
             Err(e) => return Ok(Err(e)),
@@ -294,6 +312,7 @@ impl LogManager {
             whole: false,
             now_ms: now_ms(),
         };
+
         self.shards.routes().add(&partition, &dir);
         let shard = self.shards.shard_index(&partition);
         self.shards
@@ -341,10 +360,12 @@ impl LogManager {
         self.shards.cleaner().close();
         self.moves.close();
         self.shards.context().limiter.close();
+
         let _ = self.events.send(Event::Stop);
         if let Some(control) = self.control.take() {
             let _ = control.join();
         }
+
         self.shards.context().scrubber.close();
         let mut logs = query_shards(&self.shards, |reply| Command::Close { reply });
         logs.extend(self.shards.recovery().checkpoints());
@@ -352,24 +373,17 @@ impl LogManager {
         if let Some(flusher) = self.flusher.take() {
             let _ = flusher.join();
         }
-        let alive = |dir: &&Path| !self.dirs.has_failed(dir);
-        for dir in self.dirs.log_dirs.paths().filter(alive) {
-            let sound = logs.iter().filter(|l| l.dir.parent() == Some(dir)).all(|l| l.sound);
-            let sound = sound && !unsettled.iter().any(|one| one == dir);
-            let written = write_checkpoints(
-                dir,
-                &logs,
-                &[
-                    checkpoint::RECOVERY_POINT,
-                    checkpoint::LOG_START,
-                    checkpoint::HIGH_WATERMARK,
-                    checkpoint::CLEANED,
-                    checkpoint::ALONE,
-                ],
-                &mut Written::default(),
-            );
+
+        for dir in self.dirs.usable() {
+            let are_all_closed =
+                logs.iter().filter(|log| log.dir.parent() == Some(dir)).all(|log| log.sound);
+            let is_clean = are_all_closed && !unsettled.iter().any(|one| one == dir);
+
+            // The marker makes the next start skip recovery, so it is written last.
+            let written =
+                write_checkpoints(dir, &logs, &checkpoint::ALL_FILES, &mut Written::default());
             let marked = written.and_then(|_| {
-                if sound { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
+                if is_clean { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
             });
             if let Err(e) = marked {
                 tracing::error!(
@@ -408,8 +422,9 @@ impl Dirs {
             None if !is_new && self.any_has_failed() => return Err(offline()),
             None => self.make_dir(name)?.ok_or_else(offline)?,
         };
+
         let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
-            // A power cut may leave it empty. The records are more than their topic's id, which is known.
+            // A power cut may leave it empty. That is no reason to refuse the records, because the controller sends the id.
             tracing::warn!("{what}; it is written again");
             None
         });
@@ -442,6 +457,7 @@ impl Dirs {
                     is_future: false,
                 }
             });
+
             let coming = moving.iter().filter(|moving| moving.to == dir);
             let coming = coming.map(|moving| {
                 let end = ends.get(&moving.partition);
@@ -452,21 +468,19 @@ impl Dirs {
                     is_future: true,
                 }
             });
+
             LogDir {
                 name: self.log_dirs.configured_path(dir),
                 has_failed,
                 space: file::volume_space(dir).ok(),
                 shortage: self.full.shortage(dir),
-                logs: match has_failed {
-                    true => Vec::new(),
-                    false => here.chain(coming).collect(),
-                },
+                logs: if has_failed { Vec::new() } else { here.chain(coming).collect() },
             }
         });
         dirs.collect()
     }
 
-    /// A log that is to be made will be made there. Beyond this number it comes where there are the fewest.
+    /// Remembers the directory in which a partition's log is to be created, for a limited number of partitions.
     fn set_preferred_dir(&self, partition: String, dir: &Path) {
         const MAX_LISTED_PARTITIONS: usize = 10_000;
         let mut preferred = self.preferred();
@@ -532,6 +546,7 @@ impl Dirs {
         let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) else {
             return Ok(());
         };
+
         let is_twin = |folder: &&PathBuf| {
             **folder != path && folder.as_os_str().eq_ignore_ascii_case(path.as_os_str())
         };
@@ -557,6 +572,7 @@ impl Dirs {
         if let Some(dir) = self.dir_of(name) {
             return Ok(Some(dir));
         }
+
         self.check_name_is_free(name)?;
         let preferred = self.preferred().remove(name);
         let preferred = preferred.filter(|dir| !self.has_failed(dir));
@@ -567,6 +583,7 @@ impl Dirs {
             if made.is_err() {
                 self.count(&dir, -1);
             }
+
             match made {
                 Ok(()) => {
                     self.folders().insert(dir.clone());
@@ -585,12 +602,12 @@ impl Dirs {
         Ok(None)
     }
 
-    /// Makes names that were given and taken durable.
+    /// Makes the creations and renames of partitions' folders durable.
     pub(super) fn sync(&self) -> std::io::Result<()> {
         self.usable().try_for_each(file::sync_dir)
     }
 
-    /// A directory has failed; whether that is new.
+    /// Marks a directory as failed. Returns false if it was marked already.
     pub(super) fn mark_failed(&self, dir: &Path) -> bool {
         let fails = |failed: &mut BTreeSet<PathBuf>| failed.insert(dir.to_owned());
         let is_new = self.failed.send_if_modified(fails);
@@ -608,7 +625,7 @@ impl Dirs {
         !self.failed.borrow().is_empty()
     }
 
-    /// Where the next partition goes. It is counted there at once, for others are made at the same time.
+    /// Returns the usable directory with the fewest partitions, and prefers one that is not full. Counts the new partition there.
     fn pick_emptiest_dir(&self) -> Option<PathBuf> {
         let mut counts = self.counts();
         let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
@@ -617,7 +634,7 @@ impl Dirs {
         Some(dir.clone())
     }
 
-    /// Nothing new is made there.
+    /// Excludes a directory from the placement of new partitions.
     fn exclude_dir(&self, dir: &Path) {
         self.counts().remove(dir);
     }
@@ -626,7 +643,7 @@ impl Dirs {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A partition's directory came or went.
+    /// Adds `change` to the number of partitions in the log directory that contains the folder `dir`.
     pub(super) fn count(&self, dir: &Path, change: isize) {
         let mut counts = self.counts();
         if let Some(n) = dir.parent().and_then(|p| counts.get_mut(p)) {

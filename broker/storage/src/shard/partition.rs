@@ -11,12 +11,12 @@ use proto::kafka::ErrorCode;
 use proto::records::Origin;
 use tracing::warn;
 
-use super::command::{AppendCondition, AppendItem, OffsetQuery, OffsetsFound, ReadItem};
+use super::command::{AppendCondition, AppendItem, ReadItem};
 use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::damage::Handover;
 use super::fetch_wait::StandingReads;
-use super::room::ReplicaRoom;
+use super::room::ReplicaSpace;
 use super::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
@@ -68,9 +68,9 @@ pub struct Partition {
     pub(super) is_syncing: bool,
     /// the control thread knows that its directory has failed
     pub(super) failure_reported: bool,
-    /// the same of its directory's lack of room
-    pub(super) lack_reported: bool,
-    pub(super) room: ReplicaRoom,
+    /// the control thread knows that a write has found the disk full
+    pub(super) full_disk_reported: bool,
+    pub(super) room: ReplicaSpace,
     pub(super) handover: Option<Box<Handover>>,
     /// since its last role, the controller has assigned another topic of this name
     pub(super) is_of_former_topic: bool,
@@ -93,8 +93,8 @@ impl Partition {
             grown: false,
             is_syncing: false,
             failure_reported: false,
-            lack_reported: false,
-            room: ReplicaRoom::default(),
+            full_disk_reported: false,
+            room: ReplicaSpace::default(),
             handover: None,
             is_of_former_topic: false,
             shortage_logged_ms: None,
@@ -108,10 +108,12 @@ impl Partition {
 
     /// Leads from now on, or continues to lead with what the controller has decided since.
     pub fn become_leader(&mut self, assigned: &Assignment) -> Result<(), LogError> {
-        let (epoch, end) = (assigned.leader_epoch, self.log.log_end());
+        let epoch = assigned.leader_epoch;
+        let end = self.log.log_end();
         let now_ms = self.context.now_ms();
         self.is_of_former_topic = false;
         self.record_idle_followers();
+
         match &mut self.role {
             Role::Leader(leader) => {
                 if epoch > leader.epoch() {
@@ -135,12 +137,14 @@ impl Partition {
                 }
             }
         }
+
         if assigned.replicas == [assigned.leader] {
             self.log.give_up_lost_start()?;
         }
         if assigned.isr == [assigned.leader] && assigned.replicas.len() > 1 {
             self.log.mark_sole_isr(epoch)?;
         }
+
         self.mark_changed();
         self.raise_high_watermark();
         Ok(())
@@ -149,14 +153,12 @@ impl Partition {
     /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
     /// are on the disk, it has the records of every epoch.
     pub fn last_active_epoch(&self) -> LeaderEpoch {
-        match self.context.syncs_first {
-            true => LeaderEpoch::MAX,
-            false => self.log.last_active_epoch(),
-        }
+        if self.context.syncs_first { LeaderEpoch::MAX } else { self.log.last_active_epoch() }
     }
 
     pub fn become_follower(&mut self, assigned: &Assignment) {
-        let (leader, epoch) = (assigned.leader, assigned.leader_epoch);
+        let leader = assigned.leader;
+        let epoch = assigned.leader_epoch;
         self.role = Role::Follower { leader, epoch };
         self.is_of_former_topic = false;
         self.room.on_new_epoch();
@@ -164,7 +166,7 @@ impl Partition {
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
-    /// The log moves out.
+    /// Drops the role of a partition that leaves its shard.
     pub(super) fn clear_role(&mut self) {
         self.role = Role::Unknown;
         self.mark_changed();
@@ -172,7 +174,8 @@ impl Partition {
 
     /// Marks everything as changed, so that all waiting requests are checked.
     pub(super) fn mark_changed(&mut self) {
-        (self.newly_committed, self.grown) = (true, true);
+        self.newly_committed = true;
+        self.grown = true;
         self.context.note_commit();
     }
 
@@ -198,13 +201,15 @@ impl Partition {
         self.raise_high_watermark();
     }
 
-    /// Commits what all have that may be in sync, if they are as many as min.insync.replicas asks for. So no consumer
+    /// Commits the records that all possible members of the ISR have, unless it is smaller than min.insync.replicas. So no consumer
     /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
-        let (mut to, min_isr) = (self.local_end_offset(), self.min_isr());
+        let mut to = self.local_end_offset();
+        let min_isr = self.min_isr();
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
+
         if leader.has_followers() {
             let live = self.context.live.load();
             to = leader.high_watermark(to, &lag_inputs(&self.context, &live));
@@ -213,6 +218,7 @@ impl Partition {
                 return;
             }
         }
+
         debug_assert!(to <= self.log.log_end(), "{}: {to}", self.name);
         if to > self.log.high_watermark() {
             self.context.note_commit();
@@ -254,12 +260,14 @@ impl Partition {
             }
             AppendCondition::LedSince(_) | AppendCondition::Nothing => {}
         }
+
         if origin == Origin::Client {
             self.check_room_for_producers()?;
         }
         if needs_all {
             self.check_in_sync()?;
         }
+
         self.context.limiter.count_append(item.records.len());
         match item.checked.take() {
             Some(checked) => {
@@ -289,6 +297,7 @@ impl Partition {
         let Some(shortage) = self.isr_status().filter(|s| s.in_sync < s.least) else {
             return Ok(());
         };
+
         let InSync { replicas, in_sync, least } = shortage;
         let now_ms = self.context.now_ms();
         let logged = self.shortage_logged_ms;
@@ -300,6 +309,7 @@ impl Partition {
                 self.name
             );
         }
+
         Err(LogError::NotEnoughReplicas {
             partition: self.name.to_string(),
             replicas,
@@ -308,7 +318,7 @@ impl Partition {
         })
     }
 
-    /// Where the logs of all replicas that live have started.
+    /// Returns the lowest log start of all live replicas.
     pub fn low_watermark(&self) -> Result<i64, LogError> {
         let live = self.context.live.load();
         Ok(self.leader()?.low_watermark(self.log.log_start(), &live))
@@ -335,12 +345,15 @@ impl Partition {
         }
     }
 
-    /// Whether a request waits for what has changed.
+    /// Returns whether a request waits for the latest changes. If none does, the changes are forgotten.
     pub(super) fn should_wake_waiters(&mut self) -> bool {
-        let waits = self.newly_committed && self.reads.len() + self.uncommitted.len() > 0
-            || self.grown && self.reads.has_followers();
+        let has_waiters = self.reads.len() + self.uncommitted.len() > 0;
+        // Only followers see uncommitted records.
+        let has_records_for_followers = self.grown && self.reads.has_followers();
+        let waits = (self.newly_committed && has_waiters) || has_records_for_followers;
         if !waits {
-            (self.newly_committed, self.grown) = (false, false);
+            self.newly_committed = false;
+            self.grown = false;
         }
         waits
     }
@@ -351,7 +364,8 @@ impl Partition {
             self.record_idle_followers();
             self.reads.move_to(out, self.newly_committed);
         }
-        (self.newly_committed, self.grown) = (false, false);
+        self.newly_committed = false;
+        self.grown = false;
     }
 
     /// Has sessions read this partition with their next request.
@@ -386,6 +400,7 @@ impl Partition {
         if !self.is_served() {
             return Err(self.not_here_error());
         }
+
         self.check_epoch(leader_epoch, epoch)?;
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
@@ -393,18 +408,22 @@ impl Partition {
         if first < end {
             self.log.note_stored(self.context.now_ms());
         }
+        // Records that were committed before they arrived show that this replica is catching up.
         if first < end.min(high_watermark) {
             self.log.note_catch_up(first);
         }
+
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {
             return Ok(end);
         }
+
         self.grown = true;
         if high_watermark > self.log.high_watermark() {
             self.context.note_commit();
             self.log.set_high_watermark(high_watermark);
             self.newly_committed = true;
         }
+
         let leaders_start = LeadersStart { offset: log_start, end_offset: high_watermark };
         self.log.follow_start(leaders_start, self.has_room(), now_ms)?;
         self.context.limiter.count_append(records.len());
@@ -473,17 +492,21 @@ impl Partition {
         let is_consumer = item.isolation != Isolation::LogEnd;
         let any_replica = item.any_replica && !(is_consumer && self.room.is_behind());
         self.check_reader(item.leader_epoch, any_replica)?;
+
         if let (Some(near), Role::Leader(leader)) = (&item.near, &self.role) {
             let nearest = leader.preferred_read_replica(near, item.offset);
             if nearest.is_some() {
                 return Ok(ReadPlan { nearest, ..self.log.empty_plan(item.isolation) });
             }
         }
+
         if mutants::is_active(Mutant::CountDiverging) && item.follower.is_some() {
             self.record_follower(item)?;
         }
+
         let forgets = mutants::is_active(Mutant::ForgetReadersEpoch) && item.follower.is_none();
-        if let Some(epoch) = item.last_fetched_epoch.filter(|_| !forgets) {
+        let last_fetched_epoch = if forgets { None } else { item.last_fetched_epoch };
+        if let Some(epoch) = last_fetched_epoch {
             let diverging = self.log.find_divergence(epoch, item.offset)?;
             // A follower that ends where this log began has missed nothing, and may have the only copy of its records.
             let diverging = diverging.map(|end| self.find_uncompared(item, epoch).unwrap_or(end));
@@ -492,6 +515,7 @@ impl Partition {
                 return Ok(ReadPlan { diverging, ..self.log.empty_plan(item.isolation) });
             }
         }
+
         if let Some(fetch) = item.follower {
             self.record_follower(item)?;
             let is_there = (self.log.log_start()..=self.log.log_end()).contains(&item.offset);
@@ -499,11 +523,14 @@ impl Partition {
                 return Ok(self.log.empty_plan(item.isolation));
             }
         }
+
         let ReadItem { offset, max_bytes, isolation, .. } = *item;
         let limits = ReadLimits { offset, max_bytes, isolation, disk, budget };
         let mut plan = self.log.read_within(limits, item.min_one_batch)?;
-        if let Some(last_write) = self.last_write.as_ref().filter(|_| !is_consumer) {
-            plan.copy = last_write.bytes_of(&plan);
+        if !is_consumer {
+            if let Some(last_write) = &self.last_write {
+                plan.copy = last_write.bytes_of(&plan);
+            }
         }
         Ok(plan)
     }
@@ -520,31 +547,35 @@ impl Partition {
             && throttle.is_exceeded()
     }
 
-    /// A follower's fetch counts once, when it comes.
+    /// Records a follower's position, which may change the ISR and the high watermark. A waiting fetch counts only once.
     fn record_follower(&mut self, item: &mut ReadItem) -> Result<(), LogError> {
         let Some(fetch) = item.follower.as_mut().filter(|fetch| !fetch.is_recorded) else {
             return Ok(());
         };
+
         let end = self.log.log_end();
         if !(self.log.log_start()..=end).contains(&item.offset) {
             return Ok(()); // the read gives the error
         }
+
         fetch.is_recorded = true;
         let position = fetch.position(item.offset, item.max_bytes);
         let room = (!position.has_room).then(|| self.room_inputs());
         let Role::Leader(leader) = &mut self.role else {
             return Ok(());
         };
+
         let live = self.context.live.load();
         let inputs = lag_inputs(&self.context, &live);
-        if let Err(stranger) = leader.record_fetch(&position, end, inputs.now_ms) {
+        if let Err(rejection) = leader.record_fetch(&position, end, inputs.now_ms) {
             return Err(LogError::NotAReplica {
                 partition: self.name.to_string(),
                 broker: position.replica,
                 // with an epoch the follower knows more than this leader, and asks again
-                is_ahead: stranger == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
+                is_ahead: rejection == RejectedFetch::NoReplica && item.leader_epoch.is_some(),
             });
         }
+
         let change = match room.filter(|room| leader.is_barred(position.replica, room)) {
             Some(room) => leader.propose_full_shrink(&room, inputs.now_ms),
             None => leader.propose_expand(position.replica, self.log.high_watermark(), &inputs),
@@ -554,13 +585,14 @@ impl Partition {
         Ok(())
     }
 
-    /// Looks for followers that are behind for too long, without the time that this shard was away. Whether there
-    /// are followers at all.
+    /// Proposes to remove lagging followers, or those with full disks, from the ISR. `pause_ms` is the time for which this shard
+    /// has stalled, and does not count as lag. Returns whether this broker leads any followers.
     pub(super) fn check_followers(&mut self, pause_ms: i64) -> bool {
         // The followers cannot fetch, and have to stay in the ISR to take over.
         if !self.is_served() {
             return false;
         }
+
         let room = self.room_inputs();
         let Role::Leader(leader) = &mut self.role else {
             return false;
@@ -568,13 +600,15 @@ impl Partition {
         if !leader.has_followers() {
             return false;
         }
+
         let live = self.context.live.load();
         let inputs = lag_inputs(&self.context, &live);
         leader.discount_pause(pause_ms, inputs.now_ms);
         let leave = leader.propose_shrink(self.log.log_end(), &inputs);
         let leave = leave.or_else(|| leader.propose_full_shrink(&room, inputs.now_ms));
         self.context.send_isr_change(&self.name, leave);
-        // one that was about to join may have held it back
+
+        // A follower that was about to join the ISR may have held the high watermark back until now.
         self.raise_high_watermark();
         true
     }
@@ -601,69 +635,6 @@ impl Partition {
             Isolation::HighWatermark => self.log.high_watermark(),
             Isolation::TxnCommitted => self.log.last_stable(),
         }
-    }
-
-    pub(super) fn find_offsets(
-        &mut self,
-        query: OffsetQuery,
-        reader_epoch: Option<LeaderEpoch>,
-        now_ms: i64,
-        scratch: &mut Vec<u8>,
-        disk: Disk,
-    ) -> Result<OffsetsFound, LogError> {
-        self.check_leader(reader_epoch)?;
-        let (found, isolation) = match query {
-            OffsetQuery::Earliest => {
-                return Ok(OffsetsFound::One(Some(self.log.earliest_offset())));
-            }
-            OffsetQuery::Latest(isolation) => {
-                self.check_settled(isolation)?;
-                return Ok(OffsetsFound::One(Some(self.log.latest_offset(isolation))));
-            }
-            OffsetQuery::Before { timestamp, max } => {
-                let found = self.log.offsets_before(timestamp, max, now_ms)?;
-                return Ok(OffsetsFound::Many(self.cap_at_high_watermark(found, max)));
-            }
-            OffsetQuery::MaxTimestamp(isolation) => {
-                (self.log.max_timestamp(scratch, disk), isolation)
-            }
-            OffsetQuery::At(timestamp, isolation) => {
-                let found = self.log.offset_for_timestamp(timestamp, scratch, disk);
-                (found, isolation)
-            }
-        };
-        let bound = self.visible_end(isolation);
-        // a deferred search cannot check this afterwards
-        if matches!(found, Err(LogError::DeferredSearch(_))) {
-            self.check_settled(isolation)?;
-        }
-        let found = found.map_err(|e| e.with_search_bound(bound))?;
-        let found = found.filter(|found| found.offset < bound);
-        if found.is_none() {
-            self.check_settled(isolation)?;
-        }
-        Ok(OffsetsFound::One(found))
-    }
-
-    /// Consumers must not be sent past what they may read.
-    fn cap_at_high_watermark(&self, mut found: Vec<i64>, max: usize) -> Vec<i64> {
-        let high_watermark = self.log.high_watermark();
-        if found.iter().any(|o| *o > high_watermark) {
-            found.retain(|o| *o < high_watermark);
-            found.insert(0, high_watermark);
-            found.truncate(max);
-        }
-        found
-    }
-
-    /// A new leader does not know yet how much the one before had committed: a consumer that asks for the end would
-    /// be sent back.
-    fn check_settled(&self, isolation: Isolation) -> Result<(), LogError> {
-        let is_behind = self.leader()?.epoch_start() > self.log.high_watermark();
-        if is_behind && isolation != Isolation::LogEnd {
-            return Err(LogError::OffsetNotAvailable { partition: self.name.to_string() });
-        }
-        Ok(())
     }
 }
 

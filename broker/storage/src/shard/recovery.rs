@@ -37,7 +37,7 @@ struct State {
     logs: BTreeMap<TopicPartition, PendingLog>,
     threads: Vec<JoinHandle<()>>,
     logged_at: Instant,
-    is_over: bool,
+    is_stopping: bool,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Default for Recovery {
             logs: BTreeMap::new(),
             threads: Vec::new(),
             logged_at: Instant::now(),
-            is_over: false,
+            is_stopping: false,
         };
         Self { state: Mutex::new(state), left: watch::Sender::new(0) }
     }
@@ -118,7 +118,7 @@ impl Recovery {
     /// Whether this log is to be recovered. If so, only the caller may touch its folder until it is [`Self::remove`]d.
     fn begin(&self, partition: &TopicPartition) -> bool {
         let mut state = self.lock();
-        if state.is_over {
+        if state.is_stopping {
             return false;
         }
         let log = state.logs.get_mut(partition);
@@ -134,6 +134,7 @@ impl Recovery {
         let Some(log) = state.logs.get_mut(partition) else {
             return false;
         };
+
         log.to_check = log.to_check.saturating_sub(bytes);
         let goes_on = !log.is_unwanted;
         if state.logged_at.elapsed() >= PROGRESS_LOG_INTERVAL {
@@ -144,10 +145,10 @@ impl Recovery {
                 megabytes(state.logs.values())
             );
         }
-        goes_on && !state.is_over
+        goes_on && !state.is_stopping
     }
 
-    /// The shard has the log, or it is of no use.
+    /// Forgets a log whose recovery has finished, has failed or was cancelled.
     fn remove(&self, partition: &TopicPartition) {
         if self.lock().logs.remove(partition).is_some() {
             // without the lock, which the notified tasks may take
@@ -155,8 +156,8 @@ impl Recovery {
         }
     }
 
-    fn is_over(&self) -> bool {
-        self.lock().is_over
+    fn is_stopping(&self) -> bool {
+        self.lock().is_stopping
     }
 
     /// Cancels the recovery of a partition that is to be deleted. Returns when no thread touches its folder any longer.
@@ -166,17 +167,14 @@ impl Recovery {
             log.is_begun
         });
         let Some(is_begun) = unwanted else { return };
-        match is_begun {
-            true => self.wait_for(partition).await,
-            false => self.remove(partition),
-        }
+        if is_begun { self.wait_for(partition).await } else { self.remove(partition) }
     }
 
     /// Ends all threads. What is not ready is recovered by the next start.
     pub(super) fn close(&self) {
         let threads = {
             let mut state = self.lock();
-            state.is_over = true;
+            state.is_stopping = true;
             std::mem::take(&mut state.threads)
         };
         for thread in threads {
@@ -206,9 +204,11 @@ pub(super) fn recover(
         let queue = by_dir.entry(job.log_dir().to_owned()).or_default();
         queue.push_back((job, config));
     }
+
     if by_dir.is_empty() {
         return Ok(());
     }
+
     {
         let state = recovery.lock();
         tracing::warn!(
@@ -218,11 +218,14 @@ pub(super) fn recover(
             megabytes(state.logs.values())
         );
     }
+
     for queue in by_dir.into_values() {
         let count = threads.clamp(1, queue.len());
         let queue: Queue = Arc::new(Mutex::new(queue));
         for _ in 0..count {
-            let (queue, dirs, shards) = (queue.clone(), dirs.clone(), shards.clone());
+            let queue = queue.clone();
+            let dirs = dirs.clone();
+            let shards = shards.clone();
             let thread = std::thread::Builder::new().name("log-recovery".into());
             let handle = thread.spawn(move || run_queue(&queue, &dirs, &shards))?;
             recovery.lock().threads.push(handle);
@@ -244,12 +247,14 @@ fn run_queue(queue: &Queue, dirs: &Dirs, shards: &Shards) {
     }
 }
 
-/// Whether that is settled: what the end of this broker interrupts stays in the checkpoints.
+/// Recovers one log. Returns false if the broker's stop has interrupted that, so that the log stays in the checkpoints.
 fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bool {
-    let (recovery, log_dir) = (shards.recovery(), job.log_dir());
+    let recovery = shards.recovery();
+    let log_dir = job.log_dir();
     if dirs.has_failed(log_dir) {
         return true;
     }
+
     let began = Instant::now();
     let observer = |bytes| recovery.record_progress(&job.partition, bytes);
     match load_one(job, dirs, shards, config, &observer) {
@@ -261,7 +266,8 @@ fn recover_one(job: &Job, config: LogConfig, dirs: &Dirs, shards: &Shards) -> bo
                 let _ = shard.blocking_send(Command::FailDir(log_dir.to_owned()));
             }
         }
-        Err(_) if recovery.is_over() => return false,
+        Err(_) if recovery.is_stopping() => return false,
+        // The recovery was cancelled, because the partition is being deleted.
         Err(_) if !recovery.record_progress(&job.partition, 0) => {}
         Err(error) => {
             tracing::error!("Error while loading log dir {}", describe(job, &error).0);

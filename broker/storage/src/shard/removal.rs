@@ -33,6 +33,7 @@ fn remove_deleted_folder(dir: &Path) {
         tracing::error!("{} is not the folder of a deleted log, so it stays", dir.display());
         return;
     }
+
     let target = std::fs::read_link(dir).ok();
     match (file::remove_dir(dir), target) {
         (Ok(()), None) => tracing::info!("Deleted log directory {}", dir.display()),
@@ -87,9 +88,10 @@ impl Removals {
                 Removal::Dir(folder) => folder.as_path(),
                 Removal::File(file) => file.path(),
             };
-            match path.starts_with(dir) {
-                true => _ = self.due.send(removal),
-                false => _ = self.planned.insert(key, removal),
+            if path.starts_with(dir) {
+                _ = self.due.send(removal);
+            } else {
+                _ = self.planned.insert(key, removal);
             }
         }
     }

@@ -44,7 +44,8 @@ impl LogManager {
         &self,
         partition: &TopicPartition,
     ) -> Result<io::Result<Option<StoredLog>>, ShardGone> {
-        let (dirs, name) = (self.dirs.clone(), partition.to_string());
+        let dirs = self.dirs.clone();
+        let name = partition.to_string();
         let stored = run_blocking(move || dirs.dir_of(&name).map(StoredLog::read).transpose());
         let mut stored = stored.await?;
         if let Ok(Some(stored)) = &mut stored {
@@ -106,7 +107,9 @@ impl LogManager {
         partition: &TopicPartition,
         stray: PathBuf,
     ) -> Result<Result<(), LogError>, ShardGone> {
-        let (dirs, name, partition) = (self.dirs.clone(), partition.to_string(), partition.clone());
+        let dirs = self.dirs.clone();
+        let name = partition.to_string();
+        let partition = partition.clone();
         run_blocking(move || {
             let _naming = dirs.lock_naming();
             dirs.check_name_is_free(&name)?;
@@ -135,12 +138,15 @@ impl LogManager {
         shards.recovery().cancel(partition).await;
         self.dirs.loaded().remove(partition);
         self.dirs.starts().remove(partition);
+
         let (reply, answer) = oneshot::channel();
         let evict = Command::Evict { partition: partition.clone(), reply };
         shards.send(shards.shard_index(partition), evict).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
         shards.routes().remove(partition);
-        let (dirs, partition) = (self.dirs.clone(), partition.clone());
+
+        let dirs = self.dirs.clone();
+        let partition = partition.clone();
         run_blocking(move || {
             let folder = match log {
                 Some(mut log) => {
@@ -155,6 +161,7 @@ impl LogManager {
                 // an earlier caller may have been cancelled after the log was closed, and before its folder was renamed
                 None => dirs.usable_dir_of(&partition),
             };
+
             match folder {
                 Some(folder) => Ok(dirs.retire_folder(&partition, &folder, fate)?),
                 // it may lie where the disk has failed, and would be back with it
@@ -202,6 +209,7 @@ impl Dirs {
         if !self.folders().contains(folder) {
             return Ok(None);
         }
+
         let to = folder.with_file_name(match fate {
             Fate::Deleted | Fate::Moved => delete_name(partition),
             Fate::SetAside => {
@@ -209,10 +217,12 @@ impl Dirs {
                 stray_name(partition, topic_id.as_deref())
             }
         });
+
         if fate == Fate::SetAside {
             // the latest log of a topic gets the name by which it is found again
             file::rename_if_exists(&to, &to.with_file_name(stray_name(partition, None)))?;
         }
+
         let is_renamed = file::rename_if_exists(folder, &to)?;
         if self.folders().remove(folder) {
             self.count(folder, -1);

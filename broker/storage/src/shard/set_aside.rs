@@ -66,7 +66,9 @@ fn choose(
     cuts.sort_by_key(|one| {
         (!one.cut.is_committed(), one.age_ms, Reverse((one.cut.time_ms, one.cut.number)))
     });
-    let (mut bytes, mut chosen) = (0, Vec::new());
+
+    let mut bytes = 0;
+    let mut chosen = Vec::new();
     for one in cuts {
         // Premise: a broker has run with the cut for the whole time, whatever the clock says.
         if one.age_ms >= max_age_ms {
@@ -77,9 +79,10 @@ fn choose(
         } else if !one.is_newest {
             // Premise: the cut is not the newest truncation of committed records in its partition.
             let size = one.cut.bytes + CUT_OVERHEAD_BYTES;
-            match bytes + size > max_bytes {
-                true => chosen.push((one, "log.set.aside.bytes is exceeded")),
-                false => bytes += size,
+            if bytes + size > max_bytes {
+                chosen.push((one, "log.set.aside.bytes is exceeded"))
+            } else {
+                bytes += size;
             }
         }
     }
@@ -118,9 +121,11 @@ impl Expiry {
             if !folder.join(FOLDER).exists() {
                 continue;
             }
+
             // left by a crash, if it is there
             let _ = file::remove_dir(&folder.join(FOLDER).join(REMOVED));
             let cuts = set_aside::list_truncations(&folder)?;
+
             // Other cuts may be as large as a log, and must give way to the records that replace them.
             let is_precious = |cut: &Cut| cut.is_committed() && cut.cause() == Cause::Truncation;
             let newest_ms = cuts.iter().rfind(|cut| is_precious(cut)).map(|cut| cut.time_ms);
@@ -134,14 +139,17 @@ impl Expiry {
                 });
             }
         }
+
         if candidates.is_empty() {
             return Ok(());
         }
-        let max_bytes = match self.limits.max_bytes {
-            Some(0) => u64::MAX,
+
+        let limit = match self.limits.max_bytes {
             Some(bytes) => bytes,
             None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
         };
+        // Zero means no limit, also if it stems from a file system that reports no size.
+        let max_bytes = if limit == 0 { u64::MAX } else { limit };
         let chosen = choose(candidates, self.limits.max_age_ms, max_bytes, is_full);
         chosen.iter().try_for_each(|(one, why)| remove(one, why))
     }
@@ -169,6 +177,7 @@ fn remove(Candidate { partition, cut, .. }: &Candidate, why: &str) -> io::Result
         Ok(false) => return Ok(()),
         Err(_) => file::remove_dir(&cut.path)?,
     }
+
     let sentence = format!(
         "Removed the {} of {partition} ({}) that were set aside in {}: {why}.",
         cut.describe_offsets(),
@@ -201,14 +210,17 @@ impl SetAsideWatch {
         if Arc::strong_count(&self.expiry) > 1 {
             return;
         }
+
         let online = dirs.log_dirs.paths().filter(|dir| !dirs.has_failed(dir));
         let online: Vec<_> = online.map(|dir| (dir.to_owned(), dirs.full.contains(dir))).collect();
-        let (expiry, uptime_ms) = (self.expiry.clone(), self.clock.uptime_ms());
+        let expiry = self.expiry.clone();
+        let uptime_ms = self.clock.uptime_ms();
         let pass = move || {
             if let Ok(mut expiry) = expiry.lock() {
                 expiry.run(&online, uptime_ms);
             }
         };
+
         // without a thread the next pass does the work
         let _ = std::thread::Builder::new().name("log-set-aside".into()).spawn(pass);
     }
@@ -228,7 +240,8 @@ mod tests {
         let (partition, number) = name.split_once('/').unwrap();
         let folder = dir.join(partition).join(FOLDER).join(number);
         file::create_dir(&folder).unwrap();
-        let (high_watermark, time_ms) = (is_committed.into(), (hour * HOUR_MS) as i64);
+        let high_watermark = is_committed.into();
+        let time_ms = (hour * HOUR_MS) as i64;
         let note = Note {
             first_offset: 0,
             end_offset: 1,

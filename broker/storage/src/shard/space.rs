@@ -39,7 +39,7 @@ impl FullDirs {
         let _ = self.broker.set(broker);
     }
 
-    /// Log directories whose disks may be full.
+    /// Returns this broker's id, or `None` if a full disk counts as a failed disk.
     pub(super) fn broker(&self) -> Option<BrokerId> {
         self.broker.get().copied()
     }
@@ -137,6 +137,7 @@ impl SpaceWatch {
             let Ok(volume) = Volume::read(dir) else {
                 continue;
             };
+
             self.update(dir, &volume, volume.shortage(self.min_free), now);
             let watched = self.dirs.entry(dir.to_owned()).or_default();
             let last = watched.last_check.replace((now, volume.free_bytes));
@@ -155,6 +156,7 @@ impl SpaceWatch {
         if !state.update(found, now) {
             return;
         }
+
         match state.shortage() {
             Some(shortage) => {
                 let message = disk_full_message(dir, volume, shortage, self.min_free);
@@ -166,7 +168,9 @@ impl SpaceWatch {
                 format_megabytes(volume.free_bytes)
             ),
         }
-        let (name, free) = (dir.display(), format_megabytes(volume.free_bytes));
+
+        let name = dir.display();
+        let free = format_megabytes(volume.free_bytes);
         let sentence = match state.shortage() {
             Some(shortage) => format!(
                 "The disk of {name} is full: {free} are free, and {shortage}. Its replicas take no further records."
@@ -174,8 +178,11 @@ impl SpaceWatch {
             None => format!("The disk of {name} has room again: {free} are free."),
         };
         history::record(Event::new(Kind::Disk, &sentence));
-        let all = self.dirs.iter();
-        let full = all.filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
+
+        let full = self
+            .dirs
+            .iter()
+            .filter_map(|(dir, watched)| Some((dir.clone(), watched.state.shortage()?)));
         self.full.set(full.collect());
     }
 }
@@ -205,6 +212,7 @@ fn disk_full_message(
         Some(Shortage::BytesAndInodes(_)) => format!("{space} and {inodes} inodes, and {shortage}"),
         None => format!("a write found no room although {space}; within any quota, {shortage}"),
     };
+
     format!(
         "The disk of {} is full ({found}): other replicas take over where enough of them have room. Producers of the other \
          partitions are refused (NOT_ENOUGH_REPLICAS), while consumers and retention continue. Remove other files from that \

@@ -14,9 +14,10 @@ use crate::log::{FlushJob, LogError};
 impl Partition {
     /// Where this replica ends for the high watermark.
     pub(super) fn local_end_offset(&self) -> i64 {
-        match self.context.syncs_first {
-            true => self.log.offsets().recovery_point,
-            false => self.log.log_end(),
+        if self.context.syncs_first {
+            self.log.offsets().recovery_point
+        } else {
+            self.log.log_end()
         }
     }
 
@@ -45,7 +46,7 @@ impl Shards {
         self.context().syncs_first
     }
 
-    /// Has all that these logs hold on the disk.
+    /// Flushes these logs concurrently, and returns a result for each.
     pub async fn sync(
         &self,
         partitions: Vec<TopicPartition>,
@@ -60,14 +61,25 @@ impl Shards {
             let result = run.await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
             Ok(Some((ticket, result)))
         });
+
         let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
-        let (mut synced, mut reports) = (Vec::new(), Vec::new());
+
+        // Each flush is reported to its log. That log's answer then replaces the preliminary `Ok`.
+        let mut synced = Vec::new();
+        let mut places = Vec::new();
+        let mut items = Vec::new();
         for (at, (partition, run)) in partitions.into_iter().zip(runs).enumerate() {
-            synced.push(run.map(|run| {
-                reports.extend(run.map(|run| (at, (partition, run))));
-            }));
+            match run {
+                Ok(Some(flush)) => {
+                    places.push(at);
+                    items.push((partition, flush));
+                    synced.push(Ok(()));
+                }
+                Ok(None) => synced.push(Ok(())),
+                Err(error) => synced.push(Err(error)),
+            }
         }
-        let (places, items): (Vec<usize>, Vec<_>) = reports.into_iter().unzip();
+
         let reported = self.run_on_each(items, |partition, (ticket, result)| {
             partition.log.on_flush_done(ticket, result, now_ms())
         });

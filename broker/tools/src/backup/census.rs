@@ -36,19 +36,23 @@ pub(super) async fn list_topics(
         let metadata = brokers.fetch_metadata(None).await?;
         let waited =
             Duration::from_millis(since_first_answer.get_or_insert_with(Clock::start).uptime_ms());
-        let listed = metadata.topics.iter();
-        let counts: BTreeMap<&str, usize> =
-            listed.filter_map(|one| Some((one.name.as_deref()?, one.partitions.len()))).collect();
+        let counts: BTreeMap<&str, usize> = metadata
+            .topics
+            .iter()
+            .filter_map(|one| Some((one.name.as_deref()?, one.partitions.len())))
+            .collect();
         let count_listed = |name: &str| counts.get(name).copied().unwrap_or(0);
         let current = manifest.topics.iter().filter(|one| one.state == State::Current);
         let missing: Vec<&Topic> = current
             .chain(seen)
             .filter(|one| is_wanted(&one.name) && count_listed(&one.name) < one.partitions.len())
             .collect();
+
         let mut doubts = Doubts::new();
         if missing.is_empty() && !counts.is_empty() {
             return Ok((metadata, doubts));
         }
+
         for id in metadata.brokers.iter().map(|broker| broker.node_id) {
             let logs = brokers.fetch_logs(id).await;
             // Only former replicas count: Apache's broker keeps a log that was reassigned during its absence.
@@ -69,6 +73,7 @@ pub(super) async fn list_topics(
                     doubts.insert(name.clone(), doubt);
                 }
             }
+
             if counts.is_empty() {
                 let stored = logs
                     .into_iter()
@@ -77,10 +82,12 @@ pub(super) async fn list_topics(
                 doubts.extend(stored.map(|(name, _)| (name, BackupError::UnlistedLogs(id))));
             }
         }
+
         let missing: BTreeSet<Str> = missing.iter().map(|one| Str::from(&one.name)).collect();
         let names = missing.iter().chain(doubts.keys()).cloned().collect();
         let hidden = brokers.find_hidden(&names).await?;
         doubts.retain(|name, _| !hidden.contains(name));
+
         let is_settled = doubts.values().all(|doubt| is_warning(doubt, &metadata));
         if waited >= MIN_ABSENCE && (is_settled || waited >= brokers.timeout()) {
             doubts.extend(

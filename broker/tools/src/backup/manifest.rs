@@ -171,15 +171,13 @@ pub(super) struct Partition {
 
 impl Partition {
     pub(super) fn first_restored_offset(&self, includes_deleted: bool) -> i64 {
-        match includes_deleted {
-            true => self.start_offset,
-            false => self.start_offset.max(self.deleted_below),
-        }
+        if includes_deleted { self.start_offset } else { self.start_offset.max(self.deleted_below) }
     }
 
     /// Counts a batch at the end of the segment with this base offset.
     pub(super) fn count(&mut self, batch: &Batch<'_>, segment: i64) {
-        let (header, size) = (&batch.header, batch.bytes.len() as u64);
+        let header = &batch.header;
+        let size = batch.bytes.len() as u64;
         let same_segment = self.tail.filter(|tail| tail.segment == segment);
         self.bytes += size;
         self.checksum =
@@ -193,6 +191,7 @@ impl Partition {
             timestamp: header.max_timestamp,
             crc: header.crc,
         });
+
         let open = &mut self.open_transactions;
         if header.is_control() {
             open.remove(&header.producer_id);
@@ -226,9 +225,10 @@ impl Tail {
             return (is_compacted || has_first_offset) && found.offset >= self.next_offset;
         }
         let is_rewritten = found.count <= found.last_offset_delta || found.has_delete_horizon();
-        match is_compacted || is_rewritten {
-            true => found.leader_epoch == self.leader_epoch,
-            false => found.crc == self.crc,
+        if is_compacted || is_rewritten {
+            found.leader_epoch == self.leader_epoch
+        } else {
+            found.crc == self.crc
         }
     }
 }
@@ -264,6 +264,7 @@ impl Backup {
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
         let found = read(dir)?;
+
         // Premise: a run overwrites and cuts files only in a backup, and not in one that a broker has written to.
         if found.is_none() {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
@@ -272,9 +273,11 @@ impl Backup {
                 return Err(BackupError::ForeignFiles(dir.to_owned()));
             }
         }
+
         if dir.join(LOGS).join("meta.properties").exists() {
             return Err(BackupError::UsedByBroker(dir.join(LOGS)));
         }
+
         Ok(Self {
             dir: dir.to_owned(),
             manifest: found.unwrap_or(Manifest {
@@ -332,8 +335,11 @@ impl Backup {
 
     /// Returns the path of [`LOG_STARTS`], and the text that it must have.
     pub(super) fn log_starts_file(&self) -> (PathBuf, String) {
-        let topics = self.manifest.topics.iter();
-        let in_logs = topics.filter(|topic| matches!(topic.state, State::Current | State::Deleted));
+        let in_logs = self
+            .manifest
+            .topics
+            .iter()
+            .filter(|topic| matches!(topic.state, State::Current | State::Deleted));
         let text = log_starts_text(in_logs, false);
         (self.dir.join(LOGS).join(LOG_STARTS), text)
     }
@@ -379,9 +385,14 @@ impl Backup {
     }
 
     fn finish_moves(&mut self) -> Result<(), BackupError> {
-        let topics = self.manifest.topics.iter();
-        let moving: Vec<Topic> =
-            topics.filter(|topic| topic.state == State::Moving).cloned().collect();
+        let moving: Vec<Topic> = self
+            .manifest
+            .topics
+            .iter()
+            .filter(|topic| topic.state == State::Moving)
+            .cloned()
+            .collect();
+
         for mut topic in moving {
             let home = self.replaced_dir(&topic);
             fs::create_dir_all(&home).map_err(error_at(&home))?;
@@ -392,12 +403,14 @@ impl Backup {
                     fs::rename(&from, to).map_err(error_at(&from))?;
                 }
             }
+
             let changed = home.ancestors().take(3).map(Path::to_owned);
             for dir in changed.chain([self.dir.join(LOGS)]) {
                 if dir.exists() {
                     folders::sync(&dir).map_err(error_at(&dir))?;
                 }
             }
+
             topic.state = State::Replaced;
             self.put_topic(topic);
             self.save()?;

@@ -63,13 +63,17 @@ impl<'a> Reader<'a> {
                 None => Ok(None),
             };
         }
+
         let batch = Batch::first(&self.buffer).map_err(|why| damaged(&path(), why))?;
         let batch = batch.ok_or_else(|| damaged(&path(), Damage::CutOff))?;
         batch.check_crc().map_err(|why| damaged(&path(), why))?;
+
         if !self.is_in_sequence(&batch.header) {
-            let (offset, epoch) = (batch.header.offset, batch.header.leader_epoch);
+            let offset = batch.header.offset;
+            let epoch = batch.header.leader_epoch;
             return Err(damaged(&path(), Damage::OutOfSequence { offset, epoch }));
         }
+
         self.found.count(&batch, self.segment);
         progress::advance(batch.bytes.len() as u64);
         Ok(Some(batch))
@@ -77,16 +81,19 @@ impl<'a> Reader<'a> {
 
     /// Checks the name of the segment, and the fields that the CRC of a batch does not cover.
     fn is_in_sequence(&self, header: &BatchHeader) -> bool {
-        let (previous, expected) = (self.found.tail, self.expected);
+        let previous = self.found.tail;
+        let expected = self.expected;
         let end = expected.end_offset.min(i64::MAX - i64::from(i32::MAX) - 1);
         if !(self.found.end_offset..end).contains(&header.offset) {
             return false;
         }
+
         let is_name_right = match previous {
             Some(tail) if tail.segment == self.segment => true,
             _ if header.magic >= 2 => self.segment == header.offset,
             _ => (self.found.end_offset..=header.offset).contains(&self.segment),
         };
+
         // A broker's epochs may fall after a loss of znodes, so they count only where no checksum covers them.
         let previous_epoch = previous.map_or(NO_LEADER_EPOCH, |tail| tail.leader_epoch);
         let is_epoch_right = expected.checksum.is_some()
@@ -96,7 +103,8 @@ impl<'a> Reader<'a> {
     }
 
     fn difference_at_end(&self) -> Option<Damage> {
-        let (found, expected) = (&self.found, self.expected);
+        let found = &self.found;
+        let expected = self.expected;
         if found.tail != expected.tail
             || found.end_offset > expected.end_offset
             || found.open_transactions != expected.open_transactions
@@ -120,9 +128,11 @@ impl<'a> Reader<'a> {
                 }
                 return Ok(true);
             }
+
             let Some((base, size)) = self.segments.pop() else {
                 return Ok(false);
             };
+
             self.segment = base;
             let file = File::open(segment_path(self.dir, base))?;
             self.file = Some(BufReader::with_capacity(BUFFER_BYTES, file).take(size));

@@ -50,6 +50,7 @@ pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<
             }
         }
     }
+
     let found: u64 = segments.iter().map(|(_, size)| size).sum();
     if found != partition.bytes {
         return Err(io::Error::other(format!(
@@ -128,9 +129,11 @@ fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
     let Some(Tail { leader_epoch, timestamp, .. }) = partition.tail else {
         return Ok(Vec::new());
     };
-    let open = partition.open_transactions.iter();
-    let markers =
-        open.map(|(id, epoch)| Abort { producer: (*id, *epoch), leader_epoch, timestamp });
+    let markers = partition.open_transactions.iter().map(|(id, epoch)| Abort {
+        producer: (*id, *epoch),
+        leader_epoch,
+        timestamp,
+    });
     markers.zip(partition.end_offset..i64::MAX).map(|(marker, at)| marker.encode(at)).collect()
 }
 
@@ -166,12 +169,14 @@ impl<'a> Writer<'a> {
     }
 
     fn roll_back(&mut self) -> io::Result<()> {
-        let (dir, tail) = (self.dir, self.partition.tail);
+        let dir = self.dir;
+        let tail = self.partition.tail;
         // An earlier attempt may have created the folder, and failed before its name was synced.
         if tail.is_none() {
             fs::create_dir_all(dir)?;
             self.unsynced.add(dir.parent().unwrap_or(dir));
         }
+
         // Premise: the bytes that the manifest counts are all there, so the others are those of an interrupted run.
         if let Some((base, size)) = counted_segments(dir, &self.partition)?.last() {
             let path = &segment_path(dir, *base);
@@ -179,6 +184,7 @@ impl<'a> Writer<'a> {
                 OpenOptions::new().write(true).open(path)?.set_len(*size)?;
             }
         }
+
         for base in base_offsets(dir)? {
             if tail.is_none_or(|tail| base > tail.segment) {
                 fs::remove_file(segment_path(dir, base))?;
@@ -209,12 +215,14 @@ impl<'a> Writer<'a> {
                 self.flush()?;
                 self.unsynced.add(self.dir);
                 // A compressed message of the old formats has the offset of its last record.
-                match header.magic < 2 && header.is_compressed() {
-                    true => self.partition.end_offset,
-                    false => header.offset,
+                if header.magic < 2 && header.is_compressed() {
+                    self.partition.end_offset
+                } else {
+                    header.offset
                 }
             }
         };
+
         let file = match &mut self.file {
             Some(file) => file,
             empty => {

@@ -26,7 +26,8 @@ pub(super) fn is_name(part: &str) -> bool {
 /// Splits at the commas and bars outside brackets, and inside those that enclose a whole part.
 fn split(list: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
-    let (mut depth, mut is_escaped) = (0, false);
+    let mut depth = 0;
+    let mut is_escaped = false;
     for sign in list.chars() {
         match sign {
             _ if is_escaped => {}
@@ -38,11 +39,13 @@ fn split(list: &str) -> Vec<String> {
             }
             _ => {}
         }
+
         is_escaped = sign == '\\' && !is_escaped;
         if let Some(part) = parts.last_mut() {
             part.push(sign);
         }
     }
+
     let unwrap = |part: String| {
         let bare = part.trim_start_matches('^').trim_end_matches('$');
         match bare.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) {

@@ -22,9 +22,10 @@ pub(super) struct Findings {
 impl Findings {
     /// Fails with the damage and the consequence, if there is damage.
     pub(super) fn refuse_damage(self, consequence: Consequence) -> Result<Self, BackupError> {
-        match self.damage.is_empty() {
-            true => Ok(self),
-            false => Err(BackupError::DamagedPartitions { errors: self.damage, consequence }),
+        if self.damage.is_empty() {
+            Ok(self)
+        } else {
+            Err(BackupError::DamagedPartitions { errors: self.damage, consequence })
         }
     }
 }
@@ -40,6 +41,7 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         if !is_chosen(&backup.manifest.topics[at]) {
             continue;
         }
+
         for index in 0..backup.manifest.topics[at].partitions.len() {
             match scan_partition(backup, (at, index), &mut findings) {
                 Ok(found) => {
@@ -51,10 +53,12 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
             }
         }
     }
+
     let (path, text) = backup.log_starts_file();
     if backup.manifest.has_checksums() && !has_content(&path, text.as_bytes()) {
         findings.wrong_files.push(path);
     }
+
     // An interrupted run has changed these files on purpose.
     if backup.manifest.is_running {
         findings.wrong_files.clear();
@@ -68,7 +72,8 @@ fn scan_partition(
     findings: &mut Findings,
 ) -> Result<Partition, BackupError> {
     let topic = &backup.manifest.topics[at];
-    let (dir, partition) = (backup.partition_dir(topic, index), &topic.partitions[index]);
+    let dir = backup.partition_dir(topic, index);
+    let partition = &topic.partitions[index];
     let found = Reader::verify(&dir, partition)?;
     let mut is_untidy = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
@@ -79,6 +84,7 @@ fn scan_partition(
         findings.wrong_files.push(path.clone());
         is_untidy = true;
     }
+
     if is_untidy {
         findings.untidy.push((at, index));
     }
@@ -88,7 +94,8 @@ fn scan_partition(
 /// Carries out `--verify`. Returns the lines of its report.
 pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
     let findings = scan(backup, |_| true);
-    let (manifest, dir) = (&backup.manifest, backup.dir().display());
+    let manifest = &backup.manifest;
+    let dir = backup.dir().display();
     let findings = findings.refuse_damage(Consequence::NotWhole(backup.dir().to_owned()))?;
     if let Some(path) = findings.wrong_files.first() {
         return Err(BackupError::WrongDerivedFiles {
@@ -96,20 +103,24 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
             count: findings.wrong_files.len(),
         });
     }
+
     if let Some(reason) = manifest.incomplete_reason() {
         return Err(BackupError::Incomplete { dir: backup.dir().to_owned(), reason });
     }
+
     let mut lines = Vec::new();
     if manifest.is_running || !findings.untidy.is_empty() {
         lines.push(
             "A later run was interrupted. A restore leaves out what it has not finished.".into(),
         );
     }
+
     if !manifest.has_checksums() {
         lines.push(
             "An earlier version wrote this backup, so only its batches have checksums. The next run adds the others.".into(),
         );
     }
+
     let bytes: u64 = manifest.topics.iter().map(Topic::bytes).sum();
     let topics = manifest.topics.len();
     lines.push(format!("Verified {bytes} bytes of {topics} topic(s): {dir} is complete."));

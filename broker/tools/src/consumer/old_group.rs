@@ -68,6 +68,7 @@ fn consumer_threads(
                 ("black_list", Some(filter)) => !filter.allows(topic),
                 _ => false,
             };
+
             // A count from the wire: more threads than partitions get nothing anyway.
             let count = count.as_u64()?.min(10_000);
             for topic in topics.iter().filter(wants) {
@@ -84,7 +85,8 @@ fn range_assignment(partitions: &[i32], threads: &BTreeSet<String>, me: &str) ->
     let Some(rank) = threads.iter().position(|t| t == me) else {
         return Vec::new();
     };
-    let (each, more) = (partitions.len() / threads.len(), partitions.len() % threads.len());
+    let each = partitions.len() / threads.len();
+    let more = partitions.len() % threads.len();
     let start = each * rank + rank.min(more);
     let count = each + usize::from(rank < more);
     partitions[start..start + count].to_vec()
@@ -169,6 +171,7 @@ impl OldGroup {
                 by_topic.entry(topic).or_default().insert(thread);
             }
         }
+
         let me = format!("{}-0", self.consumer);
         let mut mine = Vec::new();
         for (topic, threads) in by_topic {
@@ -193,6 +196,7 @@ impl OldGroup {
             if self.owned.contains(partition) {
                 continue;
             }
+
             let path = self.owner_path(partition);
             match create_with_parents(&self.zookeeper, &path, me.as_bytes(), CreateMode::Ephemeral)
                 .await
@@ -231,7 +235,8 @@ impl OldGroup {
         partition: &TopicPartition,
         offset: i64,
     ) -> Result<(), Failure> {
-        let (path, text) = (self.offset_path(partition), offset.to_string());
+        let path = self.offset_path(partition);
+        let text = offset.to_string();
         let data = text.as_bytes();
         match self.zookeeper.set_data(&path, Some(data), -1).await {
             Ok(_) => Ok(()),

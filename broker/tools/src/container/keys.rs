@@ -32,6 +32,7 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Settings {
             settings.set(key, value);
         }
     };
+
     for (name, value) in variables.iter() {
         match name.strip_prefix("KAFKA_") {
             Some(rest) if matches_one(NOT_KEYS, rest) => {}
@@ -42,6 +43,7 @@ pub(super) fn read(variables: &Variables, notes: &mut Vec<String>) -> Settings {
             None => {}
         }
     }
+
     for (name, value) in variables.iter() {
         if let Some(rest) = name.strip_prefix("KAFKA_CFG_") {
             set(key_of(rest), value);
@@ -57,6 +59,7 @@ fn key_of(name: &str) -> String {
     if key.replace('.', "") == "zookeeperclientcnxnsocket" {
         return "zookeeper.clientCnxnSocket".to_owned();
     }
+
     // Bitnami's names have one underscore in the names of the listeners SASL_SSL and SASL_PLAINTEXT.
     match key.strip_prefix("listener.name.sasl.") {
         Some(rest) if rest.starts_with("plaintext.") || is_key_of_sasl_ssl(rest) => {
@@ -77,6 +80,7 @@ fn read_value(key: &str, value: &str) -> String {
     if key.ends_with("password") || key.ends_with("secret") || !value.contains('\\') {
         return value.to_owned();
     }
+
     let joined = join_continued_lines(value);
     let is_entry = |text: &String| parse_value(key, text).is_ok();
     let unescaped = if key.ends_with("sasl.jaas.config") && !is_entry(&joined) {
@@ -90,12 +94,10 @@ fn read_value(key: &str, value: &str) -> String {
 }
 
 fn join_continued_lines(value: &str) -> String {
-    let (mut joined, mut is_continued) = (String::new(), false);
+    let mut joined = String::new();
+    let mut is_continued = false;
     for line in value.split_inclusive('\n') {
-        let line = match is_continued {
-            true => line.trim_start_matches([' ', '\t']),
-            false => line,
-        };
+        let line = if is_continued { line.trim_start_matches([' ', '\t']) } else { line };
         let text = line.trim_end_matches(['\r', '\n']);
         let backslashes = text.len() - text.trim_end_matches('\\').len();
         is_continued = text != line && backslashes % 2 == 1;

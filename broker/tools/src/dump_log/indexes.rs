@@ -63,13 +63,15 @@ impl Indexes {
 
     /// As a broker's start does it.
     fn check(&self, path: &Path, bytes: &[u8], size: usize, last: Option<i64>) -> Result<(), Stop> {
-        let (name, base) = (absolute(path), base_offset_of(path)?);
+        let name = absolute(path);
+        let base = base_offset_of(path)?;
         if bytes.len() % size != 0 {
             return Err(Stop::File(Failure(format!(
                 "Index file {name} is corrupt, found {} bytes which is neither positive nor a multiple of {size}",
                 bytes.len()
             ))));
         }
+
         match last.filter(|last| *last < base) {
             None => Ok(()),
             Some(last) => Err(Stop::File(Failure(format!(
@@ -84,18 +86,21 @@ impl Indexes {
         path: &Path,
         out: &mut impl Write,
     ) -> Result<(), Stop> {
-        let (base, bytes) = (base_offset_of(path)?, read(path)?);
+        let base = base_offset_of(path)?;
+        let bytes = read(path)?;
         let entries = offset_entries(base, &bytes);
         if entries.is_empty() {
             writeln!(out, "{} is empty.", path.display())?;
             return Ok(());
         }
+
         if self.check_sanity {
             let last = entries.last().map(|(offset, _)| *offset);
             self.check(path, &bytes, 8, last)?;
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
+
         let data = Batches::open(&sibling_path(path, "log"))?;
         for (offset, position) in entries {
             let found = data.batch_at(position).map_or(-1, |batch| batch.last_offset);
@@ -115,7 +120,8 @@ impl Indexes {
         path: &Path,
         out: &mut impl Write,
     ) -> Result<(), Stop> {
-        let (base, bytes) = (base_offset_of(path)?, read(path)?);
+        let base = base_offset_of(path)?;
+        let bytes = read(path)?;
         let decode = |entry: &[u8; 12]| {
             let time = entry.first_chunk().map_or(0, |time| i64::from_be_bytes(*time));
             (time, base + i64::from(i32_at(entry, 8)))
@@ -129,9 +135,11 @@ impl Indexes {
             writeln!(out, "{} passed sanity check.", path.display())?;
             return Ok(());
         }
+
         let positions = offset_entries(base, &read(&sibling_path(path, "index"))?);
         let data = Batches::open(&sibling_path(path, "log"))?;
-        let (name, mut before) = (absolute(path), -1);
+        let name = absolute(path);
+        let mut before = -1;
         for (time, offset) in entries {
             let near = positions.iter().rev().find(|(indexed, _)| *indexed <= offset);
             let position = near.map_or(0, |(_, position)| *position);
@@ -152,6 +160,7 @@ impl Indexes {
                     all.push((offset, found));
                 }
             }
+
             if !self.only_verify {
                 writeln!(out, "timestamp: {time} offset: {offset}")?;
             }
@@ -167,18 +176,21 @@ impl Indexes {
                 eprintln!("  Index offset: {index}, log offset: {log}");
             }
         }
+
         for (name, pairs) in &self.times {
             eprintln!("Found timestamp mismatch in :{name}");
             for (index, log) in pairs {
                 eprintln!("  Index timestamp: {index}, log timestamp: {log}");
             }
         }
+
         for (name, pairs) in &self.disordered {
             eprintln!("Found out of order timestamp in :{name}");
             for (index, before) in pairs {
                 eprintln!("  Index timestamp: {index}, Previously indexed timestamp: {before}");
             }
         }
+
         for pairs in self.missing.values() {
             eprintln!("The following indexed offsets are not found in the log.");
             for (index, log) in pairs {
@@ -202,7 +214,8 @@ struct Batches(Vec<IndexedBatch>);
 impl Batches {
     fn open(path: &Path) -> Result<Self, Stop> {
         let mut file = LogFile::open(path, u64::MAX)?;
-        let (mut position, mut all) = (0, Vec::new());
+        let mut position = 0;
+        let mut all = Vec::new();
         // what follows damage has no position that counts
         while let Ok(Some(batch)) = file.next_batch() {
             all.push(IndexedBatch {
@@ -248,6 +261,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
             return Ok(());
         }
     };
+
     for producer in producers {
         let begun = match producer.txn_first_offset {
             Some(offset) => format!("OptionalLong[{offset}]"),
@@ -258,6 +272,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
             "producerId: {} producerEpoch: {} coordinatorEpoch: {} currentTxnFirstOffset: {begun} lastTimestamp: {} ",
             producer.id, producer.epoch, producer.coordinator_epoch, producer.last_timestamp
         )?;
+
         if let Some(batch) = producer.last_batch {
             write!(
                 out,

@@ -40,6 +40,7 @@ options! {
         transaction_log_decoder: bool = flag("Decode the records of __transaction_state"),
         cluster_metadata_decoder: bool = flag(""),
         remote_log_metadata_decoder: bool = flag(""),
+        share_group_state_decoder: bool = flag("Decode the states of share groups, which this broker keeps in __consumer_offsets"),
         verify_index_only: bool = flag("Compare indexes with their segments, and print no entries"),
         index_sanity_check: bool = flag("Check indexes as a broker does at its start, and print no entries"),
     }
@@ -113,6 +114,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
         metadata: !options.skip_record_metadata,
         max_bytes: options.max_bytes.unwrap_or(u64::MAX),
     };
+
     let mut out = BufWriter::new(io::stdout().lock());
     let mut indexes = Indexes::new(options);
     let mut gaps = Vec::new();
@@ -135,6 +137,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
             }
         }
     }
+
     out.flush()?;
     indexes.print_mismatches();
     for (path, gaps) in gaps.iter().filter(|(_, gaps)| !gaps.is_empty()) {
@@ -148,6 +151,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
 
 fn decoder_is_named(options: &Options) -> bool {
     options.offsets_decoder
+        || options.share_group_state_decoder
         || options.transaction_log_decoder
         || options.cluster_metadata_decoder
         || options.remote_log_metadata_decoder

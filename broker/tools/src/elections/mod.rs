@@ -27,10 +27,12 @@ fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, 
     if trim(&text).is_empty() {
         return Err(Failure::new("Replica election data is empty"));
     }
+
     let json = json_file::parse(&text)?;
     if json.get("partitions").is_none() {
         return Err(Failure::new(empty));
     }
+
     let mut partitions = BTreeSet::new();
     for one in json_file::list(&json, "partitions")? {
         let topic = one.get("topic").and_then(Value::as_str);
@@ -40,6 +42,7 @@ fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, 
             let text = format!("{path}: a partition needs \"topic\" and \"partition\": {one}");
             return Err(Failure::new(text));
         };
+
         let tp = TopicPartition::new(topic, index);
         let text = format!("Replica election data contains duplicate partitions: {tp}");
         if !partitions.insert(tp) {
@@ -68,8 +71,7 @@ async fn elect(
     let partitions = partitions.map(|all| all.iter().map(|tp| (&*tp.topic, tp.partition)));
     let request = election_request(election_type, partitions, timeout_ms);
     let response = cluster.call_controller(&request, |response| {
-        let results = response.replica_election_results.iter();
-        let mut codes = results.flat_map(|t| &t.partition_result);
+        let mut codes = response.replica_election_results.iter().flat_map(|t| &t.partition_result);
         codes.any(|partition| partition.error_code == ErrorCode::NOT_CONTROLLER)
     });
     let response = response.await.map_err(|error| match error {

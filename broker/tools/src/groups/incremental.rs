@@ -19,7 +19,8 @@ pub(super) async fn describe(
     group: &DescribedGroup,
     coordinator: &str,
 ) -> Result<(), Failure> {
-    let (id, state) = (&group.group_id, &group.group_state);
+    let id = &group.group_id;
+    let state = &group.group_state;
     let text = if options.members {
         format_members(group, options.verbose)
     } else if options.state.is_some() {
@@ -34,8 +35,9 @@ pub(super) async fn describe(
 }
 
 fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
-    let topics = assignment.topic_partitions.iter();
-    let all = topics
+    let all = assignment
+        .topic_partitions
+        .iter()
         .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_name.clone(), *index)));
     all.collect()
 }
@@ -54,10 +56,9 @@ async fn format_offsets(
     if rows.is_empty() {
         return Ok(String::new());
     }
-    let epochs = match verbose {
-        true => cluster.committed_leader_epochs(id).await?,
-        false => Default::default(),
-    };
+
+    let epochs =
+        if verbose { cluster.committed_leader_epochs(id).await? } else { Default::default() };
     let rows = rows.into_iter().map(|row| {
         let lag = row.current.zip(row.end).map(|(at, end)| (end - at).to_string());
         [
@@ -73,6 +74,7 @@ async fn format_offsets(
             row.client_id,
         ]
     });
+
     let columns = [
         ("GROUP", 15, true),
         ("TOPIC", 15, true),
@@ -105,6 +107,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
         ("TARGET-ASSIGNMENT", 20, verbose),
         ("UPGRADED", 0, verbose && has_type(CLASSIC) && has_type(UPGRADED)),
     ];
+
     let rows = members.iter().map(|member| {
         let assigned = partitions_of(&member.assignment);
         [
@@ -134,6 +137,7 @@ fn format_state(group: &DescribedGroup, coordinator: &str, verbose: bool) -> Str
         ("TARGET-ASSIGNMENT-EPOCH", 25, verbose),
         ("#MEMBERS", 0, true),
     ];
+
     let assignor = Some(group.assignor_name.as_str()).filter(|name| !name.is_empty());
     let row = [
         group.group_id.to_string(),

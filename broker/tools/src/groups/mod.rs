@@ -18,6 +18,8 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use broker_common::flags::Table;
+use broker_common::patterns;
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::{ErrorCode, Str};
@@ -46,9 +48,13 @@ pub async fn run(args: Vec<String>) -> i32 {
         Ok(options) => options,
         Err(code) => return code,
     };
+    if let Some(pattern) = &options.validate_regex {
+        return validate_regex(&options, pattern);
+    }
     if let Some(hosts) = &options.zookeeper {
         return run_old(&options, hosts).await;
     }
+
     let checked = options.check().and_then(|action| {
         let filters = Filters::from_options(&options)?;
         Ok((action, filters))
@@ -60,9 +66,24 @@ pub async fn run(args: Vec<String>) -> i32 {
             return 1;
         }
     };
+
     if let Err(failure) = execute(&options, action, &filters).await {
         // Java's tool ends with 0 here, and scripts may have come to rely on it.
         print_failure(&failure.0);
+    }
+    0
+}
+
+/// Prints whether a broker would accept the pattern. As in Java, an invalid pattern is not a failure of the tool.
+fn validate_regex(options: &Options, pattern: &str) -> i32 {
+    if let Some((other, _)) = options::ACTIONS.iter().find(|(name, _)| options.is_given(name)) {
+        eprintln!("Command must include exactly one action: --{other}, --validate-regex");
+        return 1;
+    }
+
+    match patterns::matching::<&str>(pattern, Vec::new()) {
+        Ok(_) => println!("The regular expression `{pattern}` is valid."),
+        Err(reason) => println!("The regular expression `{pattern}` is invalid: {reason}."),
     }
     0
 }
@@ -76,6 +97,7 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
             return 1;
         }
     };
+
     if let Err(failure) = old::run(hosts, action).await {
         // Java's tool ends with 0 here too.
         println!("Error: Executing consumer group command failed due to {}", failure.0);
@@ -85,7 +107,8 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
 
 async fn execute(options: &Options, action: Action, filters: &Filters) -> Result<(), Failure> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(5000));
-    let (servers, config) = (&options.bootstrap_server, &options.command_config);
+    let servers = &options.bootstrap_server;
+    let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
     let mut cluster = client.connect().await?.with_retry_timeout(timeout);
     match action {
@@ -140,6 +163,7 @@ impl Filters {
             }
             Ok(names)
         };
+
         let states = if options.describe {
             Vec::new()
         } else {
@@ -181,7 +205,8 @@ async fn list_consumer_groups(
 
 async fn list(cluster: &mut Cluster, options: &Options, filters: &Filters) -> Result<(), Failure> {
     let groups = list_consumer_groups(cluster, &filters.states, &filters.types).await?;
-    let (types, states) = (options.group_type.is_some(), options.state.is_some());
+    let types = options.group_type.is_some();
+    let states = options.state.is_some();
     if types || states {
         print!("{}", view::format_list(&groups, types, states));
     } else {
@@ -211,6 +236,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
             incremental::describe(cluster, options, &found, &coordinator).await?;
             continue;
         }
+
         let description = describe_classic(cluster, &group).await?;
         let found = &description.group;
         let members = &found.members;
@@ -222,7 +248,8 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
         } else if options.state.is_some() {
             if print_state_note(&group, &found.group_state, true) {
                 let Description { coordinator, .. } = &description;
-                let (assignor, state) = (&found.protocol_data, &found.group_state);
+                let assignor = &found.protocol_data;
+                let state = &found.group_state;
                 print!(
                     "{}",
                     view::format_state(&group, coordinator, assignor, state, members.len())
@@ -275,24 +302,28 @@ async fn offset_rows(
         host: host.to_owned(),
         client_id: client_id.to_owned(),
     };
+
     let mut rows = Vec::new();
     for (mut partitions, who) in shares {
         partitions.sort();
         rows.extend(partitions.iter().map(|p| row(p, who)));
     }
+
     let unread = committed.keys().filter(|p| !assigned.contains(p));
     rows.extend(unread.map(|p| row(p, ["-", "-", "-"])));
     Ok(rows)
 }
 
 async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for group in selected_groups(cluster, options).await? {
         match cluster.delete_group(&group).await? {
             ErrorCode::NONE => deleted.push(group),
             error => failed.push((group, error)),
         }
     }
+
     if failed.is_empty() {
         println!(
             "Deletion of requested consumer groups ('{}') was successful.",
@@ -300,6 +331,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
         );
         return Ok(());
     }
+
     print_error("Deletion of some consumer groups failed:");
     for (group, error) in failed {
         println!(
@@ -308,6 +340,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
             format_exception(error)
         );
     }
+
     if !deleted.is_empty() {
         println!("\nThese consumer groups were deleted successfully: '{}', '", deleted.join("'"));
     }
@@ -332,6 +365,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
             },
         }
     }
+
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let (whole, found) = cluster.delete_offsets(group, &partitions).await?;
     let mut worst = whole;
@@ -346,6 +380,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
         }
         results.insert(partition, error);
     }
+
     match worst {
         ErrorCode::NONE => println!(
             "Request succeed for deleting offsets with topic {} group {group}",
@@ -366,6 +401,7 @@ async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), 
         }
         other => print_error(&format!("Encounter some unknown error: {other}")),
     }
+
     println!("\n{:<30} {:<15} {:<15}", "TOPIC", "PARTITION", "STATUS");
     for ((topic, partition), error) in results {
         let number = match partition {

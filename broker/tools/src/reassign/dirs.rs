@@ -51,6 +51,7 @@ impl Place {
             );
             return (line, false);
         };
+
         // A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
         let is_wanted = |dir: &str| std::path::Path::new(dir) == std::path::Path::new(wanted);
         match &self.future {
@@ -90,9 +91,10 @@ async fn locate_replicas(
                     let partition = TopicPartition::new(&topic.name, found.partition_index);
                     let place = places.entry(Replica { broker, partition }).or_default();
                     let dir = Some(dir.log_dir.to_string());
-                    match found.is_future_key {
-                        true => place.future = dir,
-                        false => place.current = dir,
+                    if found.is_future_key {
+                        place.future = dir;
+                    } else {
+                        place.current = dir;
                     }
                 }
             }
@@ -105,13 +107,15 @@ async fn locate_replicas(
 pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, Failure> {
     let places = locate_replicas(cluster, dirs).await?;
     let unknown = Place::default();
-    let (mut lines, mut all_done) = (Vec::new(), true);
+    let mut lines = Vec::new();
+    let mut all_done = true;
     for (replica, wanted) in dirs {
         let place = places.get(replica).unwrap_or(&unknown);
         let (line, is_done) = place.verify_line(replica, wanted);
         lines.push(line);
         all_done &= is_done;
     }
+
     // Java prints an empty line where there are none
     println!("{}", lines.join("\n"));
     Ok(all_done)
@@ -142,9 +146,11 @@ pub(super) async fn start_moves(
                 );
             }
         }
+
         if dirs.is_empty() {
             return Ok(());
         }
+
         if Instant::now() >= until {
             return Err(End::Refused(format!(
                 "Timed out before log directory move{} could be started for: {}",
@@ -171,6 +177,7 @@ async fn request_moves(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica
             }],
             ..AlterReplicaLogDir::default()
         });
+
         let request = AlterReplicaLogDirsRequest {
             dirs: moves.collect(),
             ..AlterReplicaLogDirsRequest::default()

@@ -45,6 +45,8 @@ options! {
         ).only_with(&["execute", "cancel"]),
         additional: bool = flag("Add to the active reassignments, or change their throttle")
             .only_with(&["execute"]),
+        disallow_replication_factor_change: bool = flag("Begin no reassignment if the file changes a partition's number of replicas")
+            .only_with(&["execute"]),
         preserve_throttles: bool = flag("Keep the throttles").only_with(&["verify", "cancel"]),
     }
 }
@@ -98,6 +100,7 @@ impl Options {
                     .to_owned(),
             );
         };
+
         if self.bootstrap_server.is_none() && self.zookeeper.is_none() {
             return Err("Please specify --bootstrap-server".to_owned());
         }
@@ -107,6 +110,7 @@ impl Options {
         if let Some(unfit) = self.unfit_with(name) {
             return Err(format!("Option \"[{unfit}]\" can't be used with action \"[{name}]\""));
         }
+
         let mut by_brokers = BY_BROKERS.into_iter().filter(|name| self.is_given(name));
         match by_brokers.next() {
             Some(flag) if self.bootstrap_server.is_none() => {

@@ -23,7 +23,7 @@ pub(super) fn describe_copy(Located { broker, copy }: &Located) -> String {
         CopyKind::Stray => "a log that was set aside",
         CopyKind::Refused => "a log of another topic",
         CopyKind::Unassigned => "a log that is not assigned to this broker",
-        CopyKind::Cut => "records that were cut from the log, or a file that a repair has replaced",
+        CopyKind::Cut => "a file that a repair has replaced, or records that were cut from the log",
     };
     let extent = copy.extent.map_or_else(|| "unknown offsets".to_owned(), describe_extent);
     format!("{} on broker {broker}: {kind}, {extent}, {}", copy.path, format_size(copy.bytes))
@@ -158,6 +158,14 @@ fn describe_copies(facts: &Facts, topic: &str, copies: &[&Located]) -> Vec<Strin
     lines
 }
 
+/// Names the brokers that have replicas, and have not reported their copies.
+pub(super) fn describe_unknown_copies(facts: &Facts) -> Vec<String> {
+    let replicas = facts.partitions.values().flat_map(|partition| &partition.replicas);
+    let unasked: BTreeSet<i32> =
+        replicas.map(|(id, _)| *id).filter(|id| !facts.reporting.contains(id)).collect();
+    unasked.iter().map(|id| format!("The copies on broker {id} are unknown.")).collect()
+}
+
 /// Lists what waits and what is set aside, with the choices.
 pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<String> {
     let waits =
@@ -176,10 +184,7 @@ pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<Stri
         lines.extend(describe_copies(facts, topic, copies));
     }
 
-    let replicas = facts.partitions.values().flat_map(|partition| &partition.replicas);
-    let unasked: BTreeSet<i32> =
-        replicas.map(|(id, _)| *id).filter(|id| !facts.reporting.contains(id)).collect();
-    lines.extend(unasked.iter().map(|id| format!("The copies on broker {id} are unknown.")));
+    lines.extend(describe_unknown_copies(facts));
     if has_waits || !by_topic.is_empty() {
         lines.push(
             "Each choice needs --topic or --all-topics, and acts only with --execute.".to_owned(),

@@ -30,8 +30,10 @@ fn explain_parse_error(text: &str, error: &serde_json::Error) -> String {
     if trim(text).is_empty() {
         return "the file is empty".to_owned();
     }
+
     let line = text.lines().nth(error.line().saturating_sub(1));
     let column = error.column();
+
     // of the parser's bytes: the character that it stopped at, or the one before it
     let line = line.unwrap_or_default().as_bytes();
     let rest = &line[column.saturating_sub(1).min(line.len())..];
@@ -75,9 +77,10 @@ fn field<'a>(json: &'a Value, key: &str) -> Result<&'a Value, Failure> {
     let missing = || {
         let keys = json.as_object().map(|fields| fields.keys());
         let keys: Vec<String> = keys.into_iter().flatten().map(|key| format!("`{key}`")).collect();
-        let there = match keys.is_empty() {
-            true => format!(", in {json}"),
-            false => format!(", there is {}", keys.join(", ")),
+        let there = if keys.is_empty() {
+            format!(", in {json}")
+        } else {
+            format!(", there is {}", keys.join(", "))
         };
         Failure(format!("No such field exists: `{key}`{there}"))
     };

@@ -89,6 +89,7 @@ impl ZooKeeper {
                 brokers.push((id, info));
             }
         }
+
         brokers.sort_by_key(|(id, _)| *id);
         Ok(brokers)
     }
@@ -103,6 +104,7 @@ impl ZooKeeper {
             waited += step;
             brokers = self.brokers().await?;
         }
+
         let aware = !options.disable_rack_aware;
         Ok(brokers
             .into_iter()
@@ -117,14 +119,15 @@ impl ZooKeeper {
             Some(all) => (0..).zip(all).collect(),
             None => {
                 let count = |n: Option<i32>| usize::try_from(n.unwrap_or(0)).unwrap_or(0);
-                let (partitions, factor) =
-                    (count(options.partitions), count(options.replication_factor));
+                let partitions = count(options.partitions);
+                let factor = count(options.replication_factor);
                 let brokers = self.assignable_brokers(options).await?;
                 let start = random_start(brokers.len());
                 assign_replicas(&brokers, partitions, factor, 0, start)
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
+
         match self.write_topic(topic, &configs, partitions).await {
             Err(Failed::Exists) if options.if_not_exists => Ok(()),
             Err(Failed::Exists) => Err(Failure::new(format!("Topic '{topic}' already exists."))),
@@ -151,6 +154,7 @@ impl ZooKeeper {
         if all.iter().any(|name| name == topic) {
             return Err(Failed::Exists);
         }
+
         let colliding: Vec<&str> =
             all.iter().map(String::as_str).filter(|name| names_collide(name, topic)).collect();
         if !colliding.is_empty() {
@@ -158,6 +162,7 @@ impl ZooKeeper {
             let text = format!("Topic '{topic}' collides with existing topics: {others}");
             return Err(Failure::new(text).into());
         }
+
         validate(configs)?;
         // The configuration is written first, so that a broker that sees the topic also finds it.
         self.write_config(topic, configs).await?;
@@ -168,6 +173,7 @@ impl ZooKeeper {
                 .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }))
                 .collect(),
         };
+
         let assignment = assignment.encode();
         match self.create_znode(&paths::topic(topic), &assignment).await {
             Ok(()) => Ok(()),
@@ -185,7 +191,8 @@ impl ZooKeeper {
         topic: &str,
         configs: &BTreeMap<String, String>,
     ) -> Result<(), Error> {
-        let (path, data) = (paths::topic_config(topic), encode_config(configs));
+        let path = paths::topic_config(topic);
+        let data = encode_config(configs);
         match self.client.set_data(&path, Some(&data), -1).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {
                 self.create_znode(&path, &data).await
@@ -240,6 +247,7 @@ impl ZooKeeper {
                 ..PartitionView::default()
             });
         }
+
         Ok(TopicView {
             id: None,
             configs: self.read_config(&name).await?.into_iter().collect(),
@@ -255,6 +263,7 @@ impl ZooKeeper {
         let added = options.configs()?;
         validate(&added.iter().cloned().collect())?;
         ensure_found(options, &names)?;
+
         for name in names {
             if !added.is_empty() || !options.delete_config.is_empty() {
                 self.alter_config(&name, &added, &options.delete_config).await?;
@@ -277,12 +286,14 @@ impl ZooKeeper {
              be removed in future releases."
         );
         println!("         Going forward, please use kafka-configs.sh for this functionality");
+
         let before = self.read_config(topic).await?;
         let mut configs = before.clone();
         configs.extend(added.iter().cloned());
         for name in removed {
             configs.remove(name.trim());
         }
+
         validate(&configs)?;
         let access = ZkAccess::default();
         access.set(Some(self.client.clone()));
@@ -303,6 +314,7 @@ impl ZooKeeper {
                 "The number of partitions for the internal topic {topic} cannot be changed."
             )));
         }
+
         println!(
             "WARNING: If partitions are increased for a topic that has a key, the partition logic \
              or ordering of the messages will be affected"
@@ -310,6 +322,7 @@ impl ZooKeeper {
         let Some(mut known) = self.read_assignment(topic).await? else {
             return Err(Failure::new(format!("The topic {topic} does not exist")));
         };
+
         let have = known.partitions.len();
         let wanted = usize::try_from(count).unwrap_or(0);
         if wanted <= have {
@@ -318,6 +331,7 @@ impl ZooKeeper {
                  currently has {have} partitions, {count} would not be an increase."
             )));
         }
+
         let fresh = match options.assignment()? {
             Some(all) if all.len() != wanted => {
                 return Err(Failure::new(format!(
@@ -337,10 +351,13 @@ impl ZooKeeper {
                     .map_err(|e| Failure::new(e.to_string()))?
             }
         };
+
         for (index, replicas) in fresh {
             known.partitions.insert(index, Assignment { replicas, ..Assignment::default() });
         }
-        let (path, known) = (paths::topic(topic), known.encode());
+
+        let path = paths::topic(topic);
+        let known = known.encode();
         let set = self.client.set_data(&path, Some(&known), -1).await;
         set.map_err(|error| write_failure(error, &known))?;
         println!("Adding partitions succeeded!");
@@ -357,6 +374,7 @@ impl ZooKeeper {
                      deletion."
                 )));
             }
+
             match self.create_znode(&paths::delete_topic(&name), &[]).await {
                 Ok(()) => {
                     println!("Topic {name} is marked for deletion.");

@@ -45,6 +45,7 @@ pub(super) fn compare(
         let Some(offset) = offsets.get_mut(partition) else {
             continue;
         };
+
         let batches =
             replicas.iter().map(|(broker, data)| committed_batches(*broker, data, *offset));
         let batches: Vec<Vec<Seen>> = batches.collect();
@@ -56,6 +57,7 @@ pub(super) fn compare(
             };
             *offset = end;
         }
+
         let highest = replicas.iter().map(|(_, data)| data.high_watermark).max();
         let lag = highest.unwrap_or(-1) - *offset;
         if comparison.progress.as_ref().is_none_or(|most| lag > most.lag) {
@@ -73,7 +75,8 @@ fn compare_batch<'a>(
 ) -> Option<i64> {
     let first = replicas.next()?;
     for seen in replicas {
-        let (one, other) = (first.broker, seen.broker);
+        let one = first.broker;
+        let other = seen.broker;
         if first.last_offset != seen.last_offset {
             comparison.lines.push(format!(
                 "partition {partition}: replica {one}'s offset {} doesn't match replica {other}'s offset {}",
@@ -82,6 +85,7 @@ fn compare_batch<'a>(
             comparison.have_parted = true;
             return None;
         }
+
         if first.crc != seen.crc {
             comparison.lines.push(format!(
                 "partition {partition} has unmatched checksum at offset {}; replica {one}'s checksum {}; replica \
@@ -116,7 +120,8 @@ mod tests {
 
     /// A batch for each text, with a record for each letter.
     fn answer(high_watermark: i64, texts: &[&str]) -> PartitionData {
-        let (mut bytes, mut offset) = (Vec::new(), 0);
+        let mut bytes = Vec::new();
+        let mut offset = 0;
         for text in texts {
             let mut batch = BatchBuilder::new(BatchOptions::default());
             for letter in text.bytes() {

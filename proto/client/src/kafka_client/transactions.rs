@@ -87,10 +87,12 @@ impl Transactions {
         if new.is_empty() {
             return Ok(());
         }
+
         let mut topics: BTreeMap<Str, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in new.iter().cloned() {
             topics.entry(topic).or_default().push(partition);
         }
+
         let topic = |(name, partitions)| AddPartitionsToTxnTopic {
             name,
             partitions,
@@ -117,6 +119,7 @@ impl Transactions {
         if self.entered.is_empty() {
             return Ok(());
         }
+
         let request = EndTxnRequest {
             transactional_id: self.id().clone(),
             producer_id: self.identity.0,
@@ -135,7 +138,8 @@ impl Transactions {
         request: &R,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, TransactionError> {
-        let (begun, after) = (Instant::now(), self.options.max_block);
+        let begun = Instant::now();
+        let after = self.options.max_block;
         let mut reported = Reported::default();
         loop {
             let mut pause = self.options.retry_backoff;
@@ -167,6 +171,7 @@ impl Transactions {
                     error.to_string()
                 }
             };
+
             if begun.elapsed() >= after {
                 let api = R::KEY;
                 return Err(TransactionError::TimedOut { after, api, last });
@@ -189,6 +194,7 @@ impl Transactions {
                 Err(refused) => return Ok(Err(refused)),
             },
         };
+
         self.coordinator = Some(coordinator.clone());
         let version = coordinator.version_of::<R>()?;
         // later versions are for brokers
@@ -207,8 +213,8 @@ impl Transactions {
 
 /// Where one partition is refused, the others are not looked at.
 fn error_of_partitions(answer: &AddPartitionsToTxnResponse) -> ErrorCode {
-    let topics = answer.results_by_topic_v3_and_below.iter();
-    let partitions = topics.flat_map(|topic| &topic.results_by_partition);
+    let partitions =
+        answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
     let mut errors = partitions.map(|partition| ErrorCode(partition.partition_error_code));
     let is_cause =
         |error: &ErrorCode| error.is_some() && *error != ErrorCode::OPERATION_NOT_ATTEMPTED;
@@ -239,8 +245,8 @@ mod tests {
                 ..AddPartitionsToTxnResponse::default()
             })
         };
-        let (other, cause) =
-            (ErrorCode::OPERATION_NOT_ATTEMPTED, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        let other = ErrorCode::OPERATION_NOT_ATTEMPTED;
+        let cause = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         assert_eq!(answer(&[other, cause, other]), cause);
         assert_eq!(answer(&[ErrorCode::NONE]), ErrorCode::NONE);
     }

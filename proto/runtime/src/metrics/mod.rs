@@ -101,7 +101,10 @@ impl Summary {
 
     /// The standard deviation; 0 for fewer than two values.
     pub fn deviation(&self) -> f64 {
-        let Some(buckets) = self.buckets.as_ref().filter(|_| self.count > 1) else {
+        if self.count <= 1 {
+            return 0.0;
+        }
+        let Some(buckets) = &self.buckets else {
             return 0.0;
         };
         let squares = buckets.iter().enumerate().filter(|(_, n)| **n > 0).map(|(at, n)| {
@@ -122,6 +125,7 @@ impl Summary {
         let Some(buckets) = &self.buckets else {
             return 0;
         };
+
         let total: u64 = buckets.iter().map(|n| u64::from(*n)).sum();
         let wanted = ((total as f64 * rank).ceil() as u64).clamp(1, total.max(1));
         let mut seen = 0;
@@ -212,6 +216,7 @@ impl Recent {
         let number = now_ms / WINDOW_MS + 1;
         let windows = self.windows.get_or_init(Box::default);
         let window = &windows[usize::from(number % 2 == 1)];
+
         // the first thread resets the window; a value that others add meanwhile may get lost
         if window.number.load(Ordering::Relaxed) != number
             && window.number.swap(number, Ordering::Relaxed) != number

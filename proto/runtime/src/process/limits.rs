@@ -27,8 +27,8 @@ pub fn raise_open_files() -> nix::Result<OpenFiles> {
     }
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     #[allow(clippy::useless_conversion, reason = "32-bit systems count in u32")]
-    let (soft, hard) = (soft.into(), hard.into());
-    Ok(OpenFiles { soft, hard })
+    let limits = OpenFiles { soft: soft.into(), hard: hard.into() };
+    Ok(limits)
 }
 
 /// The least that is kept: a server without clients has about thirty open.
@@ -81,6 +81,7 @@ impl Descriptors {
         if last_warning.is_some_and(|at| at.elapsed() < WARN_AGAIN_AFTER) {
             return None;
         }
+
         *last_warning = Some(Instant::now());
         Some(format!(
             "Clients are turned away: this process may have {} files open, and the last {} are kept for its \

@@ -22,12 +22,14 @@ pub fn respell(
     args: impl IntoIterator<Item = String>,
     look_up: impl Fn(&str) -> (String, Takes),
 ) -> Vec<String> {
-    let (mut args, mut all) = (args.into_iter().peekable(), Vec::new());
+    let mut args = args.into_iter().peekable();
+    let mut all = Vec::new();
     while let Some(arg) = args.next_if(|arg| arg != "--") {
         let Some(text) = option_text(&arg) else {
             all.push(arg);
             continue;
         };
+
         let (typed, joined) = text.split_once('=').unzip();
         let (name, takes) = look_up(typed.unwrap_or(text));
         let value = match takes {
@@ -36,12 +38,14 @@ pub fn respell(
             Takes::One | Takes::Many => joined.map(str::to_owned).or_else(|| args.next()),
         };
         all.push(value.map_or_else(|| format!("--{name}"), |value| format!("--{name}={value}")));
+
         // For clap a joined value is the last one.
         while let Some(value) = args.next_if(|it| takes == Takes::Many && option_text(it).is_none())
         {
             all.push(format!("--{name}={value}"));
         }
     }
+
     all.extend(args);
     all
 }

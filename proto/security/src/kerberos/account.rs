@@ -36,7 +36,7 @@ impl Account {
     fn read(module: &LoginModule) -> Self {
         let is_on = |name| module.option(name).is_some_and(|word| is_word(word, "true"));
         let principal = module.option("principal").filter(|name| *name != "*");
-        let keytab = module.option("keyTab").filter(|_| is_on("useKeyTab"));
+        let keytab = if is_on("useKeyTab") { module.option("keyTab") } else { None };
         Self {
             principal: principal.map(str::to_owned),
             keytab: keytab.map(|path| without_scheme(path).to_owned()),
@@ -48,18 +48,20 @@ impl Account {
     /// Reads the module of a client.
     pub fn for_client(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
-        match account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
-            true => Ok(account),
-            false => Err(ModuleError::KerberosClient),
+        if account.uses_cache || account.keytab.is_some() && account.principal.is_some() {
+            Ok(account)
+        } else {
+            Err(ModuleError::KerberosClient)
         }
     }
 
     /// Reads the module of a server.
     pub fn for_server(module: &LoginModule) -> Result<Self, ModuleError> {
         let account = Self::read(module);
-        match account.keytab.is_some() && module.option("principal").is_some() {
-            true => Ok(account),
-            false => Err(ModuleError::KerberosServer),
+        if account.keytab.is_some() && module.option("principal").is_some() {
+            Ok(account)
+        } else {
+            Err(ModuleError::KerberosServer)
         }
     }
 
@@ -69,11 +71,10 @@ impl Account {
 
     /// The account as a server with the same `krb5.conf` sees it. `None`: only its ticket cache has the principal.
     pub fn as_client(&self) -> Option<Client> {
-        let (name, default_realm) = (self.principal()?, gss::realm(None).unwrap_or_default());
-        let principal = match name.contains('@') {
-            true => name.to_owned(),
-            false => format!("{name}@{default_realm}"),
-        };
+        let name = self.principal()?;
+        let default_realm = gss::realm(None).unwrap_or_default();
+        let principal =
+            if name.contains('@') { name.to_owned() } else { format!("{name}@{default_realm}") };
         Some(Client { principal, authzid: String::new(), default_realm })
     }
 
@@ -88,9 +89,11 @@ impl Account {
                 error: SharedError::new(error),
             })?;
         }
-        match self.keytab.is_some() && !self.uses_cache {
-            true => self.acceptor_credential().map(drop),
-            false => Ok(()),
+
+        if self.keytab.is_some() && !self.uses_cache {
+            self.acceptor_credential().map(drop)
+        } else {
+            Ok(())
         }
     }
 
@@ -123,6 +126,7 @@ impl Account {
                 return used;
             }
         }
+
         let (keytab, name) = keytab.unwrap_or_default();
         // The library fills this cache from the keytab, and again after half of a ticket's lifetime.
         let store = [

@@ -71,7 +71,8 @@ impl ClientExchange {
         run_on_new_thread(&CLIENT_THREADS, move || {
             let principal = service.principal();
             account.with_tickets(|credential| {
-                let (mut context, server) = (Context::new(), Name::new(&principal)?);
+                let mut context = Context::new();
+                let server = Name::new(&principal)?;
                 let (ticket, _) = context.initiate(&credential, &server, &[]).map_err(|error| {
                     KerberosError::NoTicket { server: principal.clone(), cause: error.into() }
                 })?;
@@ -178,6 +179,7 @@ impl ServerExchange {
         if ticket.is_empty() {
             return Err(KerberosError::EmptyTicket);
         }
+
         check_size(&ticket)?;
         run_on_new_thread(&SERVER_THREADS, move || {
             let keys = account.acceptor_credential()?;
@@ -192,9 +194,11 @@ impl ServerExchange {
                 },
                 has_offered: false,
             });
-            match proof.is_empty() {
-                true => exchange.step(&[]),
-                false => Ok(ServerStep::Challenge(exchange, proof)),
+
+            if proof.is_empty() {
+                exchange.step(&[])
+            } else {
+                Ok(ServerStep::Challenge(exchange, proof))
             }
         })
         .await
@@ -213,11 +217,13 @@ impl ServerExchange {
             let offer = self.context.wrap(&NO_LAYER)?;
             return Ok(ServerStep::Challenge(self, offer));
         }
+
         let choice = self.context.verify(token);
         let choice = choice.map_err(|error| KerberosError::LastToken { cause: error.into() })?;
         let [1, _, _, _, authzid @ ..] = &choice[..] else {
             return Err(KerberosError::SecurityLayer);
         };
+
         self.client.authzid = String::from_utf8_lossy(authzid).into_owned();
         Ok(ServerStep::Complete(self.client))
     }

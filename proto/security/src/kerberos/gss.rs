@@ -145,7 +145,8 @@ struct Output(&'static Api, Buffer);
 
 impl Output {
     fn new(api: &'static Api) -> Self {
-        let (length, value) = (0, null());
+        let length = 0;
+        let value = null();
         Self(api, Buffer { length, value })
     }
 
@@ -172,6 +173,7 @@ impl Api {
         if major & ERROR_BITS == 0 {
             return Ok(major & CONTINUE_NEEDED == 0);
         }
+
         let text = |status, kind| {
             let mut text = Output::new(self);
             // SAFETY: all pointers are to live values, and the mechanism may be null.
@@ -179,6 +181,7 @@ impl Api {
             // Principals in it are from the network.
             String::from_utf8_lossy(&text.to_vec()).replace(char::is_control, " ")
         };
+
         // The minor status of a token that has reached no mechanism has no meaning.
         let detail = Some(minor).filter(|minor| *minor != 0);
         let detail = detail.map(|minor| text(minor, 2));
@@ -220,7 +223,9 @@ impl Name {
 
     /// A principal without a realm is in the default realm.
     pub(super) fn new(principal: &str) -> Result<Self, KerberosError> {
-        let (api, mut name, mut minor) = (api()?, Self::none(), 0);
+        let api = api()?;
+        let mut name = Self::none();
+        let mut minor = 0;
         let text = Buffer::from_slice(principal.as_bytes());
         // SAFETY: all pointers are to live values, and the library copies the text.
         let major =
@@ -229,7 +234,8 @@ impl Name {
     }
 
     fn display_name(&self) -> Result<String, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         let mut text = Output::new(api);
         // SAFETY: the name is live or null, which is an error. The type of the name is optional.
         let major =
@@ -256,7 +262,8 @@ impl Credential {
         usage: Usage,
         store: &[(&CStr, String)],
     ) -> Result<Self, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         let name = principal.map_or_else(|| Ok(Name::none()), Name::new)?;
         let values = store.iter().map(|(_, value)| CString::new(value.as_str()));
         let values: Result<Vec<CString>, _> = values.collect();
@@ -270,6 +277,7 @@ impl Credential {
             // SAFETY: `Owned` passes a live credential.
             unsafe { (api.gss_release_cred)(&mut 0, credential) };
         });
+
         // SAFETY: all pointers are to values that outlive the call. Name, store and the last two may be null.
         let major = unsafe {
             (api.gss_acquire_cred_from)(
@@ -306,8 +314,11 @@ impl Context {
         server: &Name,
         token: &[u8],
     ) -> Result<(Vec<u8>, bool), KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let input = Buffer::from_slice(token);
+        let mut output = Output::new(api);
+
         // SAFETY: the context is live or null, and all other handles are live. The null pointers are optional.
         let major = unsafe {
             (api.gss_init_sec_context)(
@@ -335,9 +346,13 @@ impl Context {
         credential: &Credential,
         token: &[u8],
     ) -> Result<(Self, String, Vec<u8>), KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (mut context, mut client) = (Self::new(), Name::none());
-        let (input, mut output) = (Buffer::from_slice(token), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let mut context = Self::new();
+        let mut client = Name::none();
+        let input = Buffer::from_slice(token);
+        let mut output = Output::new(api);
+
         // SAFETY: the credential is live, and context and name are null. The null pointers are optional.
         let major = unsafe {
             (api.gss_accept_sec_context)(
@@ -354,16 +369,20 @@ impl Context {
                 null_mut(),
             )
         };
-        match api.check(major, minor)? {
-            true => Ok((context, client.display_name()?, output.to_vec())),
-            false => Err(KerberosError::IncompleteTicket),
+
+        if api.check(major, minor)? {
+            Ok((context, client.display_name()?, output.to_vec()))
+        } else {
+            Err(KerberosError::IncompleteTicket)
         }
     }
 
     /// Signs a message.
     pub(super) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
-        let (input, mut output) = (Buffer::from_slice(message), Output::new(api));
+        let api = api()?;
+        let mut minor = 0;
+        let input = Buffer::from_slice(message);
+        let mut output = Output::new(api);
         // SAFETY: the context is live or null, which is an error. The null pointer is optional.
         let major = unsafe {
             (api.gss_wrap)(&mut minor, self.0.0, 0, 0, &input, null_mut(), &mut output.1)
@@ -373,7 +392,8 @@ impl Context {
 
     /// Checks a signed message.
     pub(super) fn verify(&mut self, token: &[u8]) -> Result<Vec<u8>, KerberosError> {
-        let (api, mut minor) = (api()?, 0);
+        let api = api()?;
+        let mut minor = 0;
         // Some versions of the library work in the input.
         let mut token = token.to_vec();
         let input = Buffer { length: token.len(), value: token.as_mut_ptr() };
@@ -392,12 +412,14 @@ pub(super) fn realm(host: Option<&str>) -> Option<String> {
     let host = host.and_then(|host| CString::new(host).ok());
     let mut context = null_mut();
     let mut found = String::new();
+
     // SAFETY: each result is read only after its call has succeeded, and is freed once. A list of realms ends with a
     // null pointer, and each realm with a null character.
     unsafe {
         if (api.krb5_init_context)(&mut context) != 0 {
             return None;
         }
+
         let mut list = null_mut();
         if host
             .is_some_and(|host| (api.krb5_get_host_realm)(context, host.as_ptr(), &mut list) == 0)
@@ -407,6 +429,7 @@ pub(super) fn realm(host: Option<&str>) -> Option<String> {
             }
             (api.krb5_free_host_realm)(context, list);
         }
+
         let mut default = null_mut();
         if found.is_empty() && (api.krb5_get_default_realm)(context, &mut default) == 0 {
             found = CStr::from_ptr(default).to_string_lossy().into_owned();

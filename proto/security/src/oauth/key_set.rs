@@ -66,10 +66,12 @@ impl KeySet {
         let is_meant = |key: &&Key| takes_any || key.id.as_deref() == id;
         let mut keys = self.0.iter().filter(is_meant).peekable();
         let is_known = id.is_some() && keys.peek().is_some();
-        match keys.any(|key| key.verifies(&algorithm, token)) {
-            true => Ok(()),
-            false if is_known => Err(SignatureError::Wrong),
-            false => Err(SignatureError::UnknownKey),
+        if keys.any(|key| key.verifies(&algorithm, token)) {
+            Ok(())
+        } else if is_known {
+            Err(SignatureError::Wrong)
+        } else {
+            Err(SignatureError::UnknownKey)
         }
     }
 }
@@ -125,6 +127,7 @@ impl Key {
             }
             Some(Material::Point(curve, point))
         };
+
         let material = match (text("kty")?, text("crv")) {
             ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => point("P-256", 32)?,
@@ -137,7 +140,8 @@ impl Key {
     }
 
     fn verifies(&self, algorithm: &Algorithm, token: &Jwt<'_>) -> bool {
-        let (message, signature) = (token.signed.as_bytes(), &token.signature[..]);
+        let message = token.signed.as_bytes();
+        let signature = &token.signature[..];
         match (&self.material, algorithm) {
             (Material::Rsa { n, e }, Algorithm::Rsa(parameters)) => {
                 let key = RsaPublicKeyComponents { n, e };

@@ -118,6 +118,7 @@ impl TokenSource {
                 (origin, strimzi::EXTENSION_PREFIX)
             }
         };
+
         let extension = |(option, value): (&str, &str)| {
             Some((option.strip_prefix(prefix)?.to_owned(), value.to_owned()))
         };
@@ -158,11 +159,10 @@ impl TokenSource {
             }
             Origin::Provider(provider) => provider.token().await,
         };
+
         self.first_message(&token.map_err(|error| {
-            let kind = match error.is_final() {
-                true => io::ErrorKind::InvalidData,
-                false => io::ErrorKind::Other,
-            };
+            let kind =
+                if error.is_final() { io::ErrorKind::InvalidData } else { io::ErrorKind::Other };
             io::Error::new(kind, NoToken { key: self.key, error })
         })?)
     }
@@ -175,8 +175,8 @@ impl TokenSource {
     }
 
     fn first_message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
-        let extensions = self.extensions.iter();
-        let extensions: Vec<(&str, &str)> = extensions.map(|(a, b)| (&**a, &**b)).collect();
+        let extensions: Vec<(&str, &str)> =
+            self.extensions.iter().map(|(a, b)| (&**a, &**b)).collect();
         OauthClient::new(token, &extensions)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
@@ -192,12 +192,14 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
     let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
         return Err(Problem::NoClientCredentials.of_key(JAAS));
     };
+
     let authorization = match keys.text("sasl.oauthbearer.header.urlencode") {
         Some(word) if is_word(&word, "true") => {
             basic_authorization(&form_encode(id), &form_encode(secret))
         }
         _ => basic_authorization(id, secret),
     };
+
     let scope = option("scope").map(|scope| format!("&scope={}", form_encode(scope)));
     Ok(Grant::Credentials {
         endpoint,
@@ -240,10 +242,12 @@ impl Provider {
             let new = self.request_with_retries().await?;
             return Ok(issued.insert(new).token.clone());
         };
+
         let previous = valid.token.clone();
         if now < valid.refresh_ms {
             return Ok(previous);
         }
+
         // the time of the next attempt, if this one fails
         let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
         valid.refresh_ms = now.saturating_add(pause);
@@ -265,7 +269,8 @@ impl Provider {
 
     /// Retries for as long as the longest backoff.
     async fn request_with_retries(&self) -> Result<Issued, RequestError> {
-        let (begun, (mut backoff, limit)) = (Instant::now(), self.backoff);
+        let begun = Instant::now();
+        let (mut backoff, limit) = self.backoff;
         loop {
             match self.request_token().await {
                 Err(error) if !error.is_final() && begun.elapsed() + backoff < limit => {}

@@ -258,6 +258,7 @@ impl Acceptor {
                 }
             }
         };
+
         match tokio::time::timeout(self.silence, read).await {
             Ok(Ok(bytes)) if !bytes.is_empty() => Ok(bytes),
             Ok(_) if is_first => Err(Refusal::Silent),
@@ -295,6 +296,7 @@ impl Acceptor {
         if let Some(untrusted) = Untrusted::find_in(&error) {
             return HandshakeError::Untrusted(untrusted);
         }
+
         let settings = self.live.settings();
         match error {
             Error::InvalidCertificate(CertificateError::Other(other)) => {
@@ -339,9 +341,12 @@ impl Acceptor {
 }
 
 fn describe_certificates(all: &[Summary]) -> String {
-    let describe = |own: &Summary| match own.names.is_empty() {
-        true => own.subject.clone(),
-        false => format!("{} for {}", own.subject, own.names.join(", ")),
+    let describe = |own: &Summary| {
+        if own.names.is_empty() {
+            own.subject.clone()
+        } else {
+            format!("{} for {}", own.subject, own.names.join(", "))
+        }
     };
     all.iter().map(describe).collect::<Vec<_>>().join(" or ")
 }
@@ -382,7 +387,8 @@ fn run_handshake_jobs(mut jobs: mpsc::Receiver<Job>) {
         if done.is_closed() {
             continue;
         }
-        let (mut plain, mut out) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut out = Vec::new();
         let progress = records.receive(&mut received, &mut plain, &mut out);
         let _ = done.send(Done { records, plain, out, progress });
     }

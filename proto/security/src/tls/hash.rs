@@ -63,6 +63,7 @@ impl Hash {
             }
             context.finish().as_ref().to_vec()
         };
+
         match self {
             Self::Sha1 => common(&digest::SHA1_FOR_LEGACY_USE_ONLY),
             Self::Sha256 => common(&digest::SHA256),
@@ -82,10 +83,7 @@ impl Hash {
 
     /// HMAC with this key (RFC 2104).
     pub(super) fn hmac(self, key: &[u8]) -> impl Fn(&[u8]) -> Vec<u8> + use<> {
-        let mut key = match key.len() > self.block_len() {
-            true => self.digest(&[key]),
-            false => key.to_vec(),
-        };
+        let mut key = if key.len() > self.block_len() { self.digest(&[key]) } else { key.to_vec() };
         key.resize(self.block_len(), 0);
         let [inner, outer] =
             [0x36, 0x5c].map(|pad| key.iter().map(|byte| byte ^ pad).collect::<Vec<u8>>());
@@ -124,6 +122,7 @@ impl Hash {
         };
         let diversifier = vec![purpose as u8; block];
         let mut input = [fill(salt), fill(secret)].concat();
+
         std::iter::repeat_with(move || {
             let round = self.iterate(&[&diversifier, &input], rounds);
             // Each block of the input grows by this round's hash and one.

@@ -142,8 +142,10 @@ pub fn is_valid(text: &str) -> bool {
 
 /// The attributes between commas, semicolons and plus signs that are neither quoted nor escaped.
 fn split(text: &str) -> Option<Vec<&str>> {
-    let (mut parts, mut begin) = (Vec::new(), 0);
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut parts = Vec::new();
+    let mut begin = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (at, c) in text.char_indices() {
         match c {
             _ if is_escaped => is_escaped = false,
@@ -156,6 +158,7 @@ fn split(text: &str) -> Option<Vec<&str>> {
             _ => {}
         }
     }
+
     parts.push(&text[begin..]);
     (!is_quoted && !is_escaped).then_some(parts)
 }
@@ -164,12 +167,14 @@ fn is_attribute(part: &str) -> bool {
     let Some((kind, value)) = part.split_once('=') else {
         return false;
     };
+
     let kind = kind.trim().to_ascii_uppercase();
     let number = kind.strip_prefix("OID.").unwrap_or(&kind);
     let is_word = KEYWORDS.iter().any(|(_, word)| *word == kind) || READ_TOO.contains(&&*kind);
     if !is_word && !is_object_id(number) {
         return false;
     }
+
     let value = value.trim();
     match value.strip_prefix('#') {
         Some(hex) => is_der_in_hex(hex),

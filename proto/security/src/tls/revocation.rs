@@ -69,9 +69,10 @@ impl Revocation {
             return Ok(self);
         };
         self.uses_distribution_points |= switch(ENABLE_POINTS).is_some();
-        match self == Self::default() {
-            false => Ok(self),
-            true => Err(NoLists { variable: variable.to_string() }),
+        if self == Self::default() {
+            Err(NoLists { variable: variable.to_string() })
+        } else {
+            Ok(self)
         }
     }
 
@@ -129,6 +130,7 @@ impl Fetcher {
         if urls.len() >= MAX_URLS {
             return Err(Obstacle::TooManyUrls(MAX_URLS));
         }
+
         let (done, outcome) = watch::channel(None);
         urls.insert(url.to_owned(), outcome.clone());
         let url = url.to_owned();
@@ -157,7 +159,8 @@ async fn fetch_list(url: &str) -> Result<Crl, FetchError> {
             tokio::task::spawn_blocking(move || Ok(read_lists(&path)?)).await
         }
         "http" => {
-            let (place, body) = (url.to_owned(), download(url).await?);
+            let place = url.to_owned();
+            let body = download(url).await?;
             let read = move || Crl::read_all(&place, &body).map_err(FetchError::Content);
             tokio::task::spawn_blocking(read).await
         }
@@ -174,9 +177,11 @@ async fn download(url: &str) -> Result<Bytes, FetchError> {
         let (Some("http"), Some(authority)) = (target.scheme_str(), target.authority()) else {
             return Err(FetchError::RedirectScheme { url });
         };
+
         let response = get(&target, authority.as_str()).await;
         let response = response.map_err(|error| FetchError::Request(SharedError::new(error)))?;
-        let (status, location) = (response.status(), response.headers().get(LOCATION));
+        let status = response.status();
+        let location = response.headers().get(LOCATION);
         url = match location.and_then(|location| location.to_str().ok()) {
             _ if status.is_success() => return Ok(response.into_body()),
             Some(path) if status.is_redirection() && path.starts_with('/') => {
@@ -200,6 +205,7 @@ async fn get(
     let request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()));
     let request = request.header(HOST, authority);
     let request = request.body(Empty::<Bytes>::new())?;
+
     // The sender is dropped with the answer, which ends the connection.
     let answer = async move {
         let (head, body) = sender.send_request(request).await?.into_parts();

@@ -128,12 +128,18 @@ impl PeerCheck {
         chain: &[CertificateDer<'static>],
         usage: Usage,
     ) -> Result<(), Error> {
-        let Some(fetcher) = self.fetcher.as_ref().filter(|_| !chain.is_empty()) else {
+        if chain.is_empty() {
+            return Ok(());
+        }
+        let Some(fetcher) = &self.fetcher else {
             return Ok(());
         };
+
         let mut fetched: HashMap<String, Fetched> = HashMap::new();
         loop {
-            let (check, chain, known) = (self.clone(), chain.to_vec(), fetched.clone());
+            let check = self.clone();
+            let chain = chain.to_vec();
+            let known = fetched.clone();
             // The first use of a long list takes a while.
             let verdict = tokio::task::spawn_blocking(move || {
                 let cached = |url: &str| check.fetcher.as_ref()?.cached(url);
@@ -145,6 +151,7 @@ impl PeerCheck {
             let Err(rejection) = verdict else {
                 return Ok(());
             };
+
             match rejection.cause {
                 Cause::ListNotFetched { url } if fetched.len() < MAX_FETCHES => {
                     let list = fetcher.fetch(&url).await;
@@ -169,11 +176,10 @@ impl PeerCheck {
             .filter(|algorithm| algorithm.check_strength(self.trust.weak()).is_ok())
             .filter(|algorithm| !is_tls13 || is_allowed_in_tls13(key, *algorithm))
             .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-        match key.verifies(algorithm, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => {
-                Err(Untrusted::Signature { subject: name::format_name(fields.subject) }.into())
-            }
+        if key.verifies(algorithm, message, signed.signature()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(Untrusted::Signature { subject: name::format_name(fields.subject) }.into())
         }
     }
 

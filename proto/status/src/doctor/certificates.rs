@@ -26,13 +26,15 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
         let location = value("location")?;
         Some(StoreSettings::file(location, password.unwrap_or_default()))
     };
+
     let is_set_to =
         |key: &str, word| file.trimmed_value(key).is_some_and(|text| is_word(text, word));
     let weak_key = WeakAlgorithms::ZOOKEEPER_KEY;
     Settings {
-        client_auth: match is_set_to(&format!("{prefix}clientAuth"), "none") {
-            true => ClientAuth::None,
-            false => ClientAuth::Need,
+        client_auth: if is_set_to(&format!("{prefix}clientAuth"), "none") {
+            ClientAuth::None
+        } else {
+            ClientAuth::Need
         },
         weak: WeakAlgorithms { are_allowed: is_set_to(weak_key, "true"), key: weak_key },
         key_store: store("keyStore"),
@@ -51,9 +53,10 @@ fn zookeeper_usages(file: &Properties, prefix: &str) -> Stores {
     let lists = file.trimmed_value(&format!("{prefix}crl.location"));
     settings.revocation.file = lists.map(Into::into);
     let dials = file.trimmed_value("sslQuorum");
-    let usages = match prefix == "ssl.quorum." && dials.is_some_and(|text| is_word(text, "true")) {
-        true => settings.usages_among_peers(),
-        false => &[Usage::Server],
+    let usages = if prefix == "ssl.quorum." && dials.is_some_and(|text| is_word(text, "true")) {
+        settings.usages_among_peers()
+    } else {
+        &[Usage::Server]
     };
     (settings, usages)
 }
@@ -79,6 +82,7 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
             Some((store, settings.own_faults(usages)))
         })
         .collect();
+
     let lists = all.iter().flat_map(|(settings, _)| settings.list_warnings());
     let lists: Vec<CertificateFault> =
         lists.map(|sentence| CertificateFault { sentence, is_early: false }).collect();
@@ -93,11 +97,13 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
             .chain(lists.iter().cloned())
             .collect(),
     };
+
     let mut found = BTreeSet::new();
     for (settings, _) in all {
         let Some(keys) = &settings.key_store else {
             continue;
         };
+
         let entries = keys.read().unwrap_or_default().keys;
         let chains = entries.iter().flat_map(|entry| &entry.chain);
         let own: Vec<Summary> = chains.filter_map(Summary::parse).collect();
@@ -105,6 +111,7 @@ pub(super) fn read(all: &[Stores]) -> BTreeSet<Certificate> {
         let Some(trust) = &settings.trust_store else {
             continue;
         };
+
         let store = trust.read().unwrap_or_default();
         let trusted = store.trusted.iter().chain(&store.unmarked);
         let trusted: Vec<Summary> = trusted.filter_map(Summary::parse).collect();

@@ -99,6 +99,7 @@ pub fn quote_if_needed(value: &str) -> Cow<'_, str> {
     if value.chars().all(|c| c.is_ascii_alphanumeric() || "_-%. \t".contains(c)) {
         return value.into();
     }
+
     let mut quoted = String::from('"');
     for c in value.chars() {
         match c {
@@ -121,13 +122,16 @@ pub(super) struct NamePattern {
 impl NamePattern {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (domain, list) = if text.is_empty() { ("*", "*") } else { text.split_once(':')? };
-        let (mut is_quoted, mut is_escaped) = (false, false);
+        let mut is_quoted = false;
+        let mut is_escaped = false;
         let parts = list.split(|c| {
             is_quoted ^= c == '"' && !is_escaped;
             is_escaped = c == '\\' && !is_escaped;
             c == ',' && !is_quoted
         });
-        let (mut properties, mut allows_others) = (Vec::new(), false);
+
+        let mut properties = Vec::new();
+        let mut allows_others = false;
         for part in parts {
             match part.split_once('=') {
                 Some((key, value)) => properties.push((key.to_owned(), value.to_owned())),
@@ -158,7 +162,8 @@ impl NamePattern {
 }
 
 fn matches_wildcards(pattern: &str, text: &str) -> bool {
-    let (mut pattern, mut text) = (pattern.chars(), text.chars());
+    let mut pattern = pattern.chars();
+    let mut text = text.chars();
     let mut last_star = None;
     loop {
         let wanted = pattern.next();
@@ -169,12 +174,14 @@ fn matches_wildcards(pattern: &str, text: &str) -> bool {
         let Some(found) = text.next() else {
             return wanted.is_none();
         };
+
         if wanted != Some(found) && wanted != Some('?') {
             let Some((behind_star, rest)) = &mut last_star else {
                 return false;
             };
             rest.next();
-            (pattern, text) = (behind_star.clone(), rest.clone());
+            pattern = behind_star.clone();
+            text = rest.clone();
         }
     }
 }

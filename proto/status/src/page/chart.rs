@@ -50,6 +50,7 @@ impl Unit {
                 text.trim_end_matches('0').trim_end_matches('.').to_owned()
             }
         };
+
         match self {
             Self::Count => number(),
             Self::Bytes => format_size(value as u64),
@@ -73,14 +74,16 @@ impl Unit {
 
 /// The attribute `d` of a line. A value without neighbours is a dot.
 fn path(values: &[Option<f32>], span: usize, top: f32) -> String {
-    let (mut path, mut is_drawing) = (String::new(), false);
+    let mut path = String::new();
+    let mut is_drawing = false;
     for (age, value) in values.iter().rev().take(span).enumerate() {
         if let Some(value) = value {
             let x = WIDTH - age as f32 * WIDTH / span as f32;
             let y = HEIGHT - (value / top).clamp(0.0, 1.0) * HEIGHT;
-            let _ = match is_drawing {
-                true => write!(path, "L{x:.0} {y:.1}"),
-                false => write!(path, "M{x:.0} {y:.1}h0"),
+            let _ = if is_drawing {
+                write!(path, "L{x:.0} {y:.1}")
+            } else {
+                write!(path, "M{x:.0} {y:.1}h0")
             };
         }
         is_drawing = value.is_some();
@@ -100,6 +103,7 @@ fn marks(events: &[Entry], span_ms: i64, now_ms: i64) -> Vec<(f32, String)> {
             by_place.entry(place).or_default().push(entry);
         }
     }
+
     let mark = |entries: Vec<&Entry>| {
         let line = |entry: &&Entry| {
             let text = shorten(&entry.sentence, MAX_EVENT_CHARS);
@@ -130,6 +134,7 @@ pub(super) fn render_charts(
         let time = LocalTime::from_millis(ms);
         format!("{:02}:{:02}", time.hour, time.minute)
     };
+
     html! {
         section id="curves" {
             @for chart in charts {

@@ -108,11 +108,13 @@ impl Report {
         if !version.is_ok_and(|version| version >= ApiKey::DescribeLogDirs.flexible_from()) {
             return Err(Absence::NoList);
         }
+
         let answer = broker.describe_log_dirs(WithLogs::None, Inquiry::Clients.to_tags()).await;
         let response = answer.map_err(|_| Absence::Unreachable)?;
         if response.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
             return Err(Absence::Refused);
         }
+
         Reply::from_tags(&response.unknown_tags)
             .and_then(|reply| reply.clients)
             .ok_or(Absence::NoList)
@@ -121,7 +123,8 @@ impl Report {
     /// Drops the clients that do not fit into a reply. Those that Kafka 4 would refuse are dropped last.
     pub fn fit_into_reply(&mut self) {
         self.clients.sort_by_key(|one| (one.removed.is_empty(), one.idle_ms));
-        let (count, mut bytes) = (self.clients.len(), 0);
+        let count = self.clients.len();
+        let mut bytes = 0;
         self.clients.retain(|client| {
             bytes += serde_json::to_vec(client).map_or(0, |json| json.len() + 1);
             bytes <= MAX_REPORT_BYTES
@@ -131,7 +134,8 @@ impl Report {
 
     pub fn hide_users_and_topics(&mut self) {
         for client in &mut self.clients {
-            (client.identity.user, client.has_more_topics) = (None, false);
+            client.identity.user = None;
+            client.has_more_topics = false;
             client.writes.clear();
             client.reads.clear();
         }
@@ -177,11 +181,15 @@ pub struct ClientList {
 
 impl ClientList {
     pub fn merge(reports: Vec<(i32, Result<Report, Absence>)>) -> Self {
-        let (mut clients, mut notes, mut young) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut absent, mut uptime_ms) = (BTreeMap::<_, Vec<_>>::new(), RETENTION_MS);
+        let mut clients = Vec::new();
+        let mut notes = Vec::new();
+        let mut young = Vec::new();
+        let mut absent = BTreeMap::<_, Vec<_>>::new();
+        let mut uptime_ms = RETENTION_MS;
         if reports.is_empty() {
             notes.push("No broker is known yet, so the clients are unknown.".to_owned());
         }
+
         for (id, report) in reports {
             match report {
                 Err(absence) => absent.entry(absence).or_default().push(id.to_string()),
@@ -198,15 +206,20 @@ impl ClientList {
                 }
             }
         }
+
         for (absence, ids) in absent {
-            let (brokers, reason) = (format_brokers(&ids), absence.reason());
+            let brokers = format_brokers(&ids);
+            let reason = absence.reason();
             notes.push(format!("The clients of {brokers} are unknown. {reason}"));
         }
+
         let is_complete = notes.is_empty();
         if !young.is_empty() {
-            let (brokers, time) = (format_brokers(&young), format_duration(uptime_ms));
+            let brokers = format_brokers(&young);
+            let time = format_duration(uptime_ms);
             notes.push(format!("The list has no clients from before the start of {brokers}. The last start was {time} ago."));
         }
+
         clients.sort_by(|a, b| a.identity.cmp(&b.identity));
         clients.dedup_by(|next, kept| {
             let is_same = next.identity == kept.identity;
@@ -216,6 +229,7 @@ impl ClientList {
             is_same
         });
         clients.sort_by_key(|one| one.removed.is_empty());
+
         let cut = clients.iter().filter(|one| one.has_more_topics);
         let names = format_first_names(cut.map(|one| format!("'{}'", one.identity.client_id)));
         if !names.is_empty() {
@@ -233,9 +247,11 @@ impl ClientList {
                 0 if !self.is_complete => Cell::Unknown,
                 count => Cell::count(count),
             };
-        let list = match self.is_complete {
-            true => Cell::State(Level::Ok, "complete"),
-            false => Cell::State(Level::Warning, "incomplete"),
+
+        let list = if self.is_complete {
+            Cell::State(Level::Ok, "complete")
+        } else {
+            Cell::State(Level::Warning, "incomplete")
         };
         page.facts = vec![
             ("Clients", count(|_| true)),
@@ -243,6 +259,7 @@ impl ClientList {
             ("Too old for Kafka 4", count(|one| !one.removed.is_empty())),
             ("List", list),
         ];
+
         let columns = &[
             "Client id",
             "Address",
@@ -255,6 +272,7 @@ impl ClientList {
             "Connections",
             "Last request",
         ];
+
         let row = |at: usize| self.clients[at].cells(now_ms);
         page.add(Table::new(
             query,

@@ -123,6 +123,7 @@ impl Site {
         if self.audience == Audience::Off || !PATHS.contains(&path) {
             return None;
         }
+
         let done = |response| Some(Route::Done(with_security_headers(response)));
         // A foreign `Host` from loopback is a site whose name was rebound to this machine.
         let is_local =
@@ -130,11 +131,13 @@ impl Site {
         if self.audience == Audience::Local && !is_local {
             return done(Response::new(403, TEXT, self.remote_access_message()));
         }
+
         if request.method != Method::GET && request.method != Method::HEAD {
             let mut response = Response::new(405, TEXT, "use GET\n");
             response.headers.push(("allow", "GET, HEAD".to_owned()));
             return done(response);
         }
+
         let file = |kind, text: &'static str| done(Response::new(200, kind, text));
         match path {
             "/status.css" => file("text/css; charset=utf-8", include_str!("status.css")),
@@ -168,8 +171,11 @@ impl Site {
 
     /// Returns the name of the other service on this machine, and the link to its page for the viewer of `query`.
     pub fn neighbour_link(&self, query: &Query, subject: &Subject) -> Option<(String, String)> {
-        let (other, host) = (self.neighbour()?, query.viewer.host.as_ref()?);
-        let (scheme, port, subject) = (other.scheme(), other.port, subject.href());
+        let other = self.neighbour()?;
+        let host = query.viewer.host.as_ref()?;
+        let scheme = other.scheme();
+        let port = other.port;
+        let subject = subject.href();
         let href = format!("{scheme}://{host}:{port}/status{subject}");
         Some((other.service, href))
     }
@@ -188,13 +194,15 @@ impl Site {
     }
 
     fn remote_access_message(&self) -> String {
-        let (key, port) = (self.key, self.address.port);
+        let key = self.key;
+        let port = self.address.port;
         let Some(tunnel) = self.tunnel_command() else {
             return format!(
                 "The status page opens only inside its container. With {key}=all it opens for every client that reaches this \
                  port, also for other containers. Publish the port only for the host itself:\n\n    -p 127.0.0.1:{port}:{port}\n"
             );
         };
+
         format!(
             "The status page opens only on its own machine, under the name localhost. From another machine run\n\n    \
              {tunnel}\n\nand open localhost:{port}. With {key}=all it opens for every client that reaches this port.\n"
@@ -215,6 +223,7 @@ impl Site {
         let lost = [Rule::ServerDown, Rule::ServerSilent, Rule::BrokerDown, Rule::BrokerSilent];
         page.findings
             .sort_by_key(|finding| (Reverse(finding.level), !lost.contains(&finding.rule)));
+
         if query.subject == Subject::Overview {
             self.set_first_seen(&mut page, now_ms);
             if let Some(id) = &query.table {
@@ -225,6 +234,7 @@ impl Site {
                 }
             }
         }
+
         let is_list = page.records.is_none() && !page.is_missing && !page.is_forbidden;
         if let Some(text) = query.search.as_ref().filter(|_| is_list) {
             page.facts.clear();
@@ -233,21 +243,21 @@ impl Site {
                 page.notes.push(format!("Nothing here contains '{text}'."));
             }
         }
+
         let status = match (page.is_forbidden, page.is_missing) {
             (true, _) => 403,
             (_, true) => 404,
             _ => 200,
         };
-        with_security_headers(match query.is_json {
-            true => Response::new(
+        with_security_headers(if query.is_json {
+            Response::new(
                 status,
                 "application/json",
                 escape::json(&json::render_page(self, query, &page, now_ms)).into_owned(),
-            ),
-            false => {
-                let html = html::render_page(self, query, &page, now_ms);
-                Response::new(status, "text/html; charset=utf-8", html)
-            }
+            )
+        } else {
+            let html = html::render_page(self, query, &page, now_ms);
+            Response::new(status, "text/html; charset=utf-8", html)
         })
     }
 

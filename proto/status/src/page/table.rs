@@ -50,12 +50,11 @@ impl Table {
         if page > 1 {
             links.push(("Previous", href(page - 1)));
         }
+
         if page < pages {
-            links.push(match is_preview {
-                true => ("Show all", href(1)),
-                false => ("Next", href(page + 1)),
-            });
+            links.push(if is_preview { ("Show all", href(1)) } else { ("Next", href(page + 1)) });
         }
+
         let skipped = (page - 1) * rows;
         let shown = skipped..total.min(skipped + rows);
         let shown = shown.map(|at| order.as_ref().map_or(at, |order| order[at]));
@@ -76,6 +75,7 @@ fn select_rows(
     if search.is_none() && column.is_none() {
         return None;
     }
+
     let search = search.map(str::to_lowercase);
     let mut found = Vec::new();
     for at in 0..total {
@@ -85,6 +85,7 @@ fn select_rows(
             found.push((column.and_then(|column| sort_key(cells.get(column)?)), at));
         }
     }
+
     let is_descending = sort.is_some_and(|sort| sort.is_descending);
     // Unknown values are last in both directions.
     found.sort_by(|(a, _), (b, _)| {
@@ -135,8 +136,8 @@ mod tests {
 
     fn names(parameters: &[(&str, &str)]) -> Vec<String> {
         let all = [("b", Some(1)), ("10", None), ("Ab", Some(30)), ("9", Some(4))];
-        let pairs = parameters.iter();
-        let pairs: Vec<_> = pairs.map(|(a, b)| (a.to_string(), b.to_string())).collect();
+        let pairs: Vec<_> =
+            parameters.iter().map(|(a, b)| (a.to_string(), b.to_string())).collect();
         let row = |at: usize| vec![Cell::text(all[at].0), Cell::number(all[at].1)];
         let query = Query::parse(&pairs, false);
         let table = Table::new(&query, ("t", "T"), &["Name", "End offset"], 4, &row);

@@ -61,13 +61,15 @@ impl Arguments {
         command: Command,
         args: Vec<String>,
     ) -> Result<Self, i32> {
-        let args = match args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
-            true => vec!["--help".to_owned()],
-            false => respell(args, |typed| look_up(&command, typed)),
+        let args = if args.iter().any(|arg| ["-h", "--help"].contains(&arg.as_str())) {
+            vec!["--help".to_owned()]
+        } else {
+            respell(args, |typed| look_up(&command, typed))
         };
         args.iter()
             .filter_map(|arg| stray_character_warning(arg))
             .for_each(|line| tracing::warn!("{line}"));
+
         // The tools have sentences of their own for these.
         let words = Arg::new(WORDS).action(ArgAction::Append).hide(true);
         match command.no_binary_name(true).arg(words).try_get_matches_from(args) {

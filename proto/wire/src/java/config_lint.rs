@@ -23,7 +23,8 @@ const QUOTES: [char; 10] = ['"', '\'', '“', '”', '„', '‘', '’', '‚',
 
 /// Returns a warning for each misleading part of a value, with the correction.
 pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
-    let (key, value) = (trim(&property.key), trim(&property.value));
+    let key = trim(&property.key);
+    let value = trim(&property.value);
     let seen = as_displayed(value, property.is_utf8);
     let mut all = Vec::new();
     let has_comment = value.contains(" #") || value.contains("\t#");
@@ -32,33 +33,35 @@ pub fn lint_value(property: &Property, shape: Shape) -> Vec<String> {
             "as in Java, what follows the # is part of {key}: a comment needs a line of its own"
         ));
     }
+
     let has_quotes = seen.starts_with(QUOTES);
     if has_quotes {
         all.push(format!("as in Java, the quotes are part of {key}: take them out"));
     }
+
     let is_folder = shape == Shape::Folders || seen.starts_with('/');
     let stray = Stray::find(&seen).filter(|stray| is_invisible(stray.character) || !is_folder);
     if let Some(stray) = stray.filter(|stray| is_invisible(stray.character) || !has_quotes) {
         all.push(format!("{key} has {stray}: type the line again"));
     } else if seen != value && !has_quotes {
-        let folder = match seen.contains('/') {
-            true => ", and rename the folder that is there",
-            false => "",
-        };
+        let folder = if seen.contains('/') { ", and rename the folder that is there" } else { "" };
         all.push(format!(
             "{key} is read as {value}, for Java takes this file for ISO-8859-1: write {} for {seen}{folder}",
             escape_value(&seen)
         ));
     }
+
     if !has_comment && !has_quotes {
         all.extend(separator_warning(key, &seen, shape));
     }
+
     // A folder that begins with a variable has a warning of its own.
     let is_explained = match shape {
         Shape::Folders => value.split(',').map(str::trim).any(is_for_a_shell),
         _ => key.ends_with("Dir") && is_for_a_shell(value),
     };
-    if let Some(variable) = find_shell_variable(value).filter(|_| !is_explained) {
+    let variable = if is_explained { None } else { find_shell_variable(value) };
+    if let Some(variable) = variable {
         all.push(format!(
             "no shell reads this file, so {variable} is not replaced: write its value"
         ));
@@ -114,6 +117,7 @@ fn separator_warning(key: &str, value: &str, shape: Shape) -> Option<String> {
             "the brackets are part of {key}: take them out, commas alone separate its parts"
         ));
     }
+
     let mut parts = value.split(',').map(trim);
     match shape {
         Shape::One => None,
@@ -178,16 +182,18 @@ impl Stray {
         if text.is_ascii() {
             return None;
         }
+
         let seen = as_displayed(text, true);
         let first = |is_stray: fn(char) -> bool| {
             let position = seen.chars().position(is_stray)?;
             let character = seen.chars().nth(position)?;
             Some(Self { character, position: position + 1 })
         };
+
         let is_ascii = |c: char| c.is_ascii() || ascii_lookalike(c).is_some();
         first(is_invisible).or_else(|| {
-            let found = first(|c| ascii_lookalike(c).is_some());
-            found.filter(|_| seen.chars().all(is_ascii))
+            let found = first(|c| ascii_lookalike(c).is_some())?;
+            seen.chars().all(is_ascii).then_some(found)
         })
     }
 }
@@ -271,6 +277,7 @@ impl Unit {
             ("inkb", Unit::Size(1024.0)),
             ("preallocsize", Unit::Size(1024.0)),
         ];
+
         let key = key.to_ascii_lowercase();
         let unit = UNITS.into_iter().find(|(end, _)| key.ends_with(end));
         unit.map_or(Self::None, |(_, unit)| unit)
@@ -314,19 +321,22 @@ pub fn intended_number(text: &str, unit: Unit) -> Option<i64> {
     let first = groups.next().unwrap_or_default();
     let in_thousands =
         groups.all(|group| group.len() == 3 && group.bytes().all(|b| b.is_ascii_digit()));
-    let bare = match in_thousands && first.len() <= 3 {
-        true => bare.replace([',', '_', ' ', '\''], ""),
-        false => bare.to_owned(),
+    let bare = if in_thousands && first.len() <= 3 {
+        bare.replace([',', '_', ' ', '\''], "")
+    } else {
+        bare.to_owned()
     };
     if bare.len() > 40
         || !bare.trim_start_matches(['-', '+']).starts_with(|c: char| c.is_ascii_digit())
     {
         return None;
     }
+
     let ends = (1..=bare.len()).rev().filter(|at| bare.is_char_boundary(*at));
     let (number, suffix) =
         ends.filter_map(|at| Some((bare[..at].parse::<f64>().ok()?, &bare[at..]))).next()?;
     let number = number * unit.factor(&trim(suffix).to_ascii_lowercase())?;
+
     // beyond it not every number is one of these
     let is_whole = number.fract() == 0.0 && number.abs() < 9e15;
     (is_whole && number.to_string() != text).then_some(number as i64)

@@ -52,19 +52,22 @@ impl QuorumServer {
             let what = missing_brackets_hint(text).unwrap_or_else(|| what.to_owned());
             ConfigTextError(format!("{place}: server.{id}={text} {what}."))
         };
+
         // What ends in a separator has nothing behind it, here and below, as in Java.
         let mut parts = text.trim_end_matches(';').split(';');
         let addresses = parts.next().unwrap_or_default();
-        let mut client = || match parts.next() {
+        let mut next_client = || match parts.next() {
             Some(client) if !client.is_empty() => {
                 parse_client_address(client).ok_or_else(|| bad(FORM)).map(Some)
             }
             _ => Ok(None),
         };
-        let (client, secure_client) = (client()?, client()?);
+        let client = next_client()?;
+        let secure_client = next_client()?;
         if parts.next().is_some() {
             return Err(bad(FORM));
         }
+
         let mut server = Self {
             id,
             addresses: Vec::new(),
@@ -73,6 +76,7 @@ impl QuorumServer {
             secure_client,
             place: place.clone(),
         };
+
         let mut role = None;
         for address in addresses.trim_end_matches('|').split('|') {
             let (address, kind) = parse_address(address).map_err(|what| bad(&what))?;
@@ -84,9 +88,11 @@ impl QuorumServer {
                 role = Some(kind);
             }
         }
+
         if server.addresses.len() > 1 && !multi_address {
             return Err(bad("has several addresses: set multiAddress.enabled=true or keep one"));
         }
+
         server.role = role.unwrap_or(Role::Participant);
         Ok(server)
     }
@@ -119,10 +125,12 @@ impl fmt::Display for QuorumServer {
             let bar = if i > 0 { "|" } else { "" };
             write!(f, "{bar}{}:{data}:{election}", format_host(host))?;
         }
+
         f.write_str(match self.role {
             Role::Participant => ":participant",
             Role::Observer => ":observer",
         })?;
+
         let clients = [&self.client, &self.secure_client];
         let given = clients.iter().rposition(|client| client.is_some());
         for client in &clients[..given.map_or(0, |last| last + 1)] {
@@ -157,15 +165,18 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     let [host, data, election, kind @ ..] = fields.as_slice() else {
         return Err(FORM.to_owned());
     };
+
     let port = |text: &str| {
         text.parse::<u16>().map_err(|_| format!("has a port that is not a number: {text}"))
     };
-    let (data, election) = (port(data)?, port(election)?);
+    let data = port(data)?;
+    let election = port(election)?;
     if data == election {
         return Err(
             "needs two different ports: Client and election port must be different".to_owned()
         );
     }
+
     let role = match kind {
         [] => None,
         [kind] => {

@@ -114,6 +114,7 @@ impl BatchBuilder {
         if self.count == 0 {
             self.base_timestamp = timestamp;
         }
+
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(self.base_timestamp);
         let header_count = headers.clone().count() as i32;
@@ -126,6 +127,7 @@ impl BatchBuilder {
             + field_size(value)
             + varint::size_i32(header_count)
             + headers_size;
+
         let out = &mut self.bytes;
         varint::write_i32(out, size as i32);
         out.push(0);
@@ -138,6 +140,7 @@ impl BatchBuilder {
             write_field(out, Some(header.key));
             write_field(out, header.value);
         }
+
         self.last_delta = delta;
         self.count += 1;
     }
@@ -160,6 +163,7 @@ impl BatchBuilder {
         if self.count == 0 {
             return Ok(Vec::new());
         }
+
         let o = &self.options;
         let mut out = if o.compression == Compression::None {
             self.bytes
@@ -167,10 +171,12 @@ impl BatchBuilder {
             let mut out = Vec::with_capacity((self.bytes.len() / 2).min(o.max_size));
             out.resize(V2_OVERHEAD, 0);
             let records = &self.bytes[V2_OVERHEAD..];
-            let (codec, level) = (o.compression, o.compression_level);
+            let codec = o.compression;
+            let level = o.compression_level;
             compress_within(codec, level, 2, records, o.max_size, &mut out)?;
             out
         };
+
         let kind = if o.log_append_time.is_some() {
             TimestampType::LogAppendTime
         } else {

@@ -36,6 +36,7 @@ fn check(path: &str, sequential: bool) -> Result<(), PathError> {
     if path.len() == 1 {
         return Ok(());
     }
+
     if path.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
@@ -57,10 +58,12 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
     if is_plain(path) {
         return Ok(());
     }
+
     let fail = |reason, at| Err(PathError::Invalid { path: path.to_owned(), reason, at });
     // Java counts UTF-16 units.
     let mut at = 0;
-    let (mut last, mut before_last) = ('\0', '\0');
+    let mut last = '\0';
+    let mut before_last = '\0';
     let mut chars = path.chars().peekable();
     while let Some(c) = chars.next() {
         if at > 0 {
@@ -84,6 +87,7 @@ fn check_characters(path: &str, more: bool) -> Result<(), PathError> {
                 _ => {}
             }
         }
+
         before_last = last;
         last = c;
         at += c.len_utf16();

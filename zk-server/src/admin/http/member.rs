@@ -13,6 +13,7 @@ pub(super) fn leader(net: &Net) -> Body {
     let Some(member) = Member::collect(net) else {
         return to_body(json!({ "error": "server is not initialized" }));
     };
+
     let status = &member.status;
     // As in Java: an observer of a follower names that one.
     let master = net.core.with_peer(|peer| peer.learner().map(|learner| learner.master()));
@@ -35,6 +36,7 @@ pub(super) fn observers(net: &Net) -> Body {
         Some(ensemble) => ensemble.quorum.queued_bytes(link),
         None => 0,
     };
+
     let observers: Vec<Value> = learners
         .iter()
         .filter(|learner| learner.role == Role::Observer && learner.synced)
@@ -60,13 +62,13 @@ pub(super) fn voting_view(net: &Net) -> Body {
     let Some(member) = Member::collect(net) else {
         return to_body(json!({ "current_config": {} }));
     };
+
     let servers = &member.status.active.config().servers;
     let voters = servers.iter().filter(|s| s.role == Role::Participant);
     let view: Body = voters
         .map(|server| {
             let addresses = |port: fn(&(String, u16, u16)) -> u16| -> Vec<String> {
-                let all = server.addresses.iter();
-                all.map(|a| format_host_port(&a.0, port(a))).collect()
+                server.addresses.iter().map(|a| format_host_port(&a.0, port(a))).collect()
             };
             let view = json!({
                 "server_addresses": addresses(|a| a.1),
@@ -83,9 +85,11 @@ pub(super) fn voting_view(net: &Net) -> Body {
 pub(super) fn zab_state(net: &Net) -> Body {
     // While no server runs Java knows nothing of the member either.
     let serving = net.core.with_server(|_| ()).is_some();
-    let Some(member) = Member::collect(net).filter(|_| serving) else {
-        return to_body(json!({ "voting": false, "zabstate": "" }));
+    let member = match Member::collect(net) {
+        Some(member) if serving => member,
+        _ => return to_body(json!({ "voting": false, "zabstate": "" })),
     };
+
     let status = &member.status;
     let zxid = status.last_processed;
     let own = status.active.server(status.id);
@@ -108,10 +112,11 @@ pub(super) fn zab_state(net: &Net) -> Body {
 
 /// Fields of Java's `MultipleAddresses` that hold a server's addresses.
 fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -> Value {
-    let all = server.addresses.iter();
-    let shown: Vec<String> = all.clone().map(|a| format_host_port(&a.0, port(a))).collect();
-    let ports: Vec<u16> = all.clone().map(port).collect();
-    let hosts: Vec<&str> = all.map(|a| a.0.as_str()).collect();
+    let all = &server.addresses;
+    let shown: Vec<String> = all.iter().map(|a| format_host_port(&a.0, port(a))).collect();
+    let ports: Vec<u16> = all.iter().map(port).collect();
+    let hosts: Vec<&str> = all.iter().map(|a| a.0.as_str()).collect();
+
     // They are this server's own: a packet to them always arrives.
     let first = shown.first();
     json!({
@@ -133,8 +138,11 @@ fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
         return format_host_port(host, *port);
     }
-    let own = net.config.client.as_ref().filter(|_| ServerId(server.id) == me);
-    own.map_or(String::new(), |client| {
+    if ServerId(server.id) != me {
+        return String::new();
+    }
+
+    net.config.client.as_ref().map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
         format_host_port(host, net.bound.get().unwrap_or(client.port))
     })

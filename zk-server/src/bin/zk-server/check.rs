@@ -22,7 +22,9 @@ pub(crate) fn run(arguments: &[String], flags: JvmFlags) -> ExitCode {
         print_error(&USAGE);
         return ExitCode::from(INVALID);
     };
-    let (file, mut check) = (Path::new(file), Check::default());
+
+    let file = Path::new(file);
+    let mut check = Check::default();
     let code = check.check_file(file, flags).err().unwrap_or(0);
     let Check { mut report, lines } = check;
     if json.is_empty() {
@@ -59,29 +61,38 @@ impl Check {
             self.report.errors.push(ProblemKind::File.on_machine(why));
             return Err(INVALID);
         }
+
         for warning in start::folder_warnings(&config) {
             self.warn(Problem { message: format!("{warning}."), ..warning });
         }
+
         let check_keytabs = |()| start::check_keytabs(&config).map_err(|error| error.to_string());
         if let Err(why) = self.check_certificates(&config).and_then(check_keytabs) {
             self.report.errors.push(Security.on_machine(why));
             return Err(UNEXPECTED);
         }
+
         let refusal =
             logs_alone::predict_refusal(&RealDisk, &config.data_log_dir, &config.data_dir);
-        if let Some(error) = refusal.filter(|_| !config.files.trust_empty_snapshot) {
-            self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
-            return Err(UNEXPECTED);
+        if let Some(error) = refusal {
+            if !config.files.trust_empty_snapshot {
+                self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
+                return Err(UNEXPECTED);
+            }
         }
+
         self.lines.extend(open_ports::describe(&config));
         self.lines.extend(config.notes.iter().map(|note| format!("note: {note}")));
         if !config.data_dir.exists() {
             self.lines.push(format!("note: {} does not exist yet.", config.data_dir.display()));
         }
+
         self.lines.extend(config.in_force.iter().map(ToString::to_string));
-        self.lines.push(match config.server_id.filter(|_| config.members.distributed) {
-            Some(id) => format!("{}: right, for server {id} of the ensemble.", file.display()),
-            None => format!("{}: right, for a server that is alone.", file.display()),
+        self.lines.push(match config.server_id {
+            Some(id) if config.members.distributed => {
+                format!("{}: right, for server {id} of the ensemble.", file.display())
+            }
+            _ => format!("{}: right, for a server that is alone.", file.display()),
         });
         Ok(())
     }
@@ -95,10 +106,12 @@ impl Check {
             self.warn_all(Security, runtime.block_on(PeerTls::certificate_warnings(config)));
             self.add_certificates(&servers.certificates());
         }
-        let (admin, metrics) = (&config.admin, &config.metrics);
-        let of_admin = admin.tls.as_ref().filter(|_| admin.enabled);
-        let of_metrics = metrics.ports.secure.filter(|_| metrics.prometheus);
-        let of_metrics = of_metrics.map(|_| metrics.ports.acceptor());
+
+        let admin = &config.admin;
+        let metrics = &config.metrics;
+        let of_admin = if admin.enabled { admin.tls.as_ref() } else { None };
+        let has_secure_metrics = metrics.prometheus && metrics.ports.secure.is_some();
+        let of_metrics = has_secure_metrics.then(|| metrics.ports.acceptor());
         for acceptor in of_admin.map(|tls| tls.acceptor()).into_iter().chain(of_metrics) {
             match acceptor {
                 Ok(acceptor) => {
@@ -111,9 +124,11 @@ impl Check {
                 ),
             }
         }
+
         let Some(secure) = Secure::new(config).map_err(|error| error.to_string())? else {
             return Ok(());
         };
+
         self.warn_all(Security, config.tls.settings.store_notes());
         self.warn_all(Security, secure.certificate_warnings(config));
         self.add_certificates(&secure.certificates());

@@ -23,11 +23,13 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
         let Ok((request, knows_read_only)) = ConnectRequest::read_lenient(frame) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let resumed = request.session_id != 0;
         if !self.throttle.try_admit(resumed, self.now.mono_us / 1000) {
             self.stats.connections_throttled += 1;
@@ -37,6 +39,7 @@ impl Server {
             }
             return self.close(slot, out);
         }
+
         self.stats.token_deficit.add(self.throttle.deficit());
         self.stats.connection_requests += 1;
         if self.mode == Mode::Leading && !self.settings.leader_serves {
@@ -46,12 +49,14 @@ impl Server {
             self.push_event(Event::ReadWriteClient { client });
             return self.close(slot, out);
         }
+
         let ours = self.db.last_zxid();
         let seen = Zxid(request.last_zxid_seen);
         if seen > ours {
             self.push_event(Event::ClientAhead { client, seen, ours });
             return self.close(slot, out);
         }
+
         let timeout = request
             .timeout
             .max(self.settings.min_session_timeout_ms)
@@ -59,6 +64,7 @@ impl Server {
         conn.knows_read_only = knows_read_only;
         conn.timeout_ms = timeout;
         conn.lease = ConnLease::requested_at(self.now.mono_us);
+
         if request.session_id == 0 {
             let session = self.next_session;
             self.next_session = session.next();
@@ -83,6 +89,7 @@ impl Server {
             self.tracker.track_local(session, timeout);
             return self.finish_session_init(slot, true, out);
         }
+
         let conn = self.conns.get(slot).map_or(ConnId(0), |conn| conn.id);
         let requester = Requester {
             slot,
@@ -93,6 +100,7 @@ impl Server {
             large: 0,
             asked: None,
         };
+
         let token = if self.is_learner() {
             let body = timeout.to_vec().into();
             self.forward(OpCode::CreateSession, body, requester, out)
@@ -115,28 +123,30 @@ impl Server {
     ) {
         let session = SessionId(request.session_id);
         self.stats.connection_revalidations += 1;
-        let knows = request.password == Some(&password(session)[..]);
+        let has_password = request.password == Some(&password(session)[..]);
         let local = self.tracker.is_local(session);
         if self.mode == Mode::ReadOnly && !local {
             if self.db.sessions().contains_key(&session) {
                 // A read-only server can neither close this session nor keep it alive.
                 return self.close(slot, out);
             }
-            // It may be one of the ensemble that has not come here: it can't be taken for over. Java too lets
-            // it read.
-            if knows {
+            // The ensemble may have a session that has not reached this server, so it is not reported as expired. Java also
+            // lets it read.
+            if has_password {
                 self.tracker.track_local(session, timeout);
             }
         }
-        if knows && self.is_learner() && !local {
+
+        if has_password && self.is_learner() && !local {
             return self.request_revalidation(slot, session, out);
         }
-        if !knows {
+        if !has_password {
             return self.finish_session_init(slot, false, out);
         }
         if !self.tracker.touch(session, timeout) {
             return self.refuse_session(slot, out);
         }
+
         self.tracker.set_owner(session, Owner::Here);
         self.attach_session(slot, session, out);
         self.accept_session(slot, out);
@@ -159,6 +169,7 @@ impl Server {
         let Some(conn) = self.conns.get_for_write(slot) else {
             return;
         };
+
         let password = if valid { password(conn.session) } else { [0; 16] };
         let start = conn.out.len();
         conn.out.extend_from_slice(&[0; 4]);
@@ -173,10 +184,12 @@ impl Server {
         if !conn.knows_read_only {
             conn.out.pop();
         }
+
         let len = (conn.out.len() - start - 4) as u32;
         conn.out[start..start + 4].copy_from_slice(&len.to_be_bytes());
         self.stats.packets_sent += 1;
-        let (session, client) = (conn.session, conn.peer);
+        let session = conn.session;
+        let client = conn.peer;
         if valid {
             conn.phase = Phase::Open;
             tracing::debug!(

@@ -44,13 +44,14 @@ fn client_op(op: i32) -> Option<OpCode> {
                 | OpCode::Auth
                 | OpCode::Sasl
                 | OpCode::CreateSession
+                | OpCode::DeleteContainer
                 | OpCode::Error
         )
     })
 }
 
 /// Whether an operation proves the client's identity.
-fn is_proof(op: i32) -> bool {
+fn is_authentication(op: i32) -> bool {
     op == OpCode::Auth.code() || op == OpCode::Sasl.code()
 }
 
@@ -83,12 +84,16 @@ impl Server {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
+
         let client = conn.peer;
-        let (session, timeout, ending) = (conn.session, conn.timeout_ms, conn.ending);
+        let session = conn.session;
+        let timeout = conn.timeout_ms;
+        let ending = conn.ending;
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
             self.push_event(Event::Malformed { client });
             return self.close(slot, out);
         };
+
         let body = &frame[HEADER..];
         if header.op == OpCode::Auth.code() {
             return self.authenticate(slot, header.xid, body, out);
@@ -99,34 +104,36 @@ impl Server {
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
-        // It asks for no right: servers alone delete so.
+
+        // This operation has no ACL check, so only servers may use it.
         if header.op == OpCode::DeleteContainer.code() {
             let op = header.op;
             self.push_event(Event::UnknownRequest { client, op });
             return self.close(slot, out);
         }
-        let large = self.large_request_bytes(frame.len());
-        if large > 0 && self.large_bytes + large > self.settings.large_request_max_bytes {
-            self.stats.large_requests_rejected += 1;
-            self.push_event(Event::LargeRequestRefused { client, bytes: large });
-            return self.close(slot, out);
+
+        if !self.admit_request(slot, frame.len(), out) {
+            return;
         }
+
         // A request of a session that is gone or going is dropped without a reply.
         if ending || !self.touch_session(session, timeout) {
             return;
         }
+
         self.report_if_late(slot, out);
-        self.choke_if_full(slot, out);
+        self.apply_backpressure_if_full(slot, out);
         let at_us = self.now.mono_us;
         let write = client_op(header.op).filter(|&op| self.is_ordered(op, session));
         if self.is_throttle_full() {
             self.apply_throttle(slot);
         }
-        let hold = self
-            .conns
-            .get(slot)
-            .is_some_and(|c| c.throttled || c.choked || write.is_none() && !c.queue.is_empty());
-        if hold {
+
+        // A write may start at once, but a read must wait for all earlier requests of its connection.
+        let must_wait = self.conns.get(slot).is_some_and(|c| {
+            c.throttled || c.has_backpressure || write.is_none() && !c.queue.is_empty()
+        });
+        if must_wait {
             // A session of the ensemble closes in its place among the writes; a local one must not become
             // one of the ensemble while its end waits.
             if header.op == OpCode::CloseSession.code() && self.tracker.is_local(session) {
@@ -137,6 +144,7 @@ impl Server {
             self.enqueue(slot, frames.slice(range), at_us);
             return self.submit_queued_writes(slot, out);
         }
+
         match write {
             None => self.answer_read(slot, header, body, at_us, out),
             Some(_) if self.has_many_queued_reads(slot) => {
@@ -145,22 +153,45 @@ impl Server {
             }
             Some(op) => {
                 let xid = header.xid;
-                let ordered = OrderedRequest { slot, xid, op, frames, frame: range.clone(), at_us };
-                match self.submit(&ordered, out) {
-                    Ok(token) => {
-                        if let Some(conn) = self.conns.get_mut(slot) {
-                            conn.queue.push_write(token);
-                        }
-                        self.note_queued(slot);
-                    }
-                    Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
-                        self.reply_error(slot, xid, err);
-                    }
-                    Err(_) => {
-                        self.throttle_connection(slot);
-                        self.enqueue(slot, frames.slice(range), at_us);
-                    }
+                self.submit_or_enqueue(
+                    OrderedRequest { slot, xid, op, frames, frame: range, at_us },
+                    out,
+                );
+            }
+        }
+    }
+
+    /// Returns whether a request of this size fits the limit for large requests. Closes its connection otherwise.
+    pub(crate) fn admit_request(&mut self, slot: u32, len: usize, out: &mut Vec<Output>) -> bool {
+        let large = self.large_request_bytes(len);
+        if large == 0 || self.large_bytes + large <= self.settings.large_request_max_bytes {
+            return true;
+        }
+
+        self.stats.large_requests_rejected += 1;
+        if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
+            self.push_event(Event::LargeRequestRefused { client, bytes: large });
+        }
+        self.close(slot, out);
+        false
+    }
+
+    /// Submits a write that has just arrived. A refused write is queued if its error would overtake earlier replies.
+    fn submit_or_enqueue(&mut self, ordered: OrderedRequest<'_>, out: &mut Vec<Output>) {
+        let slot = ordered.slot;
+        match self.submit(&ordered, out) {
+            Ok(token) => {
+                if let Some(conn) = self.conns.get_mut(slot) {
+                    conn.queue.push_write(token);
                 }
+                self.note_queued(slot);
+            }
+            Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
+                self.reply_error(slot, ordered.xid, err);
+            }
+            Err(_) => {
+                self.throttle_connection(slot);
+                self.enqueue(slot, ordered.frames.slice(ordered.frame), ordered.at_us);
             }
         }
     }
@@ -189,16 +220,19 @@ impl Server {
             let requester = self.new_requester(ordered);
             return Ok(self.forward_sync(ordered.body(), requester, out));
         }
+
         let mended = RepairedText::default();
         let Ok(write) = Write::read(ordered.op, body, &mended) else {
             return Err(ErrorCode::MarshallingError);
         };
+
         if self.settings.eager_acl_check && self.mode != Mode::Standalone {
             self.check_early(ordered.slot, &write)?;
         }
         if self.settings.local_sessions {
             self.upgrade_session_for(ordered.slot, &write, out)?;
         }
+
         let requester = Requester {
             asked: self.audit_entry(ordered.slot, &write),
             ..self.new_requester(ordered)
@@ -236,7 +270,7 @@ impl Server {
         self.held += 1;
         if let Some(conn) = self.conns.get_mut(slot) {
             conn.queue.push(frame, at_us);
-            self.stuck += usize::from(conn.choked);
+            self.stuck += usize::from(conn.has_backpressure);
         }
         self.note_queued(slot);
     }
@@ -258,21 +292,21 @@ impl Server {
         self.throttle_connection(slot);
     }
 
-    /// The reads before a write that is on its way are all answered at once.
+    /// Whether too many reads are queued for a write to start. All reads before a submitted write are answered at once.
     fn has_many_queued_reads(&self, slot: u32) -> bool {
         self.conns.get(slot).is_some_and(|conn| !conn.queue.is_sorted())
     }
 
     /// Delays a connection's further requests until its replies are written, if these are many.
-    fn choke_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
+    fn apply_backpressure_if_full(&mut self, slot: u32, out: &mut Vec<Output>) {
         if let Some(conn) = self.conns.get_mut(slot) {
-            // A write that is on its way finds its place at the head of the queue.
+            // A submitted write must be at the head of the queue when it commits, so the reads before it cannot wait.
             let full = conn.out.len() + conn.looked_at as usize >= MAX_REPLIES
                 || self.read_bytes >= MAX_REPLIES_OF_ALL;
-            if full && !conn.choked && !conn.queue.has_writes() {
-                conn.choked = true;
+            if full && !conn.has_backpressure && !conn.queue.has_writes() {
+                conn.has_backpressure = true;
                 self.stuck += conn.queue.len();
-                out.push(Output::Choke { conn: conn.id });
+                out.push(Output::Backpressure { conn: conn.id });
             }
         }
     }
@@ -283,7 +317,7 @@ impl Server {
             return;
         };
         if let Some(conn) = self.conns.get_mut(slot) {
-            if std::mem::take(&mut conn.choked) {
+            if std::mem::take(&mut conn.has_backpressure) {
                 self.stuck -= conn.queue.len();
             }
         }
@@ -313,6 +347,7 @@ impl Server {
             let Some(id) = self.throttled.pop_front() else {
                 return;
             };
+
             if let Some(slot) = self.slot_of(id) {
                 self.drain_queue(slot, out);
                 self.resume_if_idle(slot, out);
@@ -330,46 +365,57 @@ impl Server {
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
+
             if matches!(conn.queue.front(), Some(Waiting::Request { .. })) {
-                self.choke_if_full(slot, out);
+                self.apply_backpressure_if_full(slot, out);
             }
+
             let Some(conn) = self.conns.get(slot) else {
                 return;
             };
-            match conn.queue.front() {
-                _ if conn.choked || conn.phase != Phase::Open => break,
-                // What stands before a write that is on its way is answered before it. Those behind a write of their own have
-                // passed the throttle.
-                Some(Waiting::Request { frame, .. })
-                    if !full
-                        || conn.queue.has_writes()
-                        || !conn.throttled && !self.is_ordered_frame(frame, conn.session) => {}
-                _ => break,
+
+            if conn.has_backpressure || conn.phase != Phase::Open {
+                break;
             }
+            let Some(Waiting::Request { frame, .. }) = conn.queue.front() else {
+                break;
+            };
+
+            // A full throttle lets two kinds pass: requests that must be answered before a submitted write, and reads that
+            // have only waited for their own connection's write.
+            let may_pass = !full
+                || conn.queue.has_writes()
+                || !conn.throttled && !self.is_ordered_frame(frame, conn.session);
+            if !may_pass {
+                break;
+            }
+
             let Some(conn) = self.conns.get_mut(slot) else {
                 return;
             };
             let Some(Waiting::Request { frame, at_us }) = conn.queue.pop() else {
                 return;
             };
+
             self.held -= 1;
             self.large_bytes -= self.large_request_bytes(frame.len());
             self.handle_dequeued(slot, &frame, at_us, out);
         }
+
         self.submit_queued_writes(slot, out);
         self.note_waiting(slot);
         let full = self.is_throttle_full();
         if let Some(conn) = self.conns.get_mut(slot) {
             let held_back = full && matches!(conn.queue.front(), Some(Waiting::Request { .. }));
-            // One that is choked is woken when its client has read.
-            conn.throttled &= !conn.choked && (held_back || !conn.queue.is_sorted());
+            // A connection under backpressure resumes when its client has read, not when the throttle opens.
+            conn.throttled &= !conn.has_backpressure && (held_back || !conn.queue.is_sorted());
         }
     }
 
-    /// Sends writes on their way that wait behind few reads.
+    /// Submits queued writes ahead of their turn, if only a few reads are before them. Their replies keep their order.
     fn submit_queued_writes(&mut self, slot: u32, out: &mut Vec<Output>) {
         while let Some(conn) = self.conns.get(slot) {
-            if conn.choked || conn.phase != Phase::Open {
+            if conn.has_backpressure || conn.phase != Phase::Open {
                 return;
             }
             let Some((frame, at_us)) = conn.queue.first_unsorted() else {
@@ -378,10 +424,11 @@ impl Server {
             let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
                 return;
             };
+
             let op = match client_op(header.op) {
                 Some(op) if self.is_ordered(op, conn.session) => op,
-                // Sent before the session was there; what comes behind counts on it.
-                None if is_proof(header.op) => return,
+                // Later requests depend on this authentication, so they must not overtake it.
+                None if is_authentication(header.op) => return,
                 _ => {
                     if let Some(conn) = self.conns.get_mut(slot) {
                         conn.queue.mark_read();
@@ -389,9 +436,11 @@ impl Server {
                     continue;
                 }
             };
+
             if !self.may_overtake(slot, op) || self.is_session_closing(conn.session) {
                 return;
             }
+
             let frame = frame.clone();
             let ordered = OrderedRequest {
                 slot,
@@ -401,10 +450,12 @@ impl Server {
                 frame: 0..frame.len(),
                 at_us,
             };
+
             // What can't be sent is refused when its turn comes.
             let Ok(token) = self.submit(&ordered, out) else {
                 return;
             };
+
             self.held -= 1;
             self.large_bytes -= self.large_request_bytes(frame.len());
             if let Some(conn) = self.conns.get_mut(slot) {
@@ -424,8 +475,8 @@ impl Server {
             && self.is_authenticated(slot)
     }
 
-    /// The end of this session has its place in the log: an ephemeral that comes behind it would stay for
-    /// ever. For a learner's clients the leader checks that.
+    /// Whether the session's CloseSession is already proposed. An ephemeral that is created after it would never be deleted.
+    /// The leader checks that for a learner's clients.
     fn is_session_closing(&self, session: SessionId) -> bool {
         !self.is_learner() && !self.tracker.is_alive(session)
     }
@@ -434,6 +485,7 @@ impl Server {
         let Ok(header) = RequestHeader::read(&mut Reader::new(frame)) else {
             return self.close(slot, out);
         };
+
         let body = &frame[HEADER..];
         if self.is_stale(slot, header.op, at_us) {
             self.stats.stale_requests += 1;
@@ -445,19 +497,22 @@ impl Server {
                 return self.close(slot, out);
             }
         }
+
         if self.settings.throttle_max_requests > 0 {
             let waited = self.now.mono_us.saturating_sub(at_us);
             if self.conns.get(slot).is_some_and(|conn| conn.throttled) {
                 self.stats.work.record_throttled(waited);
             }
         }
-        if is_proof(header.op) {
+
+        if is_authentication(header.op) {
             // Sent before the session was there.
             return self.handle_request(slot, frame, 0..frame.len(), out);
         }
         if !self.is_authenticated(slot) {
             return self.refuse_unauthenticated(slot, header.xid, out);
         }
+
         let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
         if self.waited_too_long(slot, header.op, at_us) {
             self.stats.throttled_ops += 1;
@@ -469,6 +524,7 @@ impl Server {
         if self.is_session_closing(session) {
             return self.reply_error(slot, header.xid, ErrorCode::SessionExpired);
         }
+
         let ordered = OrderedRequest {
             slot,
             xid: header.xid,
@@ -477,6 +533,7 @@ impl Server {
             frame: 0..frame.len(),
             at_us,
         };
+
         match self.submit(&ordered, out) {
             Ok(token) => {
                 if let Some(conn) = self.conns.get_mut(slot) {

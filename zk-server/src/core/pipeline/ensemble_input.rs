@@ -37,7 +37,8 @@ impl Server {
             FromQuorum::Confirmed { at_us } => self.on_confirmed(at_us, out),
             FromQuorum::Vouched { at_us } => self.on_vouched(at_us, out),
             FromQuorum::Covered { until_us, max_report_ms } => {
-                (self.leases.covered_us, self.leases.max_report_ms) = (until_us, max_report_ms);
+                self.leases.covered_us = until_us;
+                self.leases.max_report_ms = max_report_ms;
             }
             FromQuorum::Touch { session, timeout_ms } => {
                 if !mutants::is_active(Mutant::ForgetTouches) {
@@ -86,11 +87,12 @@ impl Server {
         }
     }
 
-    /// A learner's client wants something: a transaction answers in every case.
+    /// Proposes a write that a learner has forwarded. A refused write gets an error transaction, which is its answer.
     fn handle_forwarded(&mut self, request: &RemoteRequest, out: &mut Vec<Output>) {
         let Some(op) = OpCode::from_code(request.op) else {
             return;
         };
+
         let RemoteRequest { session, xid, .. } = *request;
         let owner = Owner::Link(request.link);
         let mut allowed = Allowed::ALL;
@@ -111,7 +113,7 @@ impl Server {
                 Err(_) => Write::Refused { op, err: ErrorCode::MarshallingError },
             },
         };
-        self.propose_remote((session, xid), &write, &request.ids, allowed, out);
+        self.propose_remote(session, xid, &write, &request.ids, allowed, out);
     }
 
     fn prepare_remote_session(
@@ -177,10 +179,12 @@ impl Server {
         let Some(waiting) = self.revalidations.get_mut(&session) else {
             return;
         };
+
         let oldest: Option<(u32, ConnId)> = waiting.pop_front();
         if waiting.is_empty() {
             self.revalidations.remove(&session);
         }
+
         let Some((slot, conn)) = oldest else { return };
         if self.conns.get(slot).is_none_or(|there| there.id != conn) {
             return;
@@ -188,22 +192,24 @@ impl Server {
         if !valid {
             return self.finish_session_init(slot, false, out);
         }
+
         // The leader may know it before its CreateSession has come here. (Java drops the requests of
         // a client that has moved so early, and its clients wait for answers that never come.)
         if self.settings.local_sessions && !self.db.sessions().contains_key(&session) {
             self.upgrading.insert(session);
         }
+
         self.attach_session(slot, session, out);
         if self.mode == Mode::Observing {
             return self.wait_for_writes_of(slot, session, out);
         }
+
         self.accept_session(slot, out);
         self.begin_requests(slot, out);
     }
 
-    /// An observer gets a write when it is committed: one that came through the session's last server may
-    /// still be on its way, and be taken for the answer to the client's next one. A `sync` comes back behind
-    /// it.
+    /// Delays a session that has moved to this observer until a `sync` returns. An observer sees no proposals, so it could
+    /// mistake a late write through the previous server for the answer to the client's next one.
     fn wait_for_writes_of(&mut self, slot: u32, session: SessionId, out: &mut Vec<Output>) {
         let Some(conn) = self.conns.get(slot) else {
             return;
@@ -232,6 +238,7 @@ impl Server {
         if !self.is_learner() {
             return self.tracker.touch(session, timeout_ms);
         }
+
         if self.settings.local_sessions {
             if self.tracker.is_local(session) {
                 return self.tracker.touch(session, timeout_ms);
@@ -241,6 +248,7 @@ impl Server {
                 return false;
             }
         }
+
         self.touched.insert(session, timeout_ms);
         true
     }

@@ -48,7 +48,8 @@ impl Server {
     /// A write of a learner's client: the answer is its transaction.
     pub(crate) fn propose_remote(
         &mut self,
-        (session, xid): (SessionId, i32),
+        session: SessionId,
+        xid: i32,
         write: &Write<'_>,
         ids: &[Identity],
         allowed: Allowed,
@@ -73,6 +74,7 @@ impl Server {
         if self.mode == Mode::Leading && self.zxids_are_used_up(out) {
             return self.last_assigned;
         }
+
         self.last_assigned = self.last_assigned.next();
         let zxid = self.last_assigned;
         self.containers.ages.on_write(zxid, self.now);
@@ -85,6 +87,7 @@ impl Server {
             Writer::Server => (&[][..], Allowed::ALL, None),
             Writer::Learner { ids, allowed } => (ids, allowed, None),
         };
+
         let mut prep = Prep {
             tree: self.db.tree(),
             overlay: &mut self.overlay,
@@ -99,24 +102,29 @@ impl Server {
             reconfig_refused: None,
             reserved: 0,
         };
+
         let record = self.records.build_record(|out| prep.record(xid, write, out));
-        let (next_view, refused) = (prep.next_view, prep.reconfig_refused);
+        let next_view = prep.next_view;
+        let refused = prep.reconfig_refused;
         if let Some(view) = next_view {
             self.propose_view(zxid, view, out);
         }
         if let Some(why) = refused {
             self.push_event(crate::core::Event::ReconfigRefused { why });
         }
+
         self.stats.proposed += 1;
         let op = write.op();
         if op == OpCode::CloseSession {
             self.tracker.set_closing(session);
             self.stats.closings += 1;
         }
+
         out.push(Output::Append { zxid, record: record.clone() });
         if self.snapshots.on_appended(zxid, record.len()) {
             out.push(Output::RollLog);
         }
+
         self.proposals.push(Proposal { zxid, op, session, record, requester });
         zxid
     }

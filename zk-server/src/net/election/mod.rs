@@ -158,7 +158,8 @@ impl ElectionNet {
     ) -> Result<(), String> {
         let _ = self.sink.set(Box::new(sink));
         self.runtime.spawn(run_timer(self.clone()));
-        let (net, (done, bound)) = (self.clone(), oneshot::channel());
+        let net = self.clone();
+        let (done, bound) = oneshot::channel();
         self.accept(async move {
             let (result, listeners) = match accept::bind(&net).await {
                 Ok(listeners) => (Ok(()), listeners),
@@ -170,6 +171,7 @@ impl ElectionNet {
                 accept::run(net, listeners).await;
             }
         });
+
         let is_limited = self.settings.bind_retry > 0;
         tokio::select! {
             // A reconfiguration that moves the port binds it again.
@@ -284,6 +286,7 @@ impl ElectionNet {
         let mut state = self.lock();
         let before = state.links.next_deadline();
         f(&mut state.links, self.clock.now(), &mut orders);
+
         for order in orders {
             match order {
                 Order::Dial { server, addresses } => {
@@ -311,6 +314,7 @@ impl ElectionNet {
                 Order::Info(text) => tracing::info!("{text}"),
             }
         }
+
         if state.links.next_deadline() != before {
             self.wake.notify_one();
         }
@@ -337,16 +341,19 @@ impl ElectionNet {
             let several = |view: &View| view.server(server).is_some_and(|s| s.addresses.len() > 1);
             let several = several(&self.lock().active);
             dial::set_user_timeout(stream.socket(), self.settings.tcp_user_timeout(several));
-            let end = wire::run(self, (server, wire), slot, stream, read).await;
+            let end = wire::run(self, server, wire, slot, stream, read).await;
             tracing::debug!(
                 "Connection broken for id {server}, my id = {}: {}",
                 self.settings.me,
                 end.why
             );
             self.lock().wires.remove(&wire);
-            self.update_and_forward(|links, now, out| match end.is_unanswered {
-                true => links.on_unanswered(wire, now, out),
-                false => links.on_closed(wire, now, out),
+            self.update_and_forward(|links, now, out| {
+                if end.is_unanswered {
+                    links.on_unanswered(wire, now, out)
+                } else {
+                    links.on_closed(wire, now, out)
+                }
             });
         }
         self.lock().wires.remove(&wire);

@@ -89,7 +89,8 @@ impl Slot {
 /// Returns why it ended.
 pub(super) async fn run(
     net: &Arc<ElectionNet>,
-    (server, wire): (ServerId, Wire),
+    server: ServerId,
+    wire: Wire,
     slot: &Slot,
     stream: Duplex,
     mut read: BytesMut,
@@ -98,7 +99,7 @@ pub(super) async fn run(
     let remote = remote.map_or(IpAddr::from([0; 4]), |at| at.ip().to_canonical());
     let (mut reader, writer) = stream.into_halves(&mut read);
     tokio::select! {
-        end = receive(net, (server, wire), remote, (&mut reader, &writer), read) => end,
+        end = receive(net, server, wire, remote, &mut reader, &writer, read) => end,
         end = send(slot, &writer) => match end {
             Ok(()) => "closed by this server".to_owned().into(),
             Err(error) => error.into(),
@@ -123,23 +124,26 @@ async fn send(slot: &Slot, writer: &tls::Wire) -> io::Result<()> {
 
 async fn receive(
     net: &Arc<ElectionNet>,
-    (server, wire): (ServerId, Wire),
+    server: ServerId,
+    wire: Wire,
     remote: IpAddr,
-    (reader, writer): (&mut OwnedReadHalf, &tls::Wire),
+    reader: &mut OwnedReadHalf,
+    writer: &tls::Wire,
     mut read: BytesMut,
 ) -> End {
     loop {
         loop {
             match next_message(&mut read) {
-                Ok(Some(message)) => on_message(net, (server, wire), remote, &message),
+                Ok(Some(message)) => on_message(net, server, wire, remote, &message),
                 Ok(None) => break,
                 Err(length) => {
-                    let why = match is_sasl(&read) {
-                        true => format!("server {server}: {SASL}"),
-                        false => format!(
+                    let why = if is_sasl(&read) {
+                        format!("server {server}: {SASL}")
+                    } else {
+                        format!(
                             "a message of {length} bytes from server {server}: 1 to {} are read",
                             Notification::MAX_MESSAGE_BYTES
-                        ),
+                        )
                     };
                     let line = format!("Closing the connection of {remote} on the election port");
                     net.warn_of(remote, &line, &why);
@@ -147,6 +151,7 @@ async fn receive(
                 }
             }
         }
+
         match tls::read_buf(reader, writer, &mut read).await {
             Ok(0) => return "closed by the other server".to_owned().into(),
             Ok(_) => {}
@@ -155,12 +160,7 @@ async fn receive(
     }
 }
 
-fn on_message(
-    net: &Arc<ElectionNet>,
-    (from, wire): (ServerId, Wire),
-    remote: IpAddr,
-    message: &Bytes,
-) {
+fn on_message(net: &Arc<ElectionNet>, from: ServerId, wire: Wire, remote: IpAddr, message: &Bytes) {
     match Notification::decode(message) {
         Ok(notification) => {
             net.update_and_forward(|links, now, out| links.on_received(from, wire, now, out));
@@ -182,6 +182,7 @@ fn next_message(read: &mut BytesMut) -> Result<Option<Bytes>, i32> {
     let Some(head) = read.first_chunk::<4>() else {
         return Ok(None);
     };
+
     let length = i32::from_be_bytes(*head);
     let size = usize::try_from(length).map_err(|_| length)?;
     if size == 0 || size > Notification::MAX_MESSAGE_BYTES {
@@ -190,6 +191,7 @@ fn next_message(read: &mut BytesMut) -> Result<Option<Bytes>, i32> {
     if read.len() < 4 + size {
         return Ok(None);
     }
+
     read.advance(4);
     Ok(Some(read.split_to(size).freeze()))
 }

@@ -90,11 +90,13 @@ fn read(input: &mut Input, zxid: Zxid, sink: &mut dyn ImageSink) -> io::Result<L
     if input.peek(4)? != MAGIC {
         return Err(invalid_data("this is not a snapshot"));
     }
+
     // magic, version, database id
     input.peek(16)?;
     input.consume(16);
     read_sessions(input, sink)?;
     read_acls(input, sink)?;
+
     let (nodes, longest) = read_nodes(input, sink)?;
     verify_seal(input)?;
     let trailer = read_trailer(input)?;
@@ -126,13 +128,15 @@ fn read_acls(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<()> {
 }
 
 fn read_nodes(input: &mut Input, sink: &mut dyn ImageSink) -> io::Result<(u64, usize)> {
-    let (mut count, mut longest) = (0, 0);
+    let mut count = 0;
+    let mut longest = 0;
     loop {
         let path_len = peek_length(input, 0)?.unwrap_or(0);
         if path_len == 1 && input.peek(5)?[4] == b'/' {
             input.consume(5);
             return Ok((count, longest));
         }
+
         let data_len = peek_length(input, 4 + path_len)?;
         let whole = 4 + path_len + 4 + data_len.unwrap_or(0) + NODE_END;
         let bytes = input.peek(whole)?;
@@ -171,6 +175,7 @@ fn verify_seal(input: &mut Input) -> io::Result<()> {
     if sealed != actual {
         return Err(invalid_data(format!("its checksum is {actual}, the seal says {sealed}")));
     }
+
     input.consume(8);
     match input.string()?.as_str() {
         "/" => Ok(()),
@@ -186,6 +191,7 @@ fn read_trailer(input: &mut Input) -> io::Result<Trailer> {
     if left == 0 {
         return Ok(trailer);
     }
+
     if left != zxid_alone {
         trailer.digest = Some(read_digest(input)?);
         verify_seal(input)?;

@@ -21,16 +21,32 @@ const MAX_MULTI_BYTES: usize = 128 << 10;
 /// Bytes of an operation in a multi apart from its path, data and ACL.
 const OP_OVERHEAD_BYTES: usize = 64;
 
+/// Znodes that still need their final ACL, with the present version of their ACL.
+type PendingAcls<'a> = BTreeMap<&'a str, i32>;
+
 pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(), Error> {
-    // Znodes that still need their ACL, with its present version.
-    let set_acl = plan.set_acl.iter();
-    let mut pending: BTreeMap<&str, i32> =
-        set_acl.map(|(path, version)| (&**path, *version)).collect();
+    let mut pending: PendingAcls<'_> =
+        plan.set_acl.iter().map(|(path, version)| (&**path, *version)).collect();
+    create_znodes(zk, past, plan, &mut pending).await?;
+    raise_counters(zk, plan).await?;
+    overwrite_data(zk, past, plan, &mut pending).await?;
+
+    // The final ACLs are last, because they may forbid this client the other steps.
+    set_acls(zk, past, pending).await
+}
+
+async fn create_znodes<'a>(
+    zk: &ZkClient,
+    past: &Past,
+    plan: &'a Plan,
+    pending: &mut PendingAcls<'a>,
+) -> Result<(), Error> {
     let created = plan.create.len() as u64;
-    let step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
+    let _step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
     let counted = plan.raise_counter.iter().map(|raise| &*raise.path);
     let parents = plan.create.iter().map(|path| parent(path));
     let parents: HashSet<&str> = parents.chain(counted).collect();
+
     let mut batch = Batch::new(zk);
     for path in &plan.create {
         let Some(node) = past.get(path) else { continue };
@@ -41,6 +57,8 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
                 .chain(notification.cloned())
                 .collect::<Vec<Op>>()
         };
+
+        // This client needs a temporary ACL entry in a parent whose children it will create or delete.
         if parents.contains(path.as_str())
             && !is_allowed_to_world(&node.acl, perms::CREATE | perms::DELETE)
         {
@@ -54,25 +72,34 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
         }
         progress::advance(1);
     }
-    batch.flush().await?;
-    drop(step);
+    batch.flush().await
+}
 
+async fn raise_counters(zk: &ZkClient, plan: &Plan) -> Result<(), Error> {
     let total = plan.raise_counter.iter().map(|raise| 2 * raise.count).sum();
-    let step = progress::begin("Raising counters", Some(total), Unit::Items("writes"));
+    let _step = progress::begin("Raising counters", Some(total), Unit::Items("writes"));
     for Raise { path, next, .. } in &plan.raise_counter {
         let live = zk.exists(path, false).await?;
         raise_counter(zk, path, next - live.as_ref().map_or(0, sequence_counter)).await?;
     }
-    drop(step);
+    Ok(())
+}
 
+async fn overwrite_data<'a>(
+    zk: &ZkClient,
+    past: &Past,
+    plan: &'a Plan,
+    pending: &mut PendingAcls<'a>,
+) -> Result<(), Error> {
     let total = plan.set_data.len() as u64;
-    let step = progress::begin("Overwriting", Some(total), Unit::Items("znodes"));
+    let _step = progress::begin("Overwriting", Some(total), Unit::Items("znodes"));
     for (path, version) in &plan.set_data {
         let Some(node) = past.get(path) else { continue };
         pending.remove(path.as_str());
         if let Some(acl_version) = protect(zk, path, &node).await? {
             pending.insert(path, acl_version);
         }
+
         let set_data = Op::SetData {
             path: path.clone(),
             data: node.data.map(Bytes::copy_from_slice),
@@ -82,8 +109,10 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
         send(zk, &Vec::from_iter([set_data].into_iter().chain(notification))).await?;
         progress::advance(1);
     }
-    drop(step);
+    Ok(())
+}
 
+async fn set_acls(zk: &ZkClient, past: &Past, pending: PendingAcls<'_>) -> Result<(), Error> {
     let _step = progress::begin("Setting ACLs", Some(pending.len() as u64), Unit::Items("znodes"));
     for (path, version) in pending {
         let acl = past.get(path).map(|node| node.acl).unwrap_or_default();
@@ -94,8 +123,7 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
 }
 
 fn is_allowed_to_world(acl: &[OwnedAcl], rights: i32) -> bool {
-    let mut entries = acl.iter();
-    entries.any(|entry| entry.scheme == "world" && entry.perms & rights == rights)
+    acl.iter().any(|entry| entry.scheme == "world" && entry.perms & rights == rights)
 }
 
 fn create(path: &str, node: &Znode<'_>, further_acl: Option<OwnedAcl>) -> Op {
@@ -107,6 +135,7 @@ fn create(path: &str, node: &Znode<'_>, further_acl: Option<OwnedAcl>) -> Op {
         }
         EphemeralType::Void | EphemeralType::Normal => (CreateMode::Persistent, 0),
     };
+
     Op::Create {
         path: path.to_owned(),
         data: node.data.map(Bytes::copy_from_slice),
@@ -122,6 +151,7 @@ async fn protect(zk: &ZkClient, path: &str, node: &Znode<'_>) -> Result<Option<i
     if has_former_acl(&acl, &stat, node) {
         return Ok(None);
     }
+
     let write = async |entry: Option<OwnedAcl>| {
         let acl: Vec<OwnedAcl> = node.acl.iter().cloned().chain(entry).collect();
         zk.set_acl(path, &acl, stat.aversion).await.map(drop)
@@ -129,6 +159,7 @@ async fn protect(zk: &ZkClient, path: &str, node: &Znode<'_>) -> Result<Option<i
     if is_allowed_to_world(&node.acl, perms::WRITE) {
         return write(None).await.map(|()| None);
     }
+
     let has_entry = write_with_own_entry(node, perms::WRITE, write).await?;
     Ok(has_entry.then_some(stat.aversion.wrapping_add(1)))
 }
@@ -165,6 +196,7 @@ async fn raise_counter(zk: &ZkClient, path: &str, mut count: i64) -> Result<(), 
         },
         Op::Delete { path: child.clone(), version: -1 },
     ];
+
     let pairs_per_multi = (MAX_MULTI_BYTES / (2 * (child.len() + OP_OVERHEAD_BYTES))).max(1);
     while count > 0 {
         let pairs = pairs_per_multi.min(usize::try_from(count).unwrap_or(usize::MAX));
@@ -213,9 +245,11 @@ impl<'a> Batch<'a> {
                 bytes += path.len() + data.as_ref().map_or(0, Bytes::len) + acl.sum::<usize>();
             }
         }
+
         if self.bytes + bytes > MAX_MULTI_BYTES {
             self.flush().await?;
         }
+
         self.bytes += bytes;
         self.ops.extend(ops);
         Ok(())

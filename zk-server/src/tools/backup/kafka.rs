@@ -107,6 +107,7 @@ fn find_role<'a>(chroot: &str, names: &[&'a str]) -> Option<Role<'a>> {
         let data = json!({ "version": 2, "entity_path": names[1..].join("/") });
         setting("config/changes", "config_change_", data.to_string(), topic)
     };
+
     Some(match *names {
         ["controller_epoch"] => Role::Owned(State::ControllerEpoch),
         ["latest_producer_id_block"] => Role::Owned(State::ProducerIds),
@@ -193,6 +194,7 @@ impl<'a> Clusters<'a> {
         if let Some(known) = self.by_chroot.get(chroot) {
             return Ok(*known);
         }
+
         let marks = ["brokers/ids", "controller_epoch"].map(|name| format!("{chroot}/{name}"));
         let ids = self.zk.exists(&marks[0], false).await?;
         let is_present = ids.is_some() || self.zk.exists(&marks[1], false).await?.is_some();
@@ -200,12 +202,15 @@ impl<'a> Clusters<'a> {
         if is_present || marks.iter().any(|path| self.past.get(path).is_some()) {
             let controller = self.zk.exists(&format!("{chroot}/controller"), false).await?;
             let is_running = controller.is_some() || ids.is_some_and(|ids| ids.num_children > 0);
-            presence = Some(match (is_running, is_present) {
-                (true, _) => Presence::Running,
-                (false, true) => Presence::Stopped,
-                (false, false) => Presence::Lost,
+            presence = Some(if is_running {
+                Presence::Running
+            } else if is_present {
+                Presence::Stopped
+            } else {
+                Presence::Lost
             });
         }
+
         self.by_chroot.insert(chroot.to_owned(), presence);
         Ok(presence)
     }
@@ -247,6 +252,7 @@ impl<'a> Clusters<'a> {
         let Some((chroot, presence, role)) = self.locate(path).await? else {
             return Ok(Verdict::Restore);
         };
+
         let is_running = presence == Presence::Running;
         if presence == Presence::Stopped && self.is_of_other_topic(chroot, path, exists).await? {
             let is_same = exists && {
@@ -255,6 +261,7 @@ impl<'a> Clusters<'a> {
             };
             return Ok(Verdict::LeaveOut((!is_same).then_some(Reason::OtherTopic)));
         }
+
         Ok(match role {
             Role::Request => Verdict::LeaveOut((!exists).then_some(Reason::Request)),
             Role::EventFolder => Verdict::RestoreWithoutCounter,
@@ -267,24 +274,30 @@ impl<'a> Clusters<'a> {
                 let former = node.data.unwrap_or_default();
                 let generation = state.generation(&live);
                 let is_ahead = generation.is_some() && generation >= state.generation(former);
-                match (live == former, is_running) {
-                    (true, true) => Verdict::LeaveOut(None),
-                    (false, true) => Verdict::LeaveOut(Some(Reason::Running)),
-                    (false, false) if is_ahead => Verdict::LeaveOut(Some(Reason::Ahead)),
-                    (_, false) => Verdict::Restore,
+                let differs = live != former;
+                if is_running {
+                    Verdict::LeaveOut(differs.then_some(Reason::Running))
+                } else if differs && is_ahead {
+                    Verdict::LeaveOut(Some(Reason::Ahead))
+                } else {
+                    Verdict::Restore
                 }
             }
             Role::Setting { notification, topic } => {
-                if let Some(topic) = topic.filter(|_| is_running && !exists) {
+                // A deleted topic does not get its configuration back while the brokers run.
+                let topic_to_check = if is_running && !exists { topic } else { None };
+                if let Some(topic) = topic_to_check {
                     let assignment = format!("{chroot}/brokers/topics/{topic}");
                     if self.zk.exists(&assignment, false).await?.is_none() {
                         return Ok(Verdict::LeaveOut(Some(Reason::UnknownTopic)));
                     }
                 }
+
                 // Stopped brokers read all settings at their start. One that is only disconnected reads the notification.
-                match is_running || self.folder_acl(&notification.folder).await?.is_some() {
-                    true => Verdict::RestoreAndNotify(notification),
-                    false => Verdict::Restore,
+                if is_running || self.folder_acl(&notification.folder).await?.is_some() {
+                    Verdict::RestoreAndNotify(notification)
+                } else {
+                    Verdict::Restore
                 }
             }
         })
@@ -301,15 +314,18 @@ impl<'a> Clusters<'a> {
         let Some(name) = path.strip_prefix(&folder).and_then(|it| it.split('/').next()) else {
             return Ok(false);
         };
+
         let topic = format!("{folder}{name}");
         let Some(former) = self.past.get(&topic) else {
             return Ok(false);
         };
+
         let (live, stat) = match self.zk.get_data(&topic, false).await {
             Err(error) if error.code() == Some(ErrorCode::NoNode) => return Ok(false),
             found => found?,
         };
-        let (live, data) = (live.unwrap_or_default(), former.data.unwrap_or_default());
+        let live = live.unwrap_or_default();
+        let data = former.data.unwrap_or_default();
         Ok(match (topic_id(&live), topic_id(data)) {
             (Some(live), Some(former)) => live != former,
             _ if State::Assignment.generation(&live).is_none() => false,
@@ -338,16 +354,19 @@ impl<'a> Clusters<'a> {
         if let Some(known) = self.acls.get(folder) {
             return Ok(known.clone());
         }
+
         let mut found = None;
         if self.zk.exists(folder, false).await?.is_some() {
             let (acl, _) = self.zk.get_acl(folder).await?;
             // A hidden hash cannot be copied. Kafka's own notifications are readable by all.
             let is_hidden = |entry: &OwnedAcl| entry.scheme == "digest" && entry.id.ends_with(":x");
-            found = Some(match acl.iter().any(is_hidden) {
-                true => vec![OwnedAcl::new(perms::READ, "world", "anyone")],
-                false => acl,
+            found = Some(if acl.iter().any(is_hidden) {
+                vec![OwnedAcl::new(perms::READ, "world", "anyone")]
+            } else {
+                acl
             });
         }
+
         self.acls.insert(folder.to_owned(), found.clone());
         Ok(found)
     }

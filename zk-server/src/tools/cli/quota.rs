@@ -38,7 +38,8 @@ impl Track {
         let mut track = Self::default();
         for pair in text.split([',', ';']).filter(|pair| !pair.is_empty()) {
             let mut parts = pair.split('=');
-            let (key, value) = (parts.next().unwrap_or_default(), parts.next().unwrap_or("-1"));
+            let key = parts.next().unwrap_or_default();
+            let value = parts.next().unwrap_or("-1");
             let number = value.parse();
             let number = number.map_err(|_| Failure::new(format!("quota \"{text}\" is broken")))?;
             track.0.insert(key.to_owned(), number);
@@ -102,6 +103,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
         out!("Quota does not exist for {path}");
         return Ok(());
     }
+
     let mut quota = read(zk, &limits).await?;
     match KEYS.iter().find(|(option, _)| parsed.has(option)) {
         Some((_, key)) => {
@@ -141,10 +143,12 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     if zk.exists(path, false).await?.is_none() {
         return Err(Failure::new(format!("{path} does not exist.")));
     }
+
     check_below(zk, path).await?;
     check_above(zk, path).await?;
     let parent = make_parents(zk, path).await?;
-    let (limits, stats) = (format!("{parent}/{LIMITS_NODE}"), format!("{parent}/{STATS}"));
+    let limits = format!("{parent}/{LIMITS_NODE}");
+    let stats = format!("{parent}/{STATS}");
     if zk.exists(&limits, false).await?.is_none() {
         let mut quota = Track::default();
         for (_, key) in KEYS {
@@ -198,6 +202,7 @@ async fn check_below(zk: &ZkClient, path: &str) -> Done {
         Err(error) if error.code() != Some(ErrorCode::NoNode) => return Err(error.into()),
         _ => {}
     }
+
     match found {
         Some(child) => Err(Failure::new(format!("{path} has a child {child} which has a quota"))),
         None => Ok(()),

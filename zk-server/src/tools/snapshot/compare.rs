@@ -55,6 +55,7 @@ impl Comparison {
         if !letters.is_empty() {
             return Err(OptionError::MissingOptions(letters));
         }
+
         let text = |long| first_value(&parsed, long).unwrap_or_default().to_owned();
         let number = |long| {
             let number = text(long).parse::<i32>().map(i64::from);
@@ -101,9 +102,11 @@ impl Side {
                 let label = format!("{label}/{}", tree.node(*child).name);
                 open.push((*child, label, depth + 1, Some(at)));
             }
+
             if side.depths.len() <= depth {
                 side.depths.push(Vec::new());
             }
+
             side.depths[depth].push(at);
             side.by_label.insert(label.clone(), at);
             side.items.push(Item {
@@ -114,14 +117,17 @@ impl Side {
             });
             parents.push(parent);
         }
+
         for at in (0..parents.len()).rev() {
             let Some(parent) = parents[at] else { continue };
-            let (bytes, nodes) = (side.items[at].bytes, side.items[at].nodes + 1);
+            let bytes = side.items[at].bytes;
+            let nodes = side.items[at].nodes + 1;
             let item = &mut side.items[parent];
             item.bytes += bytes;
             item.nodes += nodes;
             item.children.push(at);
         }
+
         // Java compares UTF-16 units; so does this.
         let labels: Vec<Vec<u16>> =
             side.items.iter().map(|i| i.label.encode_utf16().collect()).collect();
@@ -198,10 +204,12 @@ impl Run<'_> {
                  immediate subtree of a node. Path must start with '/'."
             )?;
             out.flush()?;
+
             let mut line = String::new();
             if input.read_line(&mut line)? == 0 {
                 return Ok(());
             }
+
             let line = line.trim_end_matches(['\r', '\n']);
             self.print_thresholds(out)?;
             if line.is_empty() {
@@ -255,14 +263,16 @@ impl Run<'_> {
     }
 
     fn compare(&self, left: &[usize], right: &[usize], out: &mut dyn Write) -> io::Result<()> {
-        let (mut l, mut r) = (left.iter().peekable(), right.iter().peekable());
+        let mut l = left.iter().peekable();
+        let mut r = right.iter().peekable();
         loop {
             let order = match (l.peek(), r.peek()) {
                 (None, None) => return Ok(()),
                 (Some(_), None) => std::cmp::Ordering::Less,
                 (None, Some(_)) => std::cmp::Ordering::Greater,
                 (Some(a), Some(b)) => {
-                    let (a, b) = (&self.left.items[**a].label, &self.right.items[**b].label);
+                    let a = &self.left.items[**a].label;
+                    let b = &self.right.items[**b].label;
                     let order = a.encode_utf16().cmp(b.encode_utf16());
                     if self.asked.debug {
                         writeln!(out, "Comparing {a} to {b}")?;
@@ -276,6 +286,7 @@ impl Run<'_> {
                     order
                 }
             };
+
             let a = l.next_if(|_| order.is_le()).map(|i| &self.left.items[*i]);
             let b = r.next_if(|_| order.is_ge()).map(|i| &self.right.items[*i]);
             match (a, b) {
@@ -288,7 +299,9 @@ impl Run<'_> {
     }
 
     fn print_one(&self, item: &Item, side: &str, out: &mut dyn Write) -> io::Result<()> {
-        let (label, bytes, nodes) = (&item.label, item.bytes, item.nodes);
+        let label = &item.label;
+        let bytes = item.bytes;
+        let nodes = item.nodes;
         if bytes > self.asked.bytes || nodes > self.asked.nodes {
             writeln!(
                 out,
@@ -303,7 +316,8 @@ impl Run<'_> {
     }
 
     fn print_both(&self, left: &Item, right: &Item, out: &mut dyn Write) -> io::Result<()> {
-        let (bytes, nodes) = (right.bytes - left.bytes, right.nodes - left.nodes);
+        let bytes = right.bytes - left.bytes;
+        let nodes = right.nodes - left.nodes;
         let label = &left.label;
         if bytes.abs() > self.asked.bytes || nodes.abs() > self.asked.nodes {
             writeln!(

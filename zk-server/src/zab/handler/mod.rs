@@ -13,17 +13,18 @@ use proto::quorum::payload::{LearnerInfo, PROTOCOL_VERSION, Touch};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::fingerprint::Fingerprint;
+use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, Now, ServerId, SessionId, Zxid};
 use crate::store::epochs::MAX_EPOCH;
 
 use super::event::Event;
-use super::fingerprint::Fingerprint;
 use super::io::Effect;
 use super::leader::LearnerStatus;
 use super::settings::Settings;
 
 pub(super) use state::{Handler, Stage};
-pub(super) use sync::{Begun, send};
+pub(super) use sync::{SyncStart, send};
 
 /// Content of a learner's first packet.
 #[derive(Debug)]
@@ -89,8 +90,7 @@ impl Handlers {
 
     /// An older connection of that server: one that has not been seen to break.
     pub(super) fn older_link(&self, server: ServerId) -> Option<LinkId> {
-        let mut all = self.all.iter();
-        let older = all.find(|(_, learner)| learner.server == Some(server));
+        let older = self.all.iter().find(|(_, learner)| learner.server == Some(server));
         older.map(|(&link, _)| link)
     }
 
@@ -102,8 +102,7 @@ impl Handlers {
 
     /// Whether all learners that serve clients keep leases.
     pub(super) fn all_keep_leases(&self) -> bool {
-        let mut all = self.all.values();
-        all.all(|l| l.keeps_lease || l.stage != Stage::Active)
+        self.all.values().all(|learner| learner.keeps_lease || learner.stage != Stage::Active)
     }
 
     /// Records which server is at the other end of the link.
@@ -145,8 +144,8 @@ impl Handlers {
         }
     }
 
-    /// ACKEPOCH: the epoch that the learner's history is of, unless it had accepted the new one
-    /// before. Its history ends with the packet's zxid; -1: it has none.
+    /// Handles ACKEPOCH, whose zxid is the end of the learner's history, or -1 if it has none. Returns the learner's current
+    /// epoch, or `None` if it had already accepted the new one.
     pub(super) fn on_ack_epoch(
         &mut self,
         link: LinkId,
@@ -156,11 +155,13 @@ impl Handlers {
         if packet.kind != PacketType::AckEpoch {
             return Err(format!("{:?} is not ACKEPOCH", packet.kind));
         }
+
         let epoch = packet.acked_epoch().map_err(|error| error.to_string())?;
         let zxid = Zxid(packet.zxid);
         if zxid < Zxid::NONE {
             return Err(format!("its history ends at 0x{zxid:x}, which can't be"));
         }
+
         let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Elected { zxid };
@@ -198,8 +199,8 @@ impl Handlers {
 
     /// Learners whose deadline has passed.
     pub(super) fn timed_out_links(&self, now: Now) -> Vec<LinkId> {
-        let all = self.all.iter();
-        let late = all.filter(|(_, l)| l.deadline_us.is_some_and(|at| at <= now.mono_us));
+        let late =
+            self.all.iter().filter(|(_, l)| l.deadline_us.is_some_and(|at| at <= now.mono_us));
         late.map(|(&link, _)| link).collect()
     }
 
@@ -237,6 +238,7 @@ impl Handlers {
             if only.is_some_and(|role| role != learner.role) {
                 continue;
             }
+
             if learner.acks.awaited().is_some_and(is_overdue) {
                 late.push(link);
             } else {
@@ -249,27 +251,30 @@ impl Handlers {
 
     /// The learners' status for operators, at tick `ticks`.
     pub(super) fn status(&self, ticks: u64) -> Vec<LearnerStatus> {
-        let all = self.all.iter();
-        all.map(|(&link, learner)| LearnerStatus {
-            link,
-            since_ms: learner.since_ms,
-            server: learner.server,
-            peer: learner.peer,
-            role: learner.role,
-            synced: learner.stage == Stage::Active && learner.counts_until_tick >= ticks,
-            received: learner.received,
-            sent: learner.sent,
-            requests: learner.requests,
-            last_zxid: learner.last_zxid,
-        })
-        .collect()
+        self.all
+            .iter()
+            .map(|(&link, learner)| LearnerStatus {
+                link,
+                since_ms: learner.since_ms,
+                server: learner.server,
+                peer: learner.peer,
+                role: learner.role,
+                synced: learner.stage == Stage::Active && learner.counts_until_tick >= ticks,
+                received: learner.received,
+                sent: learner.sent,
+                requests: learner.requests,
+                last_zxid: learner.last_zxid,
+            })
+            .collect()
     }
 
     /// Resets the counters of observers (Java: `resetObserverConnectionStats`).
     pub(super) fn reset_observers(&mut self) {
         for learner in self.all.values_mut() {
             if learner.role == Role::Observer {
-                (learner.received, learner.sent, learner.requests) = (0, 0, 0);
+                learner.received = 0;
+                learner.sent = 0;
+                learner.requests = 0;
                 learner.last_zxid = Zxid::NONE;
             }
         }
@@ -310,6 +315,7 @@ pub(super) fn parse_learner_info(
             return Err(format!("First packet {kind:?} is not FOLLOWERINFO or OBSERVERINFO!"));
         }
     };
+
     let info = LearnerInfo::read(packet);
     let server = match info.server {
         Some(server) if info.protocol >= PROTOCOL_VERSION => ServerId(server),
@@ -320,11 +326,13 @@ pub(super) fn parse_learner_info(
             "it calls itself server {server}, as this server does: two servers have the same myid"
         ));
     }
+
     if info.config_version.is_some_and(|theirs| Zxid(theirs) > config_version) {
         return Err(
             "Follower is ahead of the leader (has a later activated configuration)".to_owned()
         );
     }
+
     let accepted_epoch = Zxid(packet.zxid).epoch();
     if !(Zxid::NONE.epoch()..MAX_EPOCH).contains(&accepted_epoch) {
         return Err(format!("it accepted epoch {accepted_epoch}, which can't be"));
@@ -332,16 +340,7 @@ pub(super) fn parse_learner_info(
     Ok(LearnerIdentity { server, role, accepted_epoch })
 }
 
-/// Stands among the sessions of an answer to PING when the disk of a voter is nearly full. No session has this id, so Java's
-/// leaders pass over it.
-pub(crate) const DISK_FULL: (SessionId, i32) = (SessionId::NONE, 0);
-
-/// Stands in the place of a timeout, behind the id of a server whose reports the voter has covered. Java's leaders find no such session.
-pub(crate) const COVERED: i32 = i32::MIN;
-/// Stands for all covered servers that no configuration lists.
-pub(crate) const NON_MEMBER: ServerId = ServerId(i64::MIN);
-
-/// The sessions that an answer to PING lists. True when the learner's disk is nearly full.
+/// Touches the sessions that an answer to PING lists. Returns whether the learner's disk is nearly full.
 pub(super) fn read_ping_reply(
     packet: &QuorumPacket,
     out: &mut Vec<Effect>,

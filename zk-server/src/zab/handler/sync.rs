@@ -20,15 +20,15 @@ use super::sync_plan::{self, History, Plan};
 
 /// Result of the first step of a synchronisation.
 #[derive(Debug)]
-pub(in crate::zab) enum Begun {
+pub(in crate::zab) enum SyncStart {
     /// The missing transactions are being read from the log, or the learner is gone.
-    Waits,
+    Pending,
     /// All that is committed is sent; `Handlers::send_new_leader` ends it.
     Sent { server: ServerId, role: Role },
 }
 
 impl Handlers {
-    /// `zxid`: the end of the learner's history.
+    /// Sends a learner the committed transactions after `zxid`, the end of its history, or first orders them from the log.
     pub(in crate::zab) fn begin_sync(
         &mut self,
         link: LinkId,
@@ -36,7 +36,7 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         let plan = sync_plan::plan_sync(zxid, db, &self.settings);
         if let Plan::ReadLog { bytes } = plan {
             if let Some(learner) = self.all.get_mut(&link) {
@@ -44,7 +44,7 @@ impl Handlers {
                 learner.deadline_us = None;
                 out.push(Effect::Disk(DiskOrder::ReadLog { link, after: zxid, bytes }));
             }
-            return Ok(Begun::Waits);
+            return Ok(SyncStart::Pending);
         }
         let plan = self.check_history(link, zxid, plan, db, &[]);
         self.execute_plan(link, zxid, plan, db, now, out)
@@ -58,14 +58,14 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         match self.all.get(&link).map(|learner| learner.stage) {
             Some(Stage::ReadingLog { zxid }) => {
                 let plan = sync_plan::plan_with_log(zxid, db, records, &self.settings);
                 let plan = self.check_history(link, zxid, plan, db, records);
                 self.execute_plan(link, zxid, plan, db, now, out)
             }
-            _ => Ok(Begun::Waits),
+            _ => Ok(SyncStart::Pending),
         }
     }
 
@@ -79,7 +79,10 @@ impl Handlers {
         log: &[(Zxid, Bytes)],
     ) -> Plan {
         let fingerprint = self.all.get_mut(&link).and_then(|learner| learner.fingerprint.take());
-        let fingerprint = fingerprint.filter(|_| !mutants::is_active(Mutant::TrustZxid));
+        if mutants::is_active(Mutant::TrustZxid) {
+            return plan;
+        }
+
         match (&plan, fingerprint) {
             (Plan::Diff { then, .. }, Some(theirs)) if !theirs.agrees_at(zxid, db, log, then) => {
                 Plan::Snap
@@ -97,21 +100,24 @@ impl Handlers {
         db: &Database,
         now: Now,
         out: &mut Vec<Effect>,
-    ) -> Result<Begun, String> {
+    ) -> Result<SyncStart, String> {
         let sync = match plan {
             Plan::Diff { .. } => Sync::Diff,
             Plan::Trunc { .. } => Sync::Trunc,
             Plan::Snap | Plan::ReadLog { .. } => Sync::Snap,
         };
         self.check_sync_limit(link, sync)?;
+
         let deadline = self.init_deadline_us(now);
         let Some(learner) = self.all.get_mut(&link) else {
-            return Ok(Begun::Waits);
+            return Ok(SyncStart::Pending);
         };
+
         learner.stage = Stage::Syncing;
         learner.sync = Some(sync);
         learner.deadline_us = (sync != Sync::Snap).then_some(deadline);
-        let (server, role) = (learner.server.unwrap_or_default(), learner.role);
+        let server = learner.server.unwrap_or_default();
+        let role = learner.role;
         let leader_zxid = db.last_zxid();
         out.push(Effect::Log(Event::Synchronizing {
             server,
@@ -121,6 +127,7 @@ impl Handlers {
             min_committed: db.committed().min_zxid().unwrap_or(leader_zxid),
             max_committed: db.committed().max_zxid().unwrap_or(leader_zxid),
         }));
+
         let before = out.len();
         match plan {
             Plan::Diff { announce, then } => {
@@ -135,8 +142,9 @@ impl Handlers {
                 out.push(Effect::SendSnapshot { link });
             }
         }
+
         learner.sent += (out.len() - before) as u64;
-        Ok(Begun::Sent { server, role })
+        Ok(SyncStart::Sent { server, role })
     }
 
     /// Servers that vote are brought up to date in any case (Java: `LearnerSyncThrottler`).
@@ -147,6 +155,7 @@ impl Handlers {
         } else {
             (self.settings.max_concurrent_diff_syncs, "diff")
         };
+
         let syncs = self.all.values().filter_map(|learner| learner.sync);
         let running = syncs.filter(|&sync| (sync == Sync::Snap) == snap).count();
         let learner = self.all.get(&link);
@@ -191,12 +200,15 @@ impl Handlers {
                 "Next packet was supposed to be an ACK, but received packet: {kind:?}"
             ));
         }
-        let (zxid, ours) = (Zxid(packet.zxid), epoch.zxid(0));
+
+        let zxid = Zxid(packet.zxid);
+        let ours = epoch.zxid(0);
         if zxid != ours {
             return Err(format!(
                 "NEWLEADER ACK is from a different epoch - current 0x{ours:x} received 0x{zxid:x}"
             ));
         }
+
         let deadline = self.init_deadline_us(now);
         if let Some(learner) = self.all.get_mut(&link) {
             learner.stage = Stage::Synced;

@@ -16,11 +16,11 @@ use super::{Leader, Phase};
 use crate::auth::Identity;
 use crate::config::Role;
 use crate::core::io::RemoteRequest;
+use crate::extensions::renewal::{RENEWAL_SESSION, ping_sent_us};
 use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::quorum::View;
 use crate::zab::handler::{self, Handler, send};
 use crate::zab::io::Effect;
-use crate::zab::renewal::{RENEWAL_SESSION, ping_sent_us};
 use crate::zab::silence::Due;
 
 impl Leader {
@@ -36,6 +36,7 @@ impl Leader {
             let reason = "zxid lower 32 bits have rolled over, forcing re-election, and therefore new epoch start";
             return self.abandon(reason.to_owned(), out);
         }
+
         debug_assert!(zxid > self.last_proposed, "proposals are in order");
         debug_assert_eq!(zxid.epoch(), self.epoch, "a leader proposes in its epoch");
         let mut views = self.views.clone();
@@ -44,6 +45,7 @@ impl Leader {
             out.push(Effect::Seen(view.clone()));
             views = self.views.clone();
         }
+
         self.last_proposed = zxid;
         let proposal = Proposal { zxid, record, views, acks: Acks::default(), config };
         for (&link, learner) in self.learners.iter_mut() {
@@ -81,19 +83,19 @@ impl Leader {
         let Some(learner) = self.learners.get_mut(&link) else {
             return Ok(());
         };
+
         match packet.kind {
             PacketType::Ack => {
                 let zxid = Zxid(packet.zxid);
                 learner.acks.on_ack(zxid);
-                let server = learner.server.filter(|_| learner.role == Role::Participant);
-                if let Some(server) = server {
+                if let (Some(server), Role::Participant) = (learner.server, learner.role) {
                     self.on_ack(server, zxid, now, out);
                 }
             }
             PacketType::Ping => {
                 let is_full = handler::read_ping_reply(packet, out)?;
                 if std::mem::replace(&mut learner.is_disk_full, is_full) != is_full {
-                    out.push(Effect::RoomChanged);
+                    out.push(Effect::FreeSpaceChanged);
                 }
                 self.read_covers(packet, now, out);
                 self.on_ping_reply(link, Zxid(packet.zxid), now, out);
@@ -147,7 +149,7 @@ impl Leader {
                 note_ack(&mut self.ack_ms, server, made_ms, now);
             }
         }
-        // The one after UPTODATE, and those of what is committed already, do not count.
+        // The ACK of UPTODATE and the ACKs of committed proposals do not count.
         if !zxid.begins_epoch() && self.outstanding.acknowledge(server, zxid) {
             self.commit(out);
         }
@@ -155,33 +157,38 @@ impl Leader {
 
     /// Commits what a quorum has logged, in order.
     fn commit(&mut self, out: &mut Vec<Effect>) {
-        let mut done = None;
+        // One `Effect::Commit` covers a run of proposals, so it is delayed until something must follow it.
+        let mut unannounced = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);
         while !self.resigned {
             let Some(proposal) = self.outstanding.pop_committed(alone) else {
                 break;
             };
+
             let zxid = proposal.zxid;
             debug_assert!(self.last_committed < zxid, "commits are in order");
             debug_assert!(zxid <= self.last_proposed, "a commit was proposed");
             if self.rounds.has_waiting() {
-                out.extend(done.map(|zxid| Effect::Commit { zxid }));
+                out.extend(unannounced.map(|zxid| Effect::Commit { zxid }));
                 self.send_answers_before(zxid, out);
             }
+
             self.last_committed = zxid;
-            done = Some(zxid);
+            unannounced = Some(zxid);
             let leader = proposal.config.as_ref().map(|view| {
                 let acks = proposal.acks.servers().iter();
                 self.designated_leader(view, acks.copied())
             });
             self.send_committed(&proposal, leader, out);
+
             if let (Some(view), Some(leader)) = (proposal.config, leader) {
                 out.push(Effect::Commit { zxid });
-                done = None;
+                unannounced = None;
                 self.activate_config(view, leader, out);
             }
         }
-        if let Some(zxid) = done {
+
+        if let Some(zxid) = unannounced {
             out.push(Effect::Commit { zxid });
         }
         self.send_answers(out);
@@ -198,6 +205,7 @@ impl Leader {
             if !learner.is_forwarding() {
                 continue;
             }
+
             let packet = match (learner.role, leader) {
                 (Role::Participant, None) => QuorumPacket::new(PacketType::Commit, zxid.0),
                 (Role::Participant, Some(leader)) => {
@@ -210,6 +218,7 @@ impl Leader {
                     QuorumPacket::inform_and_activate(zxid.0, leader.0, &proposal.record)
                 }
             };
+
             learner.sent += 1;
             learner.last_zxid = zxid;
             send(link, packet, out);
@@ -252,8 +261,8 @@ impl Leader {
         }
     }
 
-    /// Java: `processReconfig`. A leader that is not to lead stays until its followers have left,
-    /// but commits nothing any more.
+    /// Activates a committed configuration (Java: `processReconfig`). If it names another leader, this one commits nothing
+    /// further, and stays until its followers have left.
     fn activate_config(&mut self, view: View, leader: ServerId, out: &mut Vec<Effect>) {
         self.resigned = leader != self.start.me;
         if view.version() > self.views.active.version() {
@@ -280,8 +289,10 @@ impl Leader {
     }
 
     fn note_heard_quorum(&mut self, now: Now) {
-        let learners = self.learners.values();
-        let heard = learners.filter(|learner| !learner.silence.is_silent(&self.settings, now));
+        let heard = self
+            .learners
+            .values()
+            .filter(|learner| !learner.silence.is_silent(&self.settings, now));
         let mut ids: BTreeSet<ServerId> = heard.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
         if self.views.have_quorum(&ids) {
@@ -292,10 +303,7 @@ impl Leader {
     /// Returns the time for which no quorum has been heard, to half a tick.
     pub fn quorum_silence_us(&self, now: Now) -> u64 {
         let silent_us = self.quorum_heard_us.map_or(0, |at| now.mono_us.saturating_sub(at));
-        match silent_us > self.settings.ticks_us(1) / 2 {
-            true => silent_us,
-            false => 0,
-        }
+        if silent_us > self.settings.ticks_us(1) / 2 { silent_us } else { 0 }
     }
 
     /// Gives up the role when the learners that have been heard within `syncLimit` are no quorum.
@@ -304,6 +312,7 @@ impl Leader {
         let synced = self.learners.values().filter(counts(self.ticks));
         let mut ids: BTreeSet<ServerId> = synced.filter_map(|learner| learner.server).collect();
         ids.insert(self.start.me);
+
         if self.is_backed_by_oracle() {
             // What the other server would have acknowledged.
             self.commit(out);
@@ -329,10 +338,12 @@ impl Leader {
                 None => {}
             }
         }
+
         for &(link, ms) in &failed {
             let reason = format!("it has been silent for {ms} ms, and its machine does not answer");
             self.close(link, reason, out);
         }
+
         if !failed.is_empty() {
             self.check_quorum(out);
         }

@@ -30,20 +30,24 @@ impl Leader {
     ) -> Result<(), String> {
         let version = self.views.active.version();
         let who = handler::parse_learner_info(packet, self.start.me, version)?;
-        let (server, accepted_epoch) = (who.server, who.accepted_epoch);
+        let server = who.server;
+        let accepted_epoch = who.accepted_epoch;
         let voter = self.views.active.is_voter(server);
         if voter && self.phase != Phase::Discovering && accepted_epoch > self.epoch {
-            return self.later_epoch(server, accepted_epoch, out);
+            return self.on_later_epoch(server, accepted_epoch, out);
         }
+
         if !self.views.has_member(server) && self.non_member_count() >= MAX_NON_MEMBERS {
             return Err(format!(
                 "server {server} is in no configuration, and {MAX_NON_MEMBERS} others like it are connected"
             ));
         }
+
         if let Some(older) = self.learners.older_link(server) {
             let reason = format!("server {server} has connected again");
             self.close(older, reason, out);
         }
+
         self.learners.set_identity(link, &who, now, out);
         match self.phase {
             Phase::Discovering => self.record_accepted_epoch(server, accepted_epoch, now, out),
@@ -54,19 +58,20 @@ impl Leader {
 
     /// A voter comes with a later epoch than this leader's. Java's leader stays, and that server can't
     /// ever follow it.
-    fn later_epoch(
+    fn on_later_epoch(
         &mut self,
         server: ServerId,
         accepted: Epoch,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
         let epoch = self.epoch;
-        // Two can't be right; the one that is gone is silent soon.
+        // Two connections claim this id. If the active one is dead, it times out soon.
         if self.learners.is_followed_by(server) {
             return Err(format!(
                 "it says that it is server {server} and has accepted epoch {accepted}, but that server follows in epoch {epoch}"
             ));
         }
+
         let reason = format!(
             "server {server} has accepted epoch {accepted} and can't follow one of epoch {epoch}: a new election finds a later one"
         );
@@ -92,14 +97,17 @@ impl Leader {
         if server != self.start.me && !self.views.has_member(server) {
             return;
         }
+
         self.epoch = self.epoch.max(accepted.offset(self.epoch_increment()));
         if self.epoch > MAX_EPOCH {
             let reason = format!("there is no epoch after {MAX_EPOCH}");
             return self.abandon(reason, out);
         }
+
         if self.views.active.is_voter(server) {
             self.connecting.insert(server);
         }
+
         let with_me = self.connecting.contains(&self.start.me);
         let enough = self.views.active.is_quorum(&self.connecting) || self.is_backed_by_oracle();
         if with_me && enough {
@@ -154,51 +162,62 @@ impl Leader {
         let zxid = Zxid(packet.zxid);
         let server = self.learners.get(&link).and_then(|l| l.server);
         let server = server.unwrap_or_default();
+        // Only our servers send a fingerprint. The others cannot answer a question for a vouch.
         let is_foreign = self.learners.get(&link).is_some_and(|l| l.fingerprint.is_none());
         if is_foreign && self.views.has_member(server) && !self.views.active.is_observer(server) {
             self.foreign_voters.insert(server);
         } else {
             self.foreign_voters.remove(&server);
         }
+
         if !matches!(self.phase, Phase::Accepting | Phase::Electing) {
             self.synchronize(link, zxid, db, now, out);
             return Ok(());
         }
-        if let Some(epoch) = epoch {
-            let (ours, last) = (self.start.current_epoch, self.start.last_zxid);
-            if (epoch, zxid) > (ours, last) {
-                // It has accepted the epoch, which counts once. If the others are not enough, it has to lead.
-                if self.views.active.is_voter(server) {
-                    let soon = now.mono_us + self.takeover_timeout_us();
-                    self.deadline_us = Some(self.deadline_us.map_or(soon, |at| at.min(soon)));
-                }
-                return Err(format!(
-                    "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
-                    last.0
-                ));
+
+        // A learner that had already accepted this epoch may have done so for another leader, so it does not count.
+        let Some(epoch) = epoch else {
+            return Ok(());
+        };
+
+        let ours = self.start.current_epoch;
+        let last = self.start.last_zxid;
+        let is_learner_ahead = (epoch, zxid) > (ours, last);
+        if is_learner_ahead {
+            // It cannot count for this epoch again. If the others are no quorum, it has to lead, so this leader gives up early.
+            if self.views.active.is_voter(server) {
+                let soon = now.mono_us + self.takeover_timeout_us();
+                self.deadline_us = Some(self.deadline_us.map_or(soon, |at| at.min(soon)));
             }
-            // -1: it has no data, and proves nothing about what was committed (as in Java)
-            if zxid != Zxid::NONE && self.views.active.is_voter(server) {
-                self.electing.insert(server);
-                self.check_elected(db, now, out);
-            }
+            return Err(format!(
+                "Follower is ahead of the leader, leader summary: {ours} (current epoch), {} (last zxid)",
+                last.0
+            ));
+        }
+
+        // A learner without data proves nothing about what was committed (as in Java).
+        if zxid != Zxid::NONE && self.views.active.is_voter(server) {
+            self.electing.insert(server);
+            self.check_elected(db, now, out);
         }
         Ok(())
     }
 
-    /// From here on no leader of an older epoch can have a quorum, and this server's history holds
-    /// all that any quorum has committed.
+    /// Begins the synchronisation once a quorum has accepted the epoch. No leader of an older epoch can have a quorum then,
+    /// and this server's history has all that any quorum has committed.
     pub(super) fn check_elected(&mut self, db: &Database, now: Now, out: &mut Vec<Effect>) {
         let with_me = self.electing.contains(&self.start.me);
         let enough = self.views.active.is_quorum(&self.electing) || self.is_backed_by_oracle();
         if !with_me || !enough {
             return;
         }
+
         self.phase = Phase::Establishing;
         self.set_deadline(now);
         if self.restore.is_some() {
             return self.request_install(out);
         }
+
         self.write_epoch(EpochFile::Current, now, out);
         self.synchronize_elected(db, now, out);
     }

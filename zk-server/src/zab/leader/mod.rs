@@ -133,7 +133,8 @@ impl Leader {
     /// The quorum port is open: learners can come.
     pub fn on_listening(&mut self, now: Now, out: &mut Vec<Effect>) {
         if self.phase == Phase::Discovering {
-            let (me, accepted) = (self.start.me, self.start.accepted_epoch);
+            let me = self.start.me;
+            let accepted = self.start.accepted_epoch;
             self.record_accepted_epoch(me, accepted, now, out);
         }
     }
@@ -149,6 +150,7 @@ impl Leader {
         if self.start.oracle.is_none() {
             return;
         }
+
         self.start.oracle = Some(grants);
         let me = self.start.me;
         match self.phase {
@@ -189,7 +191,7 @@ impl Leader {
         limit.min(self.start.takeover_timeout_us)
     }
 
-    /// Asks this server's disk for an epoch. While a disk hangs, another server can lead.
+    /// Orders the write of an epoch file, with a deadline: another server should lead if this disk hangs.
     fn write_epoch(&mut self, which: EpochFile, now: Now, out: &mut Vec<Effect>) {
         if !mutants::is_active(Mutant::WaitForDisk) {
             self.disk_deadline_us = Some(now.mono_us + self.takeover_timeout_us());
@@ -218,6 +220,7 @@ impl Leader {
         if self.phase == Phase::Over {
             return;
         }
+
         learner.received += 1;
         let done = match learner.stage {
             Stage::Connected => self.on_learner_info(link, &packet, now, out),
@@ -257,6 +260,7 @@ impl Leader {
         if self.phase == Phase::Over {
             return;
         }
+
         match done {
             DiskDone::EpochWritten { which, value } if value == self.epoch => {
                 self.disk_deadline_us = None;
@@ -281,7 +285,7 @@ impl Leader {
     /// The last byte of a `SendSnapshot` has been written: from here on the learner is expected to
     /// answer within `initLimit`.
     pub fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
-        if self.deadline_us.is_some() && self.gives_a_voter_its_snapshot() {
+        if self.deadline_us.is_some() && self.is_sending_snapshot_to_voter() {
             self.set_deadline(now);
         }
         self.learners.on_snapshot_sent(link, now);
@@ -308,17 +312,20 @@ impl Leader {
             let reason = "this server's disk does not write the new epoch (dmesg, iostat)";
             return self.abandon(reason.to_owned(), out);
         }
+
         if self.deadline_us.is_some_and(|at| at <= now.mono_us) {
-            if !self.gives_a_voter_its_snapshot() {
+            if !self.is_sending_snapshot_to_voter() {
                 let reason = self.timeout_reason();
                 return self.abandon(reason, out);
             }
             self.set_deadline(now);
         }
+
         for link in self.learners.timed_out_links(now) {
             let reason = "it has been silent for too long, or the quorum has not formed in time";
             self.close(link, reason.to_owned(), out);
         }
+
         self.drop_dark_followers(now, out);
         if self.next_half_us <= now.mono_us {
             match self.phase {
@@ -349,14 +356,24 @@ impl Leader {
         let Some(learner) = self.learners.remove_learner(link, reason, out) else {
             return;
         };
+
         self.has_lost_learner = true;
         self.rounds.remove_link(link);
-        // One that has gone may follow a later leader by the time that this one's own disk is ready.
-        if let Some(server) = learner.server.filter(|_| self.phase == Phase::Establishing) {
-            let mut others = self.learners.values();
-            if !others.any(|other| other.server == Some(server) && other.stage == Stage::Synced) {
-                self.established.remove(&server);
-            }
+
+        if self.phase != Phase::Establishing {
+            return;
+        }
+        let Some(server) = learner.server else {
+            return;
+        };
+
+        // Its ACK of NEWLEADER no longer counts: it may follow a later leader by the time that this server's disk is ready.
+        let has_other_link = self
+            .learners
+            .values()
+            .any(|other| other.server == Some(server) && other.stage == Stage::Synced);
+        if !has_other_link {
+            self.established.remove(&server);
         }
     }
 

@@ -59,17 +59,17 @@ impl Views {
 }
 
 impl Leader {
-    /// Whether these servers are enough, of which this one is.
+    /// Whether `ids` contains this server, and is a quorum or has the oracle's permission.
     pub(super) fn is_quorum_with_self(&self, ids: &BTreeSet<ServerId>) -> bool {
         ids.contains(&self.start.me) && (self.views.have_quorum(ids) || self.is_backed_by_oracle())
     }
 
     /// False when disks are nearly full, and the voters that have room are no quorum. `is_full`: this server's disk.
-    pub fn has_room(&self, is_full: bool) -> bool {
-        let followers = self.learners.values();
-        let followers = followers.filter(|l| l.role == Role::Participant && l.is_forwarding());
-        let (full, roomy): (Vec<_>, Vec<_>) = followers.partition(|l| l.is_disk_full);
-        let mut ids: BTreeSet<ServerId> = roomy.iter().filter_map(|l| l.server).collect();
+    pub fn has_free_space(&self, is_full: bool) -> bool {
+        let followers =
+            self.learners.values().filter(|l| l.role == Role::Participant && l.is_forwarding());
+        let (full, with_space): (Vec<_>, Vec<_>) = followers.partition(|l| l.is_disk_full);
+        let mut ids: BTreeSet<ServerId> = with_space.iter().filter_map(|l| l.server).collect();
         if !is_full {
             ids.insert(self.start.me);
         }

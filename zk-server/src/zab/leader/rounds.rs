@@ -7,11 +7,11 @@ use proto::quorum::payload::{Revalidate, Revalidated};
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
+use crate::extensions::renewal::{self, RENEWAL_SESSION};
 use crate::ids::{LinkId, Now, ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::zab::handler::send;
 use crate::zab::io::Effect;
-use crate::zab::renewal::{self, RENEWAL_SESSION};
 
 use super::{Leader, Phase};
 
@@ -61,7 +61,8 @@ impl Leader {
     /// The quorum that has established this leader acknowledged after the role began.
     pub(super) fn begin_rounds(&mut self, out: &mut Vec<Effect>) {
         let at_us = self.began_us;
-        (self.rounds.sent_us, self.rounds.confirmed_us) = (at_us, at_us);
+        self.rounds.sent_us = at_us;
+        self.rounds.confirmed_us = at_us;
         out.push(Effect::Confirmed { at_us });
     }
 
@@ -113,13 +114,16 @@ impl Leader {
         if self.phase != Phase::Serving || round_us <= self.rounds.confirmed_us {
             return;
         }
-        let learners = self.learners.values();
-        let answered =
-            learners.filter(|l| l.role == Role::Participant && l.answered_us >= round_us);
+
+        let answered = self
+            .learners
+            .values()
+            .filter(|l| l.role == Role::Participant && l.answered_us >= round_us);
         let ids = answered.filter_map(|l| l.server).chain([self.start.me]);
         if !self.is_quorum_with_self(&ids.collect()) {
             return;
         }
+
         debug_assert!(round_us <= self.rounds.sent_us);
         self.rounds.confirmed_us = round_us;
         out.push(Effect::Confirmed { at_us: round_us });
@@ -155,6 +159,7 @@ impl Leader {
                 self.covers.on_renewal(member, now);
             }
         }
+
         let has_changed = self.update_early_detection();
         let round_us = self.rounds.sent_us + u64::from(renewal::is_urgent(ask));
         let round_us = (!mutants::leads_without_lease()).then_some(round_us);
@@ -236,24 +241,19 @@ impl Leader {
             if !is_proven(next.round_us, next.zxid) {
                 break;
             }
+
             let (link, answer) = next.answer;
             // The learner counts from its own send time, which is before the arrival. A later proposal confirms that too.
-            let age_us = match next.zxid < logged {
-                true => 0,
-                false => next.arrived_us.saturating_sub(confirmed_us),
-            };
+            let age_us =
+                if next.zxid < logged { 0 } else { next.arrived_us.saturating_sub(confirmed_us) };
             self.rounds.revalidations.pop_front();
+
             let has_age = SessionId(answer.session) == RENEWAL_SESSION
                 && !mutants::is_active(Mutant::LeaveLeaderWithoutLease);
-            let packet = match has_age {
-                true if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() => {
-                    renewal::with_all_vouching(renewal::answer(age_us, false))
-                }
-                true => renewal::answer(age_us, self.rounds.all_keep_leases),
-                false => answer.packet(),
-            };
+            let packet = if has_age { self.renewal_answer(age_us) } else { answer.packet() };
             self.send_to(link, packet, out);
         }
+
         while let Some(next) = self.rounds.syncs.front() {
             if next.zxid > self.last_committed || !is_proven(next.round_us, next.zxid) {
                 break;
@@ -265,6 +265,15 @@ impl Leader {
                 None => out.push(Effect::Synced),
             }
         }
+    }
+
+    fn renewal_answer(&self, age_us: u64) -> QuorumPacket {
+        let answer = renewal::answer(age_us, self.rounds.all_keep_leases);
+        // Without the further byte, a learner concludes from a missing lease that some voter is one of Apache's.
+        if !self.rounds.all_keep_leases && self.foreign_voters.is_empty() {
+            return renewal::with_all_vouching(answer);
+        }
+        answer
     }
 
     fn send_to(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {

@@ -8,18 +8,19 @@ use proto::zk::OpCode;
 
 use crate::auth::Identity;
 use crate::config::Role;
+use crate::extensions::renewal::RENEWAL_SESSION;
 use crate::ids::{ServerId, SessionId, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 use crate::zab::io::Effect;
-use crate::zab::renewal::RENEWAL_SESSION;
 
 use super::sync::commit_mismatch_message;
 use super::{Learner, Phase, Waiting};
 
 impl Learner {
     pub(super) fn on_broadcast_packet(&mut self, packet: QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, observer) = (Zxid(packet.zxid), self.role == Role::Observer);
+        let zxid = Zxid(packet.zxid);
+        let observer = self.role == Role::Observer;
         match packet.kind {
             PacketType::Ping => out.push(Effect::Pinged { zxid }),
             PacketType::Sync => match &mut self.observers {
@@ -63,7 +64,7 @@ impl Learner {
     }
 
     fn on_proposal(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<Effect>) {
-        if let Some(config) = self.check(zxid, &record, out) {
+        if let Some(config) = self.check_proposal(zxid, &record, out) {
             self.log_proposal(zxid, record, config, out);
         }
     }
@@ -156,8 +157,10 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
-            if let (Some(observers), true) = (&mut self.observers, op == OpCode::Sync.code()) {
-                observers.record_own_sync();
+            if op == OpCode::Sync.code() {
+                if let Some(observers) = &mut self.observers {
+                    observers.record_own_sync();
+                }
             }
             let request = Request { session: session.0, cxid: xid, op, body };
             let data = self.requests.build_record(|out| request.write(out));
@@ -166,14 +169,13 @@ impl Learner {
         }
     }
 
-    /// As they are on the wire; mostly those of the last request.
+    /// Encodes a client's identities. The result is cached, because most requests have those of the previous one.
     fn wire_identities(&mut self, ids: &[Identity]) -> Identities {
-        let (last, same) = &mut self.proved;
-        if **last != *ids {
-            *same = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
-            *last = ids.into();
+        if *self.last_identities != *ids {
+            self.last_auth = Identities::from_pairs(ids.iter().map(|id| (&*id.scheme, &*id.id)));
+            self.last_identities = ids.into();
         }
-        same.clone()
+        self.last_auth.clone()
     }
 
     /// `ToQuorum::Revalidate`

@@ -98,7 +98,7 @@ pub struct Learner {
     epoch: Epoch,
     /// the epoch whose leader has another history than this server
     diverged_in: Option<Epoch>,
-    /// of the leader; what takes its time here does not count
+    /// the leader's silence, without the time that this server's disk takes
     silence: Silence,
     /// renewals that the leader has not answered, each with the observer that has asked for it
     renewals: VecDeque<Option<LinkId>>,
@@ -130,10 +130,12 @@ pub struct Learner {
     truncating: bool,
     /// while serving, when this follower is to serve observers
     observers: Option<Box<ObserverMaster>>,
-    /// of the requests for the leader
+    /// buffer for the requests that are forwarded to the leader
     requests: RecordBuffer,
-    /// what the client of the last one has proved
-    proved: (Box<[Identity]>, Identities),
+    /// the identities of the last forwarded request's client
+    last_identities: Box<[Identity]>,
+    /// `last_identities`, encoded
+    last_auth: Identities,
 }
 
 impl Learner {
@@ -157,6 +159,7 @@ impl Learner {
             0 => settings.ticks_us(settings.init_limit),
             limit => settings.ticks_us(limit),
         };
+
         let give_up_us = now.mono_us + limit;
         let mut learner = Self {
             role,
@@ -186,7 +189,8 @@ impl Learner {
             truncating: false,
             observers: None,
             requests: RecordBuffer::default(),
-            proved: Default::default(),
+            last_identities: Box::default(),
+            last_auth: Identities::default(),
             settings,
             start,
         };
@@ -213,6 +217,7 @@ impl Learner {
             }
             return;
         }
+
         self.silence.reset(now);
         match self.phase {
             Phase::Registering => self.on_leader_info(&packet, db, now, out),
@@ -273,12 +278,14 @@ impl Learner {
         if self.phase == Phase::Over {
             return;
         }
+
         if link != self.link {
             if let Some(observers) = &mut self.observers {
                 observers.on_link_closed(link, reason, out);
             }
             return;
         }
+
         // A refusal arrives at once. A leader that has kept the connection was waiting for a quorum, and is not to be passed over.
         let has_waited = self.is_silent(now) && self.masters.is_empty();
         if self.phase == Phase::Registering && !has_waited {
@@ -289,6 +296,7 @@ impl Learner {
                 was_accepted: true,
             };
         }
+
         if matches!(self.phase, Phase::Connecting { .. }) {
             self.on_dial_failed(reason, now, out);
         } else {
@@ -312,10 +320,13 @@ impl Learner {
             }
             _ => {}
         }
+
         if self.leader_deadline_us().is_some_and(|at| at <= now.mono_us) {
-            let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+            let master = self.master_name();
+            let ms = self.silence.elapsed_ms(now);
             self.abandon(format!("{master} has been silent for {ms} ms"), out);
         }
+
         if self.may_leave_early() {
             self.detect_failed_master(now, out);
         }
@@ -349,21 +360,22 @@ impl Learner {
     }
 
     fn early_deadline_us(&self) -> Option<u64> {
-        let at = self.silence.next_deadline(&self.settings);
-        at.filter(|_| self.may_leave_early())
+        if self.may_leave_early() { self.silence.next_deadline(&self.settings) } else { None }
     }
 
     fn detect_failed_master(&mut self, now: Now, out: &mut Vec<Effect>) {
         match self.silence.tick(&self.settings, now) {
             Some(Due::Probe) => out.push(Effect::Probe { server: self.master }),
             Some(Due::Overdue) => {
-                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let master = self.master_name();
+                let ms = self.silence.elapsed_ms(now);
                 let reason =
                     format!("{master} has been silent for {ms} ms, and clients have no lease");
                 self.abandon(reason, out);
             }
             Some(Due::Failed) => {
-                let (master, ms) = (self.master_name(), self.silence.elapsed_ms(now));
+                let master = self.master_name();
+                let ms = self.silence.elapsed_ms(now);
                 let reason = format!(
                     "{master} has been silent for {ms} ms, and its machine does not answer"
                 );
@@ -380,9 +392,10 @@ impl Learner {
 
     /// Returns the time for which the leader has been silent, or 0 if no ping is missing.
     pub fn leader_silence_us(&self, now: Now) -> u64 {
-        match self.silence.is_silent(&self.settings, now) {
-            true => self.silence.elapsed_ms(now) * 1000,
-            false => 0,
+        if self.silence.is_silent(&self.settings, now) {
+            self.silence.elapsed_ms(now) * 1000
+        } else {
+            0
         }
     }
 
@@ -435,9 +448,10 @@ impl Learner {
     }
 
     fn source(&self) -> Source {
-        match self.masters.is_empty() || self.master == self.leader {
-            true => Source::Leader(self.leader),
-            false => Source::ObserverMaster(self.master),
+        if self.masters.is_empty() || self.master == self.leader {
+            Source::Leader(self.leader)
+        } else {
+            Source::ObserverMaster(self.master)
         }
     }
 
@@ -498,7 +512,8 @@ impl Learner {
     }
 
     fn abandon_on_unexpected(&mut self, kind: PacketType, out: &mut Vec<Effect>) {
-        let (leader, phase) = (self.master_name(), self.phase);
+        let leader = self.master_name();
+        let phase = self.phase;
         self.abandon(format!("{leader} sent {kind:?} to a learner that is {phase:?}"), out);
     }
 

@@ -3,11 +3,11 @@
 use proto::quorum::QuorumPacket;
 
 use crate::config::Role;
+use crate::extensions::renewal;
 use crate::ids::{LinkId, Now};
 use crate::mutants::{self, Mutant};
 use crate::zab::event::Source;
 use crate::zab::io::Effect;
-use crate::zab::renewal;
 
 use super::{Learner, Phase};
 
@@ -39,11 +39,15 @@ impl Learner {
         let Some(observer) = self.renewals.pop_front() else {
             return;
         };
+
         self.all_keep_leases = all_keep_leases;
         self.has_foreign_voter = !all_keep_leases && !renewal::are_all_vouching(&answer);
-        if let (true, Some(observers)) = (self.renewals.is_empty(), &mut self.observers) {
-            observers.on_caught_up();
+        if self.renewals.is_empty() {
+            if let Some(observers) = &mut self.observers {
+                observers.on_caught_up();
+            }
         }
+
         out.push(Effect::Renewed { age_us: renewal::age_us(&answer).unwrap_or(0) });
         if let (Some(link), Some(observers)) = (observer, &mut self.observers) {
             observers.send(link, answer, out);

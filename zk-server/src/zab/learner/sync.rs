@@ -23,7 +23,9 @@ use super::{Learner, Phase, Waiting, role_in};
 
 impl Learner {
     pub(super) fn begin_sync(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (zxid, leader, ours) = (Zxid(packet.zxid), self.source(), self.applied);
+        let zxid = Zxid(packet.zxid);
+        let leader = self.source();
+        let ours = self.applied;
         let receiving = |sync| Effect::Log(Event::Receiving { leader, sync, zxid, ours });
         match packet.kind {
             PacketType::Diff if ours >= Zxid::ZERO => {
@@ -61,6 +63,7 @@ impl Learner {
         if link != self.link {
             return;
         }
+
         self.silence.reset(now);
         out.push(Effect::Disk(DiskOrder::SaveSnapshot(database.image())));
         out.push(Effect::Install(database));
@@ -78,7 +81,7 @@ impl Learner {
         out.push(Effect::Disk(DiskOrder::Truncate { zxid }));
     }
 
-    /// The files are cut, and read back.
+    /// Installs the database that is left after TRUNC, and handles the packets that have arrived meanwhile.
     pub(super) fn on_truncated(
         &mut self,
         database: Box<Database>,
@@ -88,22 +91,27 @@ impl Learner {
         let Phase::Truncating { zxid } = self.phase else {
             return;
         };
+
         self.truncating = false;
         let end = database.last_zxid();
         out.push(Effect::Install(database));
-        // No transaction has an epoch's first zxid; what comes before it is here, as the log had
-        // transactions of that epoch.
-        let same = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
-        let unseen = mutants::is_active(Mutant::CutOneMoreUnseen);
-        if end != zxid && !(same && end < zxid) && !unseen {
-            // What is left is sound: the leader fills it up when this server comes again.
+
+        // No transaction has the zxid at which an epoch begins, so the log ends before it. Nothing is missing then, because the
+        // log had transactions of that epoch.
+        let is_epoch_start = zxid.begins_epoch() && zxid.epoch() == self.applied.epoch();
+        let ends_as_requested = end == zxid || (is_epoch_start && end < zxid);
+        let is_unchecked = mutants::is_active(Mutant::CutOneMoreUnseen);
+        if !ends_as_requested && !is_unchecked {
+            // The remaining log is valid, and the leader sends the rest at the next connection.
             let reason =
                 format!("the leader wants the log to end at 0x{zxid:x}; cut, it ends at 0x{end:x}");
             return self.abandon(reason, out);
         }
+
         self.applied = zxid;
         self.last = zxid;
         self.phase = Phase::Synchronizing;
+
         for packet in std::mem::take(&mut self.held) {
             if self.phase == Phase::Over {
                 return;
@@ -150,27 +158,30 @@ impl Learner {
         if zxid <= self.last {
             return;
         }
-        if let Some(config) = self.check(zxid, &record, out) {
+        if let Some(config) = self.check_proposal(zxid, &record, out) {
             self.last = zxid;
             self.waiting.push_back(Waiting { zxid, record, config });
         }
     }
 
-    /// Whether a transaction may be next; its configuration when it is a reconfiguration.
-    pub(super) fn check(
+    /// Checks that a proposal leaves no hole and can be parsed. Otherwise ends the role and returns `None`. The inner value is
+    /// the new configuration of a reconfiguration.
+    pub(super) fn check_proposal(
         &mut self,
         zxid: Zxid,
         record: &[u8],
         out: &mut Vec<Effect>,
     ) -> Option<Option<View>> {
         if !zxid.is_successor_of(self.last) && zxid.epoch() <= self.last.epoch() {
-            let (last, next) = (self.last, self.last.next());
+            let last = self.last;
+            let next = self.last.next();
             let reason = format!(
                 "DIFF sync got proposal 0x{zxid:x}, last queued 0x{last:x}, expected 0x{next:x}"
             );
             self.abandon(reason, out);
             return None;
         }
+
         match config::parse_transaction(zxid, record) {
             Ok(Transaction::Plain) => Some(None),
             Ok(Transaction::Reconfig(view)) => {
@@ -188,6 +199,7 @@ impl Learner {
         if zxid <= self.applied {
             return;
         }
+
         match self.waiting.pop_front() {
             Some(next) if next.zxid == zxid => {
                 self.apply(zxid, next.record, out);
@@ -241,18 +253,20 @@ impl Learner {
 
     /// Everything committed is applied, and on its way to the disk: the epoch is next.
     fn on_new_leader(&mut self, packet: &QuorumPacket, out: &mut Vec<Effect>) {
-        let (epoch, theirs) = (self.epoch, Zxid(packet.zxid).epoch());
+        let epoch = self.epoch;
+        let theirs = Zxid(packet.zxid).epoch();
         if theirs != epoch {
             let reason = format!("NEWLEADER of epoch {theirs} from the leader of epoch {epoch}");
             return self.abandon(reason, out);
         }
+
         let text = packet.bytes();
         if text.len() > 1 && self.settings.reconfig_enabled {
             match config::parse_view("the leader's NEWLEADER", text) {
                 Ok(view) => {
                     self.record_proposed_config(&view, out);
-                    // A leader that serves sends the last one that it has proposed (as Java does): that
-                    // one is in force when it is committed, and a quorum of it alone decides nothing yet.
+                    // A serving leader sends its last proposed configuration (as Java does). If that proposal is still
+                    // uncommitted, its commit activates it, and UPTODATE must not.
                     let is_same = |config: &View| config.version() == view.version();
                     let mut proposed = self.waiting.iter().filter_map(|w| w.config.as_ref());
                     if !proposed.any(is_same) {
@@ -262,6 +276,7 @@ impl Learner {
                 Err(reason) => return self.abandon(reason, out),
             }
         }
+
         self.phase = Phase::Establishing;
         out.push(Effect::Disk(DiskOrder::WriteEpoch { which: EpochFile::Current, value: epoch }));
     }
@@ -281,14 +296,17 @@ impl Learner {
                 return;
             }
         }
+
         self.phase = Phase::Serving;
         self.acknowledge(self.epoch.zxid(0), out);
         if self.settings.observer_masters && self.role == Role::Participant {
-            let (me, epoch) = (self.start.me, self.epoch);
+            let me = self.start.me;
+            let epoch = self.epoch;
             let master =
                 ObserverMaster::new(self.settings, me, epoch, self.link, self.applied, now);
             self.observers = Some(Box::new(master));
         }
+
         out.push(Effect::Serve { epoch: self.epoch });
         let waiting = std::mem::take(&mut self.waiting);
         if self.role == Role::Observer {
@@ -296,6 +314,7 @@ impl Learner {
             self.last = self.applied;
             return;
         }
+
         for next in waiting {
             self.log_proposal(next.zxid, next.record, next.config, out);
         }
@@ -325,17 +344,20 @@ impl Learner {
         if !self.settings.reconfig_enabled || view.version() <= before.version() {
             return;
         }
+
         let role_changes = role_in(&view, self.start.me) != self.role;
         let leader_changes = match leader {
             Some(leader) => leader != self.leader,
             None => {
-                let data = |view: &View| {
+                let voter_addresses = |view: &View| {
                     let server = view.server(self.leader)?;
                     (server.role == Role::Participant).then(|| server.addresses.clone())
                 };
-                data(before).is_none() || data(before) != data(&view)
+                voter_addresses(before).is_none()
+                    || voter_addresses(before) != voter_addresses(&view)
             }
         };
+
         self.start.active = view.clone();
         out.push(Effect::Activate { view, leader });
         if role_changes || leader_changes {

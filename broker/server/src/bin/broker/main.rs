@@ -1,5 +1,5 @@
 //! The broker's process: `broker FILE [--override KEY=VALUE]...`, and `broker --check FILE`, which starts nothing.
-//! Everything else is in the library.
+//! The start and stop scripts call `broker --control`. Everything else is in the library.
 #![allow(clippy::disallowed_methods, reason = "sets the process up")]
 
 use std::io::Write;
@@ -11,28 +11,38 @@ use broker::start::arguments::{USAGE, parse};
 use broker_common::arguments::own_version;
 use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
+use proto_runtime::process::runner::Service;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_runtime::process::{java_options, jps};
+use proto_status::control;
 
 fn main() -> ExitCode {
     proto_security::kerberos::use_config_from_env(&java_options::kafka_variables());
     if let Some((value, _)) = java_options::kafka_property(listen::IPV4_PROPERTY) {
         listen::apply_ipv4_property(&value);
     }
-    let arguments = match parse(proto_runtime::process::console::arguments()) {
+
+    let given = proto_runtime::process::console::arguments();
+    if given.first().is_some_and(|first| first == control::OPTION) {
+        return control::run(Service::Kafka, &given[1..]);
+    }
+
+    let arguments = match parse(given) {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };
-    let Some(file) =
-        arguments.file.filter(|_| arguments.check || !arguments.json).map(PathBuf::from)
-    else {
+    let has_valid_flags = arguments.check || !arguments.json;
+    let file = if has_valid_flags { arguments.file } else { None };
+    let Some(file) = file.map(PathBuf::from) else {
         print_error(&format_args!("USAGE: {USAGE}"));
         return ExitCode::FAILURE;
     };
+
     let overrides = arguments.overrides;
     if arguments.check {
         return print_check(&file, &overrides, arguments.json);
     }
+
     proto_runtime::process::allocator::configure_trimming();
     let dump = ThreadDump::on_quit(own_version());
     let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
@@ -43,6 +53,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     let code = match run(&file, &overrides, &dump) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {

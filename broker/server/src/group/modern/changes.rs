@@ -46,6 +46,7 @@ impl Written {
             assignor: Str::from_static(group.assignor.name()),
             ..GroupChanges::default()
         };
+
         let has_new_targets = self.target_epoch != group.target_epoch;
         let may_differ = |one: &&Member| has_new_targets || one.session.last_change > last_change;
         for member in group.members.values().filter(may_differ) {
@@ -59,6 +60,7 @@ impl Written {
             let before = self.members.insert(member.id.clone(), member.clone()).unwrap_or_default();
             changes.members.push(MemberChanges { profile, ..member.progress_since(&before) });
         }
+
         if self.members.len() > group.members.len() {
             self.members.retain(|id, _| {
                 let stays = group.members.contains_key(id);
@@ -66,7 +68,9 @@ impl Written {
                 stays
             });
         }
-        (self.epoch, self.target_epoch) = (group.epoch, group.target_epoch);
+
+        self.epoch = group.epoch;
+        self.target_epoch = group.target_epoch;
         to_versioned(&changes, CHANGES_VERSION).ok()
     }
 }
@@ -78,14 +82,17 @@ impl ModernGroup {
         if changes.previous_epoch != self.epoch {
             return None;
         }
-        (self.epoch, self.target_epoch, self.stable_epoch) =
-            (changes.epoch, changes.epoch, changes.epoch);
+
+        self.epoch = changes.epoch;
+        self.target_epoch = changes.epoch;
+        self.stable_epoch = changes.epoch;
         self.changed_at_ms = Some(changes.changed_at_ms).filter(|at_ms| *at_ms >= 0);
         self.assignor = Assignor::from_name(&changes.assignor).unwrap_or(self.assignor);
         names.add(&changes.topics);
         for id in &changes.removed_members {
             self.members.remove(id.as_str());
         }
+
         for one in &changes.members {
             let before = self.members.remove(one.id.as_str());
             let member = match &one.profile {
@@ -183,7 +190,9 @@ impl Member {
 
     fn apply_progress(&mut self, changes: &MemberChanges) {
         self.id = to_shared_str(&changes.id);
-        (self.epoch, self.previous_epoch) = (changes.epoch, changes.previous_epoch);
+        self.epoch = changes.epoch;
+        self.previous_epoch = changes.previous_epoch;
+
         for (held, changes) in
             [(&mut self.assigned, &changes.assigned), (&mut self.revoking, &changes.revoking)]
         {
@@ -192,6 +201,7 @@ impl Member {
             }
             held.extend(held_in(&changes.added));
         }
+
         for partition in changes.target.removed.iter().flat_map(partitions_of) {
             self.target.remove(&partition);
         }

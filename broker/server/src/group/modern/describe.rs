@@ -81,6 +81,7 @@ impl GroupCoordinator {
         let group = self.groups.get(group_id).ok_or_else(missing)?.modern();
         let group = group.filter(|group| group.kind == kind);
         let group = group.ok_or_else(|| other_kind(group_id, kind))?;
+
         let member = |one: &Member| MemberDescription {
             id: one.id.clone(),
             instance_id: one.instance_id.clone(),
@@ -94,6 +95,7 @@ impl GroupCoordinator {
             target: one.target.clone(),
             is_classic: one.classic.is_some(),
         };
+
         Ok(Description {
             state: group.state_name(),
             epoch: group.epoch,
@@ -108,13 +110,13 @@ impl ModernGroup {
     /// Returns the bytes of the subscriptions if each member has its own copy.
     pub(super) fn measure_subscriptions(&self, has_matches: bool) -> usize {
         let named = self.members.values().map(|one| &one.named_topics);
-        let matched = self.members.values().filter(|_| has_matches).map(|one| &one.matched_topics);
+        let matched = has_matches.then(|| self.members.values().map(|one| &one.matched_topics));
         let mut sizes: HashMap<_, usize> = HashMap::new();
         let size_of_set = |set: &Arc<TopicNames>| -> usize {
             let measure = || set.iter().map(|name| name.len() + DESCRIBED_NAME_BYTES).sum();
             *sizes.entry(Arc::as_ptr(set)).or_insert_with(measure)
         };
-        named.chain(matched).map(size_of_set).fold(0, usize::saturating_add)
+        named.chain(matched.into_iter().flatten()).map(size_of_set).fold(0, usize::saturating_add)
     }
 
     /// Returns each member with its encoded subscription. Equal subscriptions share their bytes.
@@ -147,6 +149,7 @@ impl ModernGroup {
             metadata: subscription,
             assignment: one.assignment_bytes(0, metadata),
         };
+
         GroupDescription {
             error: ErrorCode::NONE,
             state,

@@ -11,13 +11,11 @@ use broker_common::config::group::Assignor;
 use broker_storage::metadata::ClusterImage;
 use bytes::Bytes;
 use proto::kafka::Str;
+use proto::kafka::extensions::{CONSUMER_PROTOCOL_PREFIX, SHARE_PROTOCOL, SHARE_PROTOCOL_TYPE};
 use proto::kafka::internal::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition,
 };
-use proto::kafka::internal::member_state::{
-    CONSUMER_PROTOCOL_PREFIX, ClassicState, MemberState, SHARE_PROTOCOL, SHARE_PROTOCOL_TYPE,
-    TopicPartitions,
-};
+use proto::kafka::internal::member_state::{ClassicState, MemberState, TopicPartitions};
 use proto::kafka::internal::{from_versioned, to_versioned};
 
 use super::member::{Classic, Held, Member};
@@ -54,9 +52,11 @@ impl ModernGroup {
         let has_copies = copies
             .try_fold(MAX_COPIED_NAME_BYTES, |room, name| room.checked_sub(name.len() + 2))
             .is_some();
-        let (mut names, mut known_ranges) = (NameTable::default(), HashMap::new());
+        let mut names = NameTable::default();
+        let mut known_ranges = HashMap::new();
         let mut subscription = |one: &Member| {
-            let (mut state, mut topics) = (one.to_state(), Vec::new());
+            let mut state = one.to_state();
+            let mut topics = Vec::new();
             if has_copies {
                 topics.extend(one.topics().map(to_wire_str));
                 names.add(&topics);
@@ -70,6 +70,7 @@ impl ModernGroup {
             }
             encode_subscription(topics, to_versioned(&state, STATE_VERSION).ok())
         };
+
         let protocol = match self.kind {
             GroupKind::Share => SHARE_PROTOCOL.into(),
             _ => format!("{CONSUMER_PROTOCOL_PREFIX}{}", self.assignor.name()).into(),
@@ -84,6 +85,7 @@ impl ModernGroup {
             subscription: subscription(one),
             assignment: one.assignment_bytes(0, metadata),
         };
+
         let stored = StoredGroup {
             protocol_type: self.protocol_type().into(),
             generation: self.epoch,
@@ -105,6 +107,7 @@ impl ModernGroup {
     ) -> Option<Self> {
         let protocol = stored.protocol.as_deref();
         let assignor = protocol.and_then(|name| name.strip_prefix(CONSUMER_PROTOCOL_PREFIX));
+
         // Apache's broker writes a group without a protocol when it has dropped the members.
         let is_share = *stored.protocol_type == *SHARE_PROTOCOL_TYPE
             && protocol.is_none_or(|name| name == SHARE_PROTOCOL);
@@ -118,6 +121,7 @@ impl ModernGroup {
         group.changed_at_ms = Some(stored.current_state_timestamp).filter(|at_ms| *at_ms >= 0);
         group.writes.record_bytes =
             id.len() + record_bytes(stored) + changes.iter().map(Bytes::len).sum::<usize>();
+
         let mut names = NameTable::default();
         // A member with an unreadable state is unknown, and joins again.
         let members = stored
@@ -125,11 +129,13 @@ impl ModernGroup {
             .iter()
             .filter_map(|one| Member::restore(one, &mut names, &mut group.topic_sets));
         group.members = members.map(|one| (one.id.clone(), one)).collect();
+
         for bytes in changes {
             if group.apply_changes(bytes, &mut names).is_none() {
                 break;
             }
         }
+
         for member in std::mem::take(&mut group.members).into_values() {
             group.insert(member);
         }
@@ -218,6 +224,7 @@ impl Member {
         } else {
             [names.decode(&state.named_ranges)?, names.decode(&state.matched_ranges)?]
         };
+
         let classic = state.classic.as_ref().map(Classic::restore);
         Some(Self {
             id: stored.member_id.clone(),

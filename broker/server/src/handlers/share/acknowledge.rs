@@ -36,12 +36,12 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
         let why = "Only a ShareFetch opens a share session.";
         return Err(Refusal::new(ErrorCode::INVALID_SHARE_SESSION_EPOCH, why));
     }
+
     let mut acks = Acks::new();
     for topic in request.topics {
         for one in topic.partitions {
             let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition_index };
-            let batches = one.acknowledgement_batches.into_iter();
-            let batches = batches.map(|batch| AckBatch {
+            let batches = one.acknowledgement_batches.into_iter().map(|batch| AckBatch {
                 first_offset: batch.first_offset,
                 last_offset: batch.last_offset,
                 types: batch.acknowledge_types,
@@ -49,6 +49,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
             acks.entry(key).or_default().extend(batches);
         }
     }
+
     let mut acks = PendingAcks::check(call, acks, request.is_renew_ack);
     let session = member.session_request(call, epoch);
     call.broker.shares().with(|state, now_ms| {
@@ -67,7 +68,8 @@ fn response(
     outcomes: Vec<(PartitionKey, Result<(), Refusal>)>,
     acquisition_lock_timeout_ms: i32,
 ) -> ShareAcknowledgeResponse {
-    let (mut responses, mut hints) = (Vec::<TopicResponse>::new(), LeaderHints::default());
+    let mut responses = Vec::<TopicResponse>::new();
+    let mut hints = LeaderHints::default();
     for (key, outcome) in outcomes {
         let (error_code, error_message) = to_wire_error(outcome);
         let (leader_id, leader_epoch) = hints.add(call, key, error_code).unwrap_or_default();
@@ -78,6 +80,7 @@ fn response(
             current_leader: LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() },
             ..Default::default()
         };
+
         match responses.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(partition),
             _ => responses.push(TopicResponse {
@@ -87,6 +90,7 @@ fn response(
             }),
         }
     }
+
     let endpoint = |(node_id, (host, port, rack))| NodeEndpoint {
         node_id,
         host,
@@ -94,6 +98,7 @@ fn response(
         rack,
         ..Default::default()
     };
+
     ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms,
         responses,

@@ -121,10 +121,12 @@ impl Acquisition {
         while let Some(mut round) = self.begin_round(call, &denied) {
             // As in Java, errors from the outset do not end the wait. They may last, and the client would spin.
             self.is_urgent &= !is_first;
+
             // the first round does not wait, because the acknowledgements are stored with its records
             let is_quick = is_first || self.is_urgent || !round.without_start.is_empty();
             let until = if is_quick { Instant::now() } else { deadline };
             is_first = false;
+
             let has_chosen = self.choose_starts(call, &round.without_start).await?;
             let found = tokio::select! {
                 biased;
@@ -134,20 +136,23 @@ impl Acquisition {
             };
             let scanned = self.scan_all(call, found, deadline).await?;
             self.acquire(call, scanned);
+
             // The locks of acquired records begin with their write, so the answer waits for no further ones.
             if self.is_urgent || !self.outcome.deliveries.is_empty() {
                 break;
             }
+
             // A partition that has just got its start offset is read once, even after the deadline.
             if Instant::now() >= deadline && !has_chosen {
                 // Only now is a missing group an error: a heartbeat could have created it during the wait.
                 let why = "The group is not a share group with members or offsets.";
                 let refusal = Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, why);
-                let keys = round.without_group.into_iter();
-                (self.outcome.errors).extend(keys.map(|key| (key, refusal.clone())));
+                (self.outcome.errors)
+                    .extend(round.without_group.into_iter().map(|key| (key, refusal.clone())));
                 break;
             }
         }
+
         // A request without any round has not started the write of its acknowledgements yet.
         call.broker.shares().with(|state, now_ms| {
             self.outcome.acks.store(state, now_ms, &self.session);
@@ -170,15 +175,19 @@ impl Acquisition {
                 Err(code) => self.fail(key, code),
             }
         }
+
         self.keys = partitions.iter().map(|led| led.key).collect();
         if partitions.is_empty() {
             return None;
         }
+
         call.broker.shares().with(|state, now_ms| {
-            let (mut readable, mut without_start) = (Vec::new(), Vec::new());
+            let mut readable = Vec::new();
+            let mut without_start = Vec::new();
             let mut without_group = Vec::new();
             for led in partitions {
-                let (key, epoch) = (led.key, led.leader_epoch);
+                let key = led.key;
+                let epoch = led.leader_epoch;
                 match state.leader.position(now_ms, &self.session, key, epoch)? {
                     Position::At(offset) => readable.push((led, offset)),
                     Position::WithoutStart => without_start.push(led),
@@ -188,6 +197,7 @@ impl Acquisition {
                     Position::OverLimit => self.fail(key, ShareLeader::over_limit_refusal()),
                 }
             }
+
             self.keys.retain(|key| !self.outcome.errors.contains_key(key));
             (!self.keys.is_empty()).then(|| Round {
                 readable,
@@ -203,11 +213,13 @@ impl Acquisition {
         if partitions.is_empty() {
             return Ok(false);
         }
+
         // The choice is final, so outdated settings would skip records or deliver aborted ones.
         if let Some(now) = group_configs::read_current_settings(call, &self.session.group).await {
             self.settings.share_auto_offset_reset = now.share_auto_offset_reset;
             self.settings.share_isolation_level = now.share_isolation_level;
         }
+
         let latest = OffsetQuery::Latest(Isolation::HighWatermark);
         let query = match self.settings.share_auto_offset_reset {
             ShareOffsetReset::Latest => latest,
@@ -217,6 +229,7 @@ impl Acquisition {
                 OffsetQuery::At(since.max(0), Isolation::HighWatermark)
             }
         };
+
         // The end counts if no record is new enough. It is read first, so a record that arrives meanwhile is not skipped.
         let ends = list_offsets(call, partitions, latest).await?;
         let starts = list_offsets(call, partitions, query).await?;
@@ -250,6 +263,7 @@ impl Acquisition {
             }
             return Ok(Vec::new());
         }
+
         let limits = self.limits;
         let (isolation, max_bytes) = match self.settings.share_isolation_level {
             ShareIsolationLevel::ReadUncommitted => (Isolation::HighWatermark, limits.max_bytes),
@@ -258,6 +272,7 @@ impl Acquisition {
                 (Isolation::TxnCommitted, max_bytes.max(limits.min_bytes))
             }
         };
+
         let item = |(led, offset): &(Led, i64)| ReadItem {
             partition: led.at.clone(),
             offset: *offset,
@@ -270,6 +285,7 @@ impl Acquisition {
             near: None,
             min_one_batch: true,
         };
+
         let items = partitions.iter().map(item).collect();
         let wait = ReadWait { min_bytes: limits.min_bytes.max(1), max_wait };
         let plans = call.broker.shards().read(items, Some(wait)).await?;
@@ -314,11 +330,14 @@ impl Acquisition {
         if !is_enough && Instant::now() < deadline {
             return Ok(all);
         }
-        let (mut max_records, mut max_bytes) = (self.limits.max_records, self.limits.max_bytes);
+
+        let mut max_records = self.limits.max_records;
+        let mut max_bytes = self.limits.max_bytes;
         for one in found {
             if max_records <= 0 || max_bytes == 0 {
                 break;
             }
+
             let Led { key, leader_epoch, .. } = one.led;
             let position = call.broker.shares().with(|state, now_ms| {
                 (state.leader).position(now_ms, &self.session, key, leader_epoch)
@@ -326,10 +345,12 @@ impl Acquisition {
             let Some(Position::At(next_offset)) = position else {
                 continue;
             };
+
             // Other members have released earlier records since the read, or have acquired all of it.
             if !(one.read_offset..one.plan.offsets.high_watermark).contains(&next_offset) {
                 continue;
             }
+
             let limit = ScanLimit {
                 read_offset: one.read_offset,
                 next_offset,
@@ -337,6 +358,7 @@ impl Acquisition {
                 max_bytes,
                 min_one_batch: max_bytes == self.limits.max_bytes,
             };
+
             match scan_plan(&one.plan, limit).await? {
                 Ok(scanned) => {
                     max_records -= scanned.record_count;
@@ -359,9 +381,11 @@ impl Acquisition {
         let mut limit =
             AcquireLimit { max_records: self.limits.max_records, is_exact: self.limits.is_exact };
         let taken = call.broker.shares().with(|state, now_ms| {
-            let (session, mut taken) = (&self.session, Vec::new());
+            let session = &self.session;
+            let mut taken = Vec::new();
             for (one, scanned) in scanned {
-                let (key, slice) = (one.led.key, &scanned.slice);
+                let key = one.led.key;
+                let slice = &scanned.slice;
                 let acquired = state.leader.acquire(now_ms, session, key, slice, limit);
                 if let Some((acquired, ticket)) = acquired {
                     let lengths = acquired.iter().map(|a| a.offsets.end - a.offsets.start);
@@ -370,6 +394,7 @@ impl Acquisition {
                     taken.push((one, acquired, bytes, ticket, state.await_ticket(ticket)));
                 }
             }
+
             let sizes = taken.iter().map(|(_, _, at, ..)| (at.end - at.start) as usize);
             if !taken.is_empty() && !call.charge_fetch(|| sizes.sum()) {
                 self.is_urgent = true;
@@ -377,13 +402,16 @@ impl Acquisition {
                     state.leader.cancel(now_ms, session, ticket);
                 }
             }
+
             self.outcome.acks.store(state, now_ms, session);
             taken
         });
+
         let mut copyable = MAX_COPIED_BYTES;
         for (one, acquired, bytes, _, confirmation) in taken {
             let Some(file) = one.plan.file else { continue };
-            let (position, len) = (bytes.start, (bytes.end - bytes.start) as usize);
+            let position = bytes.start;
+            let len = (bytes.end - bytes.start) as usize;
             let copy = (len <= copyable).then(|| read_cached(&file, position, len));
             let records = match copy.flatten() {
                 Some(copy) => {
@@ -394,6 +422,7 @@ impl Acquisition {
                     Records::Region(Region { file, position, len, in_memory: one.plan.in_memory })
                 }
             };
+
             self.outcome.deliveries.push(Delivery {
                 key: one.led.key,
                 at: one.led.at,
@@ -432,6 +461,7 @@ async fn scan_plan(plan: &ReadPlan, limit: ScanLimit) -> Result<io::Result<Scann
     let (Err(_), Some(file)) = (&cached, plan.file.clone()) else {
         return Ok(cached);
     };
+
     let plan = plan.clone();
     let scan = move || scan(&plan, limit, |position, len| read_at(&file, position, len));
     let scanned = tokio::task::spawn_blocking(scan).await;

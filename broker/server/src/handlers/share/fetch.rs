@@ -34,6 +34,7 @@ pub(in crate::handlers) fn handle(call: Call, request: ShareFetchRequest) -> Han
     if error_code != ErrorCode::SHARE_SESSION_LIMIT_REACHED {
         return call.answer_now(&response);
     }
+
     // clients retry this error without a pause
     Handled::pending(async move {
         tokio::time::sleep(limits.max_wait).await;
@@ -71,8 +72,11 @@ fn begin(
     if !(0..=RECORD_LIMIT_MODE).contains(&request.share_acquire_mode) {
         return invalid("The acquire mode is unknown.");
     }
+
     let key = |topic_id, partition| PartitionKey { topic_id, partition };
-    let (mut named, mut forgotten, mut acks) = (Vec::new(), Vec::new(), Acks::new());
+    let mut named = Vec::new();
+    let mut forgotten = Vec::new();
+    let mut acks = Acks::new();
     for topic in request.topics {
         for one in topic.partitions {
             let key = key(topic.topic_id, one.partition_index);
@@ -86,13 +90,16 @@ fn begin(
             }
         }
     }
+
     for topic in &request.forgotten_topics_data {
         forgotten.extend(topic.partitions.iter().map(|at| key(topic.topic_id, *at)));
     }
+
     let epoch = request.share_session_epoch;
     if epoch == OPENING_EPOCH && !acks.is_empty() {
         return invalid("The first request of a share session has no acknowledgements.");
     }
+
     let mut acks = PendingAcks::check(call, acks, request.is_renew_ack);
     let session = SessionRequest {
         added: &named,
@@ -120,30 +127,43 @@ async fn answer(call: Call, acquisition: Acquisition, named: Vec<PartitionKey>) 
     let Ok(outcome) = acquisition.run(&call).await else {
         return Answer::Close;
     };
+
     let mut partitions = Partitions::default();
     for key in named {
         partitions.entry(key);
     }
+
     for (key, refusal) in outcome.errors {
         let data = partitions.entry(key);
-        (data.error_code, data.error_message) = to_wire_error(Err(refusal));
+        let (code, message) = to_wire_error(Err(refusal));
+        data.error_code = code;
+        data.error_message = message;
     }
+
     for (key, outcome) in outcome.acks.outcomes().await {
         let data = partitions.entry(key);
-        (data.acknowledge_error_code, data.acknowledge_error_message) = to_wire_error(outcome);
+        let (code, message) = to_wire_error(outcome);
+        data.acknowledge_error_code = code;
+        data.acknowledge_error_message = message;
     }
+
     for delivery in outcome.deliveries {
         // after a failure the records are available again, and the next fetch waits for the coordinator
         if await_confirmation(delivery.confirmation).await.is_ok() {
-            let (topics, bytes) = (&call.broker.metrics.topics, delivery.records.len());
-            let ranges = delivery.acquired.iter();
-            let records = ranges.map(|one| one.offsets.end.abs_diff(one.offsets.start)).sum();
+            let topics = &call.broker.metrics.topics;
+            let bytes = delivery.records.len();
+            let records = delivery
+                .acquired
+                .iter()
+                .map(|one| one.offsets.end.abs_diff(one.offsets.start))
+                .sum();
             topics.record_fetch(&delivery.at.topic, (records, bytes as u64), false, false);
             let data = partitions.entry(delivery.key);
             data.records = delivery.records;
             data.acquired_records = delivery.acquired.iter().map(to_wire_range).collect();
         }
     }
+
     call.answer(&ShareFetchResponse {
         acquisition_lock_timeout_ms,
         ..partitions.into_response(&call)
@@ -173,7 +193,8 @@ impl Partitions {
     }
 
     fn into_response(self, call: &Call) -> ShareFetchResponse {
-        let (mut responses, mut hints) = (Vec::<TopicResponse>::new(), LeaderHints::default());
+        let mut responses = Vec::<TopicResponse>::new();
+        let mut hints = LeaderHints::default();
         for (key, mut data) in self.0 {
             let hint = hints.add(call, key, data.error_code);
             let hint = hint.or_else(|| hints.add(call, key, data.acknowledge_error_code));
@@ -181,6 +202,7 @@ impl Partitions {
                 data.current_leader =
                     LeaderIdAndEpoch { leader_id, leader_epoch, ..Default::default() };
             }
+
             match responses.last_mut() {
                 Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(data),
                 _ => responses.push(TopicResponse {
@@ -190,6 +212,7 @@ impl Partitions {
                 }),
             }
         }
+
         let endpoint = |(node_id, (host, port, rack))| NodeEndpoint {
             node_id,
             host,
@@ -197,6 +220,7 @@ impl Partitions {
             rack,
             ..Default::default()
         };
+
         ShareFetchResponse {
             responses,
             node_endpoints: hints.0.into_iter().map(endpoint).collect(),

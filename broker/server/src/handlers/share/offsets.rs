@@ -65,6 +65,7 @@ pub(in crate::handlers) fn describe(
             ..Default::default()
         }
     };
+
     let groups = unique_by(&request.groups, |group| &group.group_id);
     let mut response = DescribeShareGroupOffsetsResponse {
         groups: groups.map(describe_one).collect(),
@@ -73,9 +74,11 @@ pub(in crate::handlers) fn describe(
     if call.api_version == 0 {
         return call.answer_now(&response);
     }
+
     Handled::pending(async move {
         let wanted = started_partitions(&mut response).map(|(at, _)| at);
-        let (wanted, connections) = (wanted.collect(), &call.broker.shares().connections);
+        let wanted = wanted.collect();
+        let connections = &call.broker.shares().connections;
         let ends = fetch_end_offsets(&call.broker, connections, wanted).await;
         for (at, one) in started_partitions(&mut response) {
             let lag = |end: &i64| (end.saturating_sub(one.start_offset) - one.lag).max(0);
@@ -91,8 +94,7 @@ fn started_partitions(
     let topics = response.groups.iter_mut().flat_map(|one| &mut one.topics);
     topics.flat_map(|topic| {
         let name = &topic.topic_name;
-        let started = topic.partitions.iter_mut();
-        let started = started.filter(|one| one.start_offset >= 0);
+        let started = topic.partitions.iter_mut().filter(|one| one.start_offset >= 0);
         started.map(move |one| (TopicPartition::new(name, one.partition_index), one))
     })
 }
@@ -106,17 +108,19 @@ fn describe_group(
     if !call.authorize(Operation::Describe, ResourceType::Group, &asked.group_id) {
         return Err(ErrorCode::GROUP_AUTHORIZATION_FAILED);
     }
+
     let groups = group_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let states = groups.with_machine(|coordinator, _| {
         coordinator.describe_share_states(&asked.group_id, |name| image.topic_id(name))
     })?;
-    let states = states.into_iter();
-    let states: BTreeMap<_, _> = states.map(|(at, by, state)| (at, (by, state))).collect();
+    let states: BTreeMap<_, _> =
+        states.into_iter().map(|(at, by, state)| (at, (by, state))).collect();
     let mut wanted: BTreeMap<Str, BTreeSet<i32>> = BTreeMap::new();
     for topic in asked.topics.iter().flatten() {
         let partitions = wanted.entry(topic.topic_name.clone()).or_default();
         partitions.extend(&topic.partitions);
     }
+
     if asked.topics.is_none() {
         for at in states.keys() {
             let partitions = wanted.entry((&*at.topic).into()).or_default();
@@ -127,13 +131,14 @@ fn describe_group(
                 && call.may_list(Operation::Describe, ResourceType::Topic, name)
         });
     }
+
     let denied = call.denied_names(Operation::Describe, ResourceType::Topic, wanted.keys());
     let absent = (LeaderEpoch(0), ShareState::WITHOUT_START);
     let topic = |(name, partitions): (&Str, &BTreeSet<i32>)| {
         let is_denied = denied.contains(name);
         let partition = |&partition_index: &i32| {
             let found = states.get(&TopicPartition::new(name, partition_index));
-            let (leader_epoch, state) = found.filter(|_| !is_denied).unwrap_or(&absent);
+            let (leader_epoch, state) = if is_denied { &absent } else { found.unwrap_or(&absent) };
             describe::ResponsePartition {
                 partition_index,
                 start_offset: state.start_offset,
@@ -142,13 +147,15 @@ fn describe_group(
                     0.. => state.ended_count(),
                     _ => -1,
                 },
-                error_code: match is_denied {
-                    true => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                    false => ErrorCode::NONE,
+                error_code: if is_denied {
+                    ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                } else {
+                    ErrorCode::NONE
                 },
                 ..Default::default()
             }
         };
+
         describe::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(image, name, is_denied),
@@ -160,10 +167,7 @@ fn describe_group(
 }
 
 fn visible_id(image: &ClusterImage, topic: &str, is_denied: bool) -> Uuid {
-    match is_denied {
-        true => Uuid::ZERO,
-        false => image.topic_id(topic),
-    }
+    if is_denied { Uuid::ZERO } else { image.topic_id(topic) }
 }
 
 pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) -> Handled {
@@ -176,6 +180,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     if !call.authorize(Operation::Read, ResourceType::Group, &group) {
         return call.answer_now(&refusal(ErrorCode::GROUP_AUTHORIZATION_FAILED, None));
     }
+
     // the request may create the group
     if let Some(why) = call.broker.refusal_of(GroupProtocol::Share) {
         let why = Some(why.as_str().into());
@@ -184,10 +189,12 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&refusal(ErrorCode::COORDINATOR_NOT_AVAILABLE, None));
     };
+
     let image = call.broker.metadata.load_full();
     let names = request.topics.iter().map(|topic| &topic.topic_name);
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names);
-    let (mut offsets, mut response) = (BTreeMap::new(), refusal(ErrorCode::NONE, None));
+    let mut offsets = BTreeMap::new();
+    let mut response = refusal(ErrorCode::NONE, None);
     for topic in &request.topics {
         let name = &topic.topic_name;
         let partition = |one: &alter::RequestPartition| {
@@ -201,12 +208,14 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
                     ErrorCode::NONE
                 }
             };
+
             alter::ResponsePartition {
                 partition_index: one.partition_index,
                 error_code,
                 ..Default::default()
             }
         };
+
         response.responses.push(alter::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(&image, name, denied.contains(name)),
@@ -214,8 +223,8 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
             ..Default::default()
         });
     }
-    let offsets = offsets.into_iter();
-    let offsets: Vec<_> = offsets.map(|(at, (id, start))| (at, id, start)).collect();
+
+    let offsets: Vec<_> = offsets.into_iter().map(|(at, (id, start))| (at, id, start)).collect();
     let count = (MAX_RESET_BYTES / (RESET_RECORD_BYTES + group.len())).max(1);
     // a request without a valid partition still learns the errors of its group
     let parts = offsets.chunks(count);
@@ -226,6 +235,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
         })
     };
     let replies: Vec<_> = parts.map(submit).collect();
+
     Handled::pending(async move {
         for reply in replies {
             let code = reply_code(await_reply(&call, OFFSETS_TOPIC, reply).await);
@@ -250,6 +260,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
     let Some(groups) = group_coordinator(&call) else {
         return call.answer_now(&refusal(ErrorCode::COORDINATOR_NOT_AVAILABLE, &group));
     };
+
     let topics = unique_by(&request.topics, |topic| &topic.topic_name);
     let names: Vec<&Str> = topics.map(|topic| &topic.topic_name).collect();
     let denied = call.denied_names(Operation::Read, ResourceType::Topic, names.iter().copied());
@@ -259,7 +270,9 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
     let reply = groups.submit_request(|coordinator, now, token| {
         had_offsets = coordinator.delete_share_states(now, token, &group, &allowed);
     });
-    let (image, mut had_offsets) = (call.broker.metadata.load_full(), had_offsets.into_iter());
+    let image = call.broker.metadata.load_full();
+    let mut had_offsets = had_offsets.into_iter();
+
     let topic = |name: &Str| {
         let is_denied = denied.contains(name);
         let (error_code, message) = if is_denied {
@@ -271,6 +284,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
             let why = exists.then_some("There is no offset information to delete.");
             (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
         };
+
         delete::ResponseTopic {
             topic_name: name.clone(),
             topic_id: visible_id(&image, name, is_denied),
@@ -279,6 +293,7 @@ pub(in crate::handlers) fn delete(call: Call, request: DeleteShareGroupOffsetsRe
             ..Default::default()
         }
     };
+
     let response = DeleteShareGroupOffsetsResponse {
         responses: names.into_iter().map(topic).collect(),
         ..Default::default()

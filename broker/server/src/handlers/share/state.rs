@@ -24,8 +24,8 @@ pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest)
     });
     let results = read_local(&call.broker, &request.group_id, partitions);
     Handled::pending(async move {
-        let results = results.await.into_iter();
-        call.answer(&read_response(&request, results, None))
+        let results = results.await;
+        call.answer(&read_response(&request, results.into_iter(), None))
     })
 }
 
@@ -41,6 +41,7 @@ fn read_response(
         delivery_count,
         ..Default::default()
     };
+
     let partition = |(asked, result): (&read::PartitionData, Result<OpenedState, _>)| match result {
         Ok(found) => read::PartitionResult {
             partition: asked.partition,
@@ -56,6 +57,7 @@ fn read_response(
             ..Default::default()
         },
     };
+
     let topic = |topic: &read::ReadStateData| read::ReadStateResult {
         topic_id: topic.topic_id,
         partitions: (topic.partitions.iter().zip(&mut results).map(partition)).collect(),
@@ -72,7 +74,8 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
     for topic in &request.topics {
         for one in &topic.partitions {
             let runs = one.state_batches.iter().map(|run| {
-                let (state, count) = (run.delivery_state, run.delivery_count);
+                let state = run.delivery_state;
+                let count = run.delivery_count;
                 (run.first_offset, run.last_offset, state, count)
             });
             let Some(state) = from_wire_runs(one.start_offset, runs) else {
@@ -80,16 +83,18 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
                 let results = std::iter::repeat(Err(ErrorCode::INVALID_REQUEST));
                 return call.answer_now(&write_response(&request, results, Some(&why.into())));
             };
+
             let key = PartitionKey { topic_id: topic.topic_id, partition: one.partition };
             let state_epoch = one.state_epoch;
             let new = OpenedState { state_epoch, state };
             states.push((key, LeaderEpoch(one.leader_epoch), new));
         }
     }
+
     let results = write_local(&call.broker, &request.group_id, states);
     Handled::pending(async move {
-        let results = results.await.into_iter();
-        call.answer(&write_response(&request, results, None))
+        let results = results.await;
+        call.answer(&write_response(&request, results.into_iter(), None))
     })
 }
 
@@ -105,6 +110,7 @@ fn write_response(
             error_message: message.cloned(),
             ..Default::default()
         };
+
     let topic = |topic: &write::WriteStateData| write::WriteStateResult {
         topic_id: topic.topic_id,
         partitions: (topic.partitions.iter().zip(&mut results).map(partition)).collect(),

@@ -15,26 +15,35 @@ fn offset_as_f64(offset: i64) -> f64 {
 
 /// Exports the groups, of which the most active ones are first.
 pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
-    let (mut members, mut offsets, mut offset_sums) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut lags, mut lag_sums) = (Vec::new(), Vec::new());
-    let (mut room, mut summed) = (MAX_DETAILED_PARTITIONS, 0);
+    let mut members = Vec::new();
+    let mut offsets = Vec::new();
+    let mut offset_sums = Vec::new();
+    let mut lags = Vec::new();
+    let mut lag_sums = Vec::new();
+    let mut room = MAX_DETAILED_PARTITIONS;
+    let mut summed = 0;
+
     for group in all {
         let count: usize = group.topics.values().map(Vec::len).sum();
         let is_detailed = count <= room;
-        match is_detailed {
-            true => room -= count,
-            false => summed += 1,
+        if is_detailed {
+            room -= count;
+        } else {
+            summed += 1;
         }
+
         let of_group = |value| Metric::gauge(value).with_label("consumergroup", &group.group_id);
         members.push(of_group(count_of(group.members)));
         for (topic, partitions) in &group.topics {
             let of_topic = |value| of_group(value).with_label("topic", topic);
-            let (mut offset_sum, mut lag_sum) = (0, 0);
+            let mut offset_sum = 0;
+            let mut lag_sum = 0;
             for one in partitions {
                 let of_partition = |value| {
                     of_topic(offset_as_f64(value))
                         .with_label("partition", &one.partition.to_string())
                 };
+
                 // -1 as Kafka Exporter has it: no offset is committed
                 let lag = match (one.committed, one.end) {
                     (None, _) => Some(-1),
@@ -45,9 +54,11 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
                     offsets.push(of_partition(one.committed.unwrap_or(-1)));
                     lags.extend(lag.map(of_partition));
                 }
+
                 offset_sum += one.committed.unwrap_or(0);
                 lag_sum += lag.unwrap_or(0).max(0);
             }
+
             offset_sums.push(of_topic(offset_as_f64(offset_sum)));
             // the sum of a part would look like progress
             let is_whole = |one: &crate::monitor::lag::PartitionLag| {
@@ -58,6 +69,7 @@ pub(super) fn export_groups(all: &[GroupLag], out: &mut MetricsBuilder) {
             }
         }
     }
+
     let omitted = all.iter().filter(|group| group.is_omitted).count();
     let total = |count| vec![Metric::gauge(count_of(count))];
     for (name, help, metrics) in [

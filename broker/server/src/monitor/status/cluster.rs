@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
+use broker_common::probe::{Silence, probe_broker};
 use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
-use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
-use proto_client::kafka_client::admin::WithLogs;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
-use proto_status::findings::damage::{DirStatus, Question};
+use proto_status::findings::damage::DirStatus;
 use proto_status::findings::outlook::Outlook;
 use proto_status::findings::rules::Health;
 use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
@@ -62,6 +62,7 @@ impl Asker {
                 by_leader.entry(state.leader).or_default().push(at.clone());
             }
         }
+
         let mut answers = JoinSet::new();
         for (leader, partitions) in by_leader {
             let this = self.clone();
@@ -72,6 +73,7 @@ impl Asker {
                 )
             }));
         }
+
         let answers = answers.join_all().await.into_iter();
         answers.flatten().flatten().flatten().collect()
     }
@@ -101,17 +103,21 @@ impl Memberships {
         let now_ms = (!known.is_empty()).then(now_ms);
         for (id, one) in known.iter_mut() {
             if one.state == BrokerState::Up && !image.nodes.contains_key(id) {
-                (one.state, one.since_ms) = (BrokerState::Unregistered, now_ms);
+                one.state = BrokerState::Unregistered;
+                one.since_ms = now_ms;
             }
         }
+
         if known.len() > image.nodes.len() + MAX_FORMER_BROKERS {
             known.retain(|_, one| one.state == BrokerState::Up);
         }
+
         let config = broker.config();
         for (id, node) in &image.nodes {
             let one = known.entry(*id).or_default();
             if one.state != BrokerState::Up {
-                (one.state, one.since_ms) = (BrokerState::Up, now_ms);
+                one.state = BrokerState::Up;
+                one.since_ms = now_ms;
             }
             let point = node.end_point(&config.inter_broker_listener).or(node.end_points.first());
             one.address = point.map(|point| (point.host.to_string(), point.port));
@@ -127,22 +133,26 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
         let asker = asker.clone();
         answers.spawn(async move { (id, timeout(ANSWER_TIMEOUT, log_dirs(&asker, id)).await) });
     }
+
     let mut ports = JoinSet::new();
     for (id, (host, port)) in former_addresses(&cluster) {
         ports.spawn(async move { (id, check_port(&host, port).await) });
     }
+
     let _ = timeout(ANSWER_TIMEOUT, add_change_times(&asker.broker, &mut cluster)).await;
     for (id, answer) in answers.join_all().await {
-        let answer = answer.unwrap_or(Err(None));
+        let answer = answer.unwrap_or(Err(Silence::default()));
         let dirs = answer.iter().flatten();
         let dirs: Vec<LogDir> = dirs.map(|dir| add_log_dir(&mut cluster, id, dir)).collect();
         let broker = cluster.brokers.entry(id).or_default();
         broker.log_dirs = dirs;
-        if let Err(refusal) = answer {
+        if let Err(Silence { refusal }) = answer {
             broker.refusal = refusal;
-            (broker.state, broker.since_ms) = (BrokerState::Silent, None);
+            broker.state = BrokerState::Silent;
+            broker.since_ms = None;
         }
     }
+
     for (id, port) in ports.join_all().await {
         cluster.brokers.entry(id).or_default().port = port;
     }
@@ -151,8 +161,8 @@ pub(super) async fn query_cluster(asker: &Asker, memberships: &Memberships) -> C
 
 /// Returns the last addresses of the brokers that are not registered, except those that a registered broker has now.
 fn former_addresses(cluster: &Cluster) -> Vec<(i32, (String, i32))> {
-    let brokers = cluster.brokers.iter();
-    let addresses = brokers.filter_map(|(id, one)| Some((*id, one.address.clone()?)));
+    let addresses =
+        cluster.brokers.iter().filter_map(|(id, one)| Some((*id, one.address.clone()?)));
     let (used, mut former): (Vec<_>, Vec<_>) = addresses.partition(|(id, _)| is_up(cluster, *id));
     former.retain(|(_, address)| used.iter().all(|(_, other)| other != address));
     former
@@ -180,13 +190,16 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
             in_sync: one.isr.clone(),
             ..Partition::default()
         });
+
         let min_in_sync = broker.topic_config(&topic.name).min_insync_replicas;
         let described =
             Topic { min_in_sync: min_in_sync.try_into().ok(), partitions: partitions.collect() };
         cluster.topics.insert(topic.name.to_string(), described);
     }
+
     cluster.add_missing_brokers();
     memberships.record_image(broker, &broker.metadata.load());
+
     // A broker that has left and has no replicas was removed on purpose.
     for (id, known) in memberships.lock().iter() {
         if known.state == BrokerState::Up || cluster.brokers.contains_key(id) {
@@ -196,21 +209,16 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
     cluster
 }
 
-/// Returns no directories if the broker is too old for the request. The error has the reason of a failed handshake or login.
-async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Option<String>> {
+/// Returns no directories if the broker is too old for the request.
+async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Silence> {
     let connection = asker.connections.get_or_connect(&asker.broker, id).await;
     let connection = connection.map_err(|error| match error {
-        Unreachable::Call(error) if error.is_final() => Some(format!("{error}.")),
-        _ => None,
+        Unreachable::Call(error) => Silence::from(error),
+        Unreachable::NoAddress => Silence::default(),
     })?;
-    if connection.version_of::<DescribeLogDirsRequest>().is_err() {
-        return Ok(Vec::new());
-    }
 
-    let mut questions = Outlook::question();
-    Extension::Scrub.add_to(&mut questions, Question::default().to_json());
-    let answer = connection.describe_log_dirs(WithLogs::All, questions).await;
-    Ok(answer.map_err(|_| None)?.results)
+    let answer = probe_broker(&connection).await?;
+    Ok(answer.map(|answer| answer.results).unwrap_or_default())
 }
 
 /// Adds the sizes of a directory's logs to their partitions.
@@ -228,6 +236,7 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
             }
         }
     }
+
     let space = u64::try_from(dir.usable_bytes).ok().zip(dir.total_bytes.try_into().ok());
     LogDir {
         path: dir.log_dir.to_string(),
@@ -242,15 +251,20 @@ fn add_log_dir(cluster: &mut Cluster, id: i32, dir: &DescribeLogDirsResult) -> L
 
 /// Reads the time of the last change of the partitions with problems from their znodes.
 async fn add_change_times(broker: &Broker, cluster: &mut Cluster) {
-    let Some(client) = broker.zk.client().ok().filter(|_| broker.zk.is_connected()) else {
+    let Ok(client) = broker.zk.client() else {
         return;
     };
+    if !broker.zk.is_connected() {
+        return;
+    }
+
     let mut troubled = Vec::new();
     for (name, topic) in &cluster.topics {
         for (at, partition) in topic.partitions.iter().enumerate() {
             troubled.push((topic.health(partition), name, at));
         }
     }
+
     troubled.retain(|(health, ..)| *health != Health::InSync);
     troubled.sort_by_key(|(health, ..)| std::cmp::Reverse(*health));
     troubled.truncate(MAX_DATED_PARTITIONS);

@@ -38,8 +38,8 @@ struct Group {
 impl Group {
     /// The sum of the known lags, of one topic or of all.
     fn lag(&self, ends: &Offsets, topic: Option<&str>) -> Option<i64> {
-        let partitions = self.committed.keys();
-        let partitions = partitions.filter(|at| topic.is_none_or(|topic| *at.topic == *topic));
+        let partitions =
+            self.committed.keys().filter(|at| topic.is_none_or(|topic| *at.topic == *topic));
         partitions.filter_map(|at| self.lag_of(at, ends)).reduce(i64::saturating_add)
     }
 
@@ -91,7 +91,8 @@ impl Groups {
     ) -> Self {
         let mut answers = JoinSet::new();
         for id in ids.into_iter().filter(|id| is_up(cluster, *id)) {
-            let (asker, name) = (asker.clone(), name.clone());
+            let asker = asker.clone();
+            let name = name.clone();
             answers.spawn(async move {
                 let mut groups = Vec::new();
                 let is_whole =
@@ -99,6 +100,7 @@ impl Groups {
                 (groups, is_whole == Ok(Some(true)))
             });
         }
+
         let answers = answers.join_all().await;
         let is_partial = answers.iter().any(|(_, is_whole)| !is_whole);
         let all: Vec<Group> = answers.into_iter().flat_map(|(groups, _)| groups).collect();
@@ -126,6 +128,7 @@ impl Groups {
         let mut groups: Vec<_> =
             groups.map(|group| (group.lag(&self.ends, topic), group)).collect();
         groups.sort_by_key(|&(lag, group)| (Reverse(lag), group.described.group_id.as_str()));
+
         let row = |at: usize| {
             let (lag, group) = groups[at];
             let name = group.described.group_id.to_string();
@@ -138,11 +141,13 @@ impl Groups {
                 group.type_cell(),
             ]
         };
+
         let columns = &["Group", "State", "Members", "Lag", "Coordinator", "Type"];
         page.add(Table::new(query, ("groups", "Groups"), columns, groups.len(), &row));
         if topic.is_none() {
             page.facts.push(("Groups", Cell::count(groups.len())));
         }
+
         if self.is_partial {
             page.notes.push(
                 "Some groups or lags are missing: a broker has not described all of its groups."
@@ -164,6 +169,7 @@ async fn describe(
     let mut listed = connection.list_groups(&[], &[]).await.ok()?;
     // The limits cut the groups without members first.
     listed.groups.sort_by_key(|group| matches!(group.group_state.as_str(), "Empty" | "Dead"));
+
     let names = match name {
         Some(name) => vec![name],
         None => {
@@ -171,9 +177,11 @@ async fn describe(
             listed.groups.iter().take(MAX_GROUPS).map(|group| group.group_id.clone()).collect()
         }
     };
+
     if names.is_empty() {
         return Some(is_whole);
     }
+
     for described in connection.describe_groups(names).await.ok()? {
         if described.error_code.is_some() {
             is_whole = false;
@@ -187,6 +195,7 @@ async fn describe(
             });
         }
     }
+
     // Brokers before Kafka 2.6 list no states.
     groups.sort_by_key(|group| group.described.members.is_empty());
     let mut count = 0;
@@ -221,16 +230,19 @@ pub(super) async fn group_page(
 ) -> Page {
     let title = format!("Group {name}");
     // A longer name does not fit into a request.
-    let id = coordinator(cluster, name).filter(|_| i16::try_from(name.len()).is_ok());
+    let name_fits = i16::try_from(name.len()).is_ok();
+    let id = if name_fits { coordinator(cluster, name) } else { None };
     let found =
         Groups::ask_coordinators(asker, cluster, id.into_iter().collect(), Some(name.into())).await;
     let (Some(group), ends) = (found.all.first(), &found.ends) else {
-        let note = match found.is_partial || id.is_some_and(|id| !is_up(cluster, id)) {
-            true => "The coordinator of this group is not available.",
-            false => "This group does not exist.",
+        let note = if found.is_partial || id.is_some_and(|id| !is_up(cluster, id)) {
+            "The coordinator of this group is not available."
+        } else {
+            "This group does not exist."
         };
         return Page::missing(title, note);
     };
+
     let members = &group.described.members;
     let mut owners = BTreeMap::new();
     let mut counts = vec![None; members.len()];
@@ -240,6 +252,7 @@ pub(super) async fn group_page(
                 from_versioned_or_later::<ConsumerProtocolAssignment>(&member.member_assignment);
             let topics = assignment.map(|read| read.assigned_partitions).unwrap_or_default();
             *count = Some(topics.iter().map(|topic| topic.partitions.len()).sum::<usize>());
+
             for topic in &topics {
                 // Clients write the assignment: only partitions that exist get a row.
                 let known = cluster
@@ -254,10 +267,12 @@ pub(super) async fn group_page(
             }
         }
     }
+
     let mut page = Page::titled(title);
     if found.is_partial {
         page.notes.push("The coordinator has not returned the offsets of this group.".to_owned());
     }
+
     page.facts = vec![
         ("State", group.state_cell()),
         ("Lag", Cell::number(group.lag(ends, None))),
@@ -265,6 +280,7 @@ pub(super) async fn group_page(
         ("Coordinator", Cell::broker(group.coordinator)),
         ("Type", group.type_cell()),
     ];
+
     let row = |at: usize| {
         let member = &members[at];
         vec![
@@ -275,6 +291,7 @@ pub(super) async fn group_page(
             Cell::Code(member.member_id.to_string()),
         ]
     };
+
     let columns = &["Client", "Host", "Partitions", "Instance", "Member id"];
     page.add(Table::new(query, ("members", "Members"), columns, members.len(), &row));
     let partitions: BTreeSet<&TopicPartition> =
@@ -291,6 +308,7 @@ pub(super) async fn group_page(
             owners.get(at).map_or(Cell::Unknown, |member| Cell::text(&member.client_id)),
         ]
     };
+
     let columns = &["Topic", "Partition", "Committed", "End offset", "Lag", "Client"];
     page.add(Table::new(query, ("partitions", "Partitions"), columns, partitions.len(), &row));
     page

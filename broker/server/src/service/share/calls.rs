@@ -58,7 +58,8 @@ pub(crate) fn from_wire_runs(
     start_offset: i64,
     runs: impl Iterator<Item = WireRun>,
 ) -> Option<ShareState> {
-    let (mut state, mut next) = (ShareState::starting_at(start_offset), start_offset);
+    let mut state = ShareState::starting_at(start_offset);
+    let mut next = start_offset;
     for (first, last, delivery_state, count) in runs {
         let delivery_count = match delivery_state {
             AVAILABLE => Some(u8::try_from(count).ok()?),
@@ -81,7 +82,8 @@ fn call_local<P, T: Send + 'static>(
     call: impl FnOnce(&mut GroupCoordinator, Now, Token, Vec<(LedBy, P)>) -> Vec<Result<T, ErrorCode>>,
 ) -> Results<T> {
     let image = broker.metadata.load();
-    let (mut known, mut exists) = (Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut exists = Vec::new();
     for (key, leader_epoch, payload) in partitions {
         let name = image.topic_name(&key.topic_id);
         let name = name.filter(|name| image.partition(name, key.partition).is_some());
@@ -95,16 +97,21 @@ fn call_local<P, T: Send + 'static>(
             (led, payload)
         }));
     }
+
     let mut results = Vec::new();
-    let groups = broker.groups.get();
-    let groups =
-        groups.filter(|_| broker.may_coordinate(OFFSETS_TOPIC) && broker.cluster_known.is_open());
+    let groups = match broker.groups.get() {
+        Some(groups) if broker.may_coordinate(OFFSETS_TOPIC) && broker.cluster_known.is_open() => {
+            Some(groups)
+        }
+        _ => None,
+    };
     let reply = groups.map(|groups| {
         groups.submit_request(|machine, now, token| {
             machine.set_topics(&image);
             results = call(machine, now, token, known);
         })
     });
+
     let broker = broker.clone();
     Box::pin(async move {
         let reply = match reply {
@@ -112,14 +119,21 @@ fn call_local<P, T: Send + 'static>(
             None => None,
         };
         let may_answer = broker.lease.wait_until(|| broker.may_coordinate(OFFSETS_TOPIC)).await;
-        let code = match reply.filter(|_| may_answer) {
-            Some(Reply::ShareStates(code)) => code,
+        let code = match reply {
+            Some(Reply::ShareStates(code)) if may_answer => code,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         };
-        let mut results = results.into_iter().filter(|_| code.is_none());
-        let result = |exists| match exists {
-            true => results.next().unwrap_or(Err(code)),
-            false => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        if !code.is_none() {
+            results.clear();
+        }
+
+        let mut results = results.into_iter();
+        let result = |exists| {
+            if exists {
+                results.next().unwrap_or(Err(code))
+            } else {
+                Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+            }
         };
         exists.into_iter().map(result).collect()
     })
@@ -173,6 +187,7 @@ pub(super) fn read(
         let partitions = calls.iter().map(|call| (call.key, call.leader_epoch));
         return (local_runtime(broker), read_local(broker, group, partitions));
     }
+
     let topic = |call: &StateCall| read::ReadStateData {
         topic_id: call.key.topic_id,
         partitions: vec![read::PartitionData {
@@ -182,6 +197,7 @@ pub(super) fn read(
         }],
         ..Default::default()
     };
+
     let request = read::ReadShareGroupStateRequest {
         group_id: group.into(),
         topics: calls.iter().map(topic).collect(),
@@ -202,7 +218,8 @@ pub(super) fn read(
 
 fn opened_state(found: &read::PartitionResult) -> Result<OpenedState, ErrorCode> {
     let runs = found.state_batches.iter().map(|run| {
-        let (state, count) = (run.delivery_state, run.delivery_count);
+        let state = run.delivery_state;
+        let count = run.delivery_count;
         (run.first_offset, run.last_offset, state, count)
     });
     let state = from_wire_runs(found.start_offset, runs).ok_or(ErrorCode::CORRUPT_MESSAGE)?;
@@ -218,11 +235,11 @@ pub(super) fn write(
 ) -> (Handle, Results<()>) {
     let coordinator = coordinator_of(broker, group);
     if coordinator == broker.id {
-        let states = writes.into_iter();
-        let states = states.map(|(call, new)| (call.key, call.leader_epoch, new));
+        let states = writes.into_iter().map(|(call, new)| (call.key, call.leader_epoch, new));
         let results = write_local(broker, group, states.collect());
         return (local_runtime(broker), results);
     }
+
     let batch = |(first_offset, last_offset, delivery_state, delivery_count)| write::StateBatch {
         first_offset,
         last_offset,
@@ -230,6 +247,7 @@ pub(super) fn write(
         delivery_count,
         ..Default::default()
     };
+
     let topic = |(call, new): &(StateCall, OpenedState)| write::WriteStateData {
         topic_id: call.key.topic_id,
         partitions: vec![write::PartitionData {
@@ -242,6 +260,7 @@ pub(super) fn write(
         }],
         ..Default::default()
     };
+
     let request = write::WriteShareGroupStateRequest {
         group_id: group.into(),
         topics: writes.iter().map(topic).collect(),
@@ -279,7 +298,8 @@ where
     R: Request + Send + Sync + 'static,
     T: Send + 'static,
 {
-    let (runtime, broker) = (broker.shares().runtime.clone(), broker.clone());
+    let runtime = broker.shares().runtime.clone();
+    let broker = broker.clone();
     let results = async move {
         let call = async {
             let connections = &broker.shares().connections;
@@ -290,6 +310,7 @@ where
             let response = connection.call_with_version(version, &request).await;
             response.map(parse).map_err(|_| ErrorCode::NETWORK_EXCEPTION)
         };
+
         // a coordinator that has stopped answering is replaced long before the request's timeout
         let group_moved = broker.metadata.wait_for(|image| {
             let topic = image.topic(OFFSETS_TOPIC).into_iter();

@@ -535,3 +535,38 @@ fn repair_that_finds_no_room_writes_nothing() {
     replica.heal(&mut [&mut peer]);
     assert_eq!(replica.rows(), peer.rows());
 }
+
+#[test]
+fn wrong_file_of_epochs_refuses_no_intact_copy() {
+    let [mut replica, mut peer] = pair(&History::plain(20));
+    replica.restart(|replica| {
+        std::fs::write(replica.dir.path().join(epoch::FILE), "0\n1\n2 0\n").unwrap();
+    });
+    replica.flip(20, 100);
+    replica.scrub();
+
+    let mut other_history = History { epoch: 1, ..History::default() };
+    (0..20).for_each(|_| other_history.add_records(None));
+    replica.heal(&mut [&mut Replica::new(&other_history, config())]);
+    assert_eq!(replica.damaged().len(), 1);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}
+
+#[test]
+fn gap_of_the_leader_does_not_count_against_the_followers_disk() {
+    let history = History::plain(20);
+    let mut peer = Replica::new(&history, config());
+    let mut follower = Replica::new(&History::plain(9), config());
+    follower.log.skip_missing(20, &[], NOW).unwrap();
+    follower.catch_up(&history);
+    let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
+    assert!(follower.log.fills_inherited_gap(&repaired));
+    follower.log.finish_repair(repaired, NOW).unwrap();
+
+    follower.flip(18, 100);
+    follower.scrub();
+    let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
+    assert!(!follower.log.fills_inherited_gap(&repaired));
+}

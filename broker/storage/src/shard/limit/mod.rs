@@ -1,10 +1,10 @@
 //! The limit for a log directory (`log.dir.limit`): a thread deletes the oldest segments before the disk is full. Java has no
 //! such limit. The thread starts when a limit is set. It syncs nothing, so it keeps up with producers on a slow disk.
 //!
-//! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `outlook` says how long a disk lasts.
+//! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `forecast` says how long a disk lasts.
 
 mod capacity;
-mod outlook;
+mod forecast;
 mod partition;
 mod plan;
 #[cfg(test)]
@@ -88,9 +88,11 @@ impl Limiter {
 impl Shards {
     /// Puts the keys of the limit in force.
     pub fn set_disk_limit(&self, rules: DiskLimit) {
-        let (context, is_on) = (self.context(), rules.is_on());
+        let context = self.context();
+        let is_on = rules.is_on();
         let limiter = &context.limiter;
         limiter.rules.store(Arc::new(rules));
+
         let mut running = limiter.running();
         if let Some(thread) = limiter.thread.get() {
             thread.unpark();
@@ -107,7 +109,8 @@ impl Shards {
 }
 
 fn run(shards: &Shards) {
-    let (context, mut watched) = (shards.context(), HashMap::new());
+    let context = shards.context();
+    let mut watched = HashMap::new();
     let limiter = &context.limiter;
     while limiter.running().is_some() {
         limiter.appended.store(0, Ordering::Relaxed);
@@ -130,7 +133,9 @@ impl WatchedDir {
         if self.announced == *rules {
             return;
         }
-        (self.announced, self.warned_at) = (rules.clone(), None);
+
+        self.announced = rules.clone();
+        self.warned_at = None;
         match &rules.unknown_key {
             Some(key) => tracing::warn!(
                 "log.dir.limit deletes nothing while the unknown key {key} is set. Correct or remove that key"
@@ -153,13 +158,46 @@ fn run_pass(
     watched: &mut HashMap<PathBuf, WatchedDir>,
 ) -> Option<u64> {
     let rules = limiter.rules.load_full();
-    let (dirs, min_free) = limiter.disks().filter(|_| rules.is_on())?;
-    let all = shards.survey(|hosted| {
-        (hosted.log.dir().to_owned(), (hosted.name.clone(), hosted.usage(now_ms())))
+    let (dirs, min_free) = limiter.disks()?;
+    if !rules.is_on() {
+        return None;
+    }
+
+    let logs = shards.survey(|hosted| SurveyedLog {
+        folder: hosted.log.dir().to_owned(),
+        name: hosted.name.clone(),
+        usage: hosted.usage(now_ms()),
     });
+    let pass = Pass { shards, dirs: &dirs, rules: &rules, min_free, logs };
+
     let limit_dir = |dir: &Path| {
         let volume = Volume::read(dir).ok()?;
-        let (watched, now) = (watched.entry(dir.to_owned()).or_default(), Instant::now());
+        pass.limit_dir(dir, &volume, watched.entry(dir.to_owned()).or_default())
+    };
+    dirs.usable().filter_map(limit_dir).min()
+}
+
+struct SurveyedLog {
+    folder: PathBuf,
+    name: TopicPartition,
+    usage: plan::LogUsage,
+}
+
+/// The inputs that all directories share in one pass.
+struct Pass<'a> {
+    shards: &'a Shards,
+    dirs: &'a Dirs,
+    rules: &'a DiskLimit,
+    /// `log.dir.min.free.bytes`
+    min_free: Option<u64>,
+    logs: Vec<SurveyedLog>,
+}
+
+impl Pass<'_> {
+    /// Applies the limit to one directory. Returns the appended bytes after which it needs the next pass.
+    fn limit_dir(&self, dir: &Path, volume: &Volume, watched: &mut WatchedDir) -> Option<u64> {
+        let Self { shards, dirs, rules, min_free, .. } = *self;
+        let now = Instant::now();
         let Some(limit) = rules.size.bytes_of(volume.total_bytes) else {
             if watched.warned_at.replace(now).is_none() {
                 tracing::warn!(
@@ -169,19 +207,26 @@ fn run_pass(
             }
             return None;
         };
-        watched.announce(dir, limit, &rules);
-        let here = all.iter().filter(|(folder, _)| folder.parent() == Some(dir));
-        let (names, logs): (Vec<_>, Vec<_>) = here.map(|(_, log)| log.clone()).unzip();
+
+        watched.announce(dir, limit, rules);
+        let here = self.logs.iter().filter(|log| log.folder.parent() == Some(dir));
+        let (names, logs): (Vec<_>, Vec<_>) =
+            here.map(|log| (log.name.clone(), log.usage.clone())).unzip();
         let used: u64 = logs.iter().map(|log| log.bytes).sum();
+
+        // On a disk that is close to full, the files that are deleted already must not wait for their delay.
         let headroom = MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART);
         let reserve = volume.min_free_bytes(min_free) + headroom;
         if volume.free_bytes < reserve + headroom {
             let _ = dirs.events.send(Event::RoomNeeded(dir.to_owned()));
         }
+
         let capacity = watched.capacity.observe(Reading { used, free: volume.free_bytes }, now);
         let budget =
             Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
-        let (allowed, (actions, left)) = (budget.allowed(&logs), plan::plan(budget, &logs));
+        let allowed = budget.allowed(&logs);
+        let (actions, left) = plan::plan(budget, &logs);
+
         let bound =
             if allowed == budget.room { "the disk has room for" } else { "log.dir.limit allows" };
         let cause = format!(
@@ -191,10 +236,13 @@ fn run_pass(
             format_size(allowed)
         );
         let deleted = apply(shards, names.into_iter().zip(actions), &cause);
+
+        // A second reading shows how much of the deleted space the file system has yet to report as free.
         if deleted > 0 {
             let free = Volume::read(dir).map_or(volume.free_bytes, |after| after.free_bytes);
             watched.capacity.observe(Reading { used: used.saturating_sub(deleted), free }, now);
         }
+
         if left > allowed && watched.warned_at.is_none_or(|at| now - at >= WARNING_INTERVAL) {
             watched.warned_at = Some(now);
             let kept = describe_kept(&logs, left, rules.min_age_ms);
@@ -205,8 +253,7 @@ fn run_pass(
             history::record(history::Event::new(Kind::Disk, &sentence));
         }
         Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
-    };
-    dirs.usable().filter_map(limit_dir).min()
+    }
 }
 
 /// Returns the reasons why these logs still have `left` bytes after a pass.
@@ -232,8 +279,11 @@ fn apply(
     actions: impl Iterator<Item = (TopicPartition, Action)>,
     cause: &str,
 ) -> u64 {
-    let (mut partitions, mut outrun) = (Partitions::default(), BTreeSet::new());
-    let (mut segments, mut bytes, mut log_start) = (0, 0, 0);
+    let mut partitions = Partitions::default();
+    let mut outrun = BTreeSet::new();
+    let mut segments = 0;
+    let mut bytes = 0;
+    let mut log_start = 0;
     for (name, action) in actions.filter(|(_, action)| *action != Action::default()) {
         // the log has left its shard, or has reported its failure
         let Ok(deleted) =
@@ -241,6 +291,7 @@ fn apply(
         else {
             continue;
         };
+
         deleted.files.iter().for_each(|file| file.remove());
         if deleted.segments > 0 {
             partitions.add(&name.topic, name.partition);
@@ -250,9 +301,11 @@ fn apply(
             log_start = deleted.log_start;
         }
     }
+
     if segments == 0 {
         return 0;
     }
+
     let mut sentence = format!(
         "log.dir.limit deleted {} ({bytes} bytes) of {partitions} on this broker: {cause}.",
         format_count(segments, "segment")
@@ -260,6 +313,7 @@ fn apply(
     if partitions.len() == 1 {
         sentence += &format!(" The log starts at offset {log_start}.");
     }
+
     if !outrun.is_empty() {
         sentence += &format!(
             " Replicas that are out of sync (broker {}) have not fetched these records, so they lose their older ones when they catch up.",
@@ -267,6 +321,7 @@ fn apply(
         );
         tracing::warn!("{sentence}");
     }
+
     history::record(history::Event::new(Kind::Retention, &sentence).with_partitions(partitions));
     bytes
 }

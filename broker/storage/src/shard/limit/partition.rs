@@ -48,7 +48,8 @@ impl Partition {
         action: Action,
         wall_ms: i64,
     ) -> Result<Deleted, LogError> {
-        let (size, mut segments) = (self.log.size(), 0);
+        let size = self.log.size();
+        let mut segments = 0;
         // Premise: the limit still applies to this log, and each segment is older than the guaranteed age by the earliest time
         // that may be right. Settings and records may have changed since the plan.
         if self.is_limited() {
@@ -66,6 +67,7 @@ impl Partition {
                 self.log.roll_for_limit(wall_ms)?;
             }
         }
+
         let log_start = self.log.log_start();
         Ok(Deleted {
             segments,
@@ -86,12 +88,18 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Option<EpochEnd> {
         let end = self.log.find_uncompared(epoch)?;
-        (!self.leader().ok()?.isr().committed().contains(&item.follower?.broker)).then_some(end)
+        let leader = self.leader().ok()?;
+        let is_in_isr = leader.isr().committed().contains(&item.follower?.broker);
+        if is_in_isr { None } else { Some(end) }
     }
 
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.
     pub(super) fn longer_replica(&self) -> Option<(BrokerId, i64)> {
-        let leader = self.leader().ok().filter(|_| self.log.is_shortened())?;
+        let leader = self.leader().ok()?;
+        if !self.log.is_shortened() {
+            return None;
+        }
+
         let start = self.log.log_start();
         let can_continue =
             |(id, _): &(BrokerId, i64)| !leader.followers_ending_before(start).contains(id);
@@ -109,6 +117,7 @@ impl Partition {
         } else if self.is_limited() {
             text += " log.dir.limit deletes segments sooner if their room is needed.";
         }
+
         if let Some((broker, start)) = self.longer_replica() {
             text += &format!(
                 " log.dir.limit has shortened this replica. Broker {broker} has the records from offset {start} on, and serves them when it leads."

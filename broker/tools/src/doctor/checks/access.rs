@@ -12,12 +12,27 @@ pub(super) fn check_reachable_brokers(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka() else {
         return found;
     };
-    let brokers = kafka.brokers.iter();
-    for (id, address) in brokers.filter(|(id, _)| kafka.unreachable.contains(*id)) {
+    for (id, address) in kafka.brokers.iter().filter(|(id, _)| kafka.unreachable.contains(*id)) {
         let sentence = format!(
             "{address} cannot be reached from here, and broker {id} is registered with that address"
         );
         found.push(Rule::PortClosed.error(sentence, firewall_command(address)));
+    }
+    found
+}
+
+/// Registered brokers that take a connection, and do not answer.
+pub(super) fn check_silent_brokers(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (id, refusal) in facts.kafka().into_iter().flat_map(|kafka| &kafka.silent) {
+        let sentence = match refusal {
+            Some(reason) => {
+                format!("broker {id} runs, but the handshake or the login fails: {reason}")
+            }
+            None => format!("broker {id} is registered, but does not answer"),
+        };
+        let command = "read its log: it may hang, or refuse this client's certificate or login";
+        found.push(Rule::BrokerSilent.warning(sentence, command));
     }
     found
 }
@@ -32,6 +47,7 @@ pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding
     let sentence = format!(
         "not checked: the ACLs do not allow this client to describe {hidden}, so problems of topics and disks may be missed"
     );
+
     let command = format!(
         "kafka-acls.sh --bootstrap-server {} --command-config admin.properties --add --allow-principal User:NAME \
          --operation Describe --operation DescribeConfigs --cluster --topic '*'",

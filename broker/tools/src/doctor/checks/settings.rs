@@ -57,6 +57,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         None if files >= MIN_COUNTED_FILES => files,
         None => return Vec::new(),
     };
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let topics: BTreeSet<&str> = topics.map(|topic| topic.name.as_str()).collect();
     let starts_small = facts
@@ -66,12 +67,14 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         findings_for_key(facts, key, |value| {
             let factor = usize::try_from(value).ok().filter(|factor| *factor > count)?;
             // More than half of the brokers create this topic, and add the other replicas later.
-            let (level, effect) = match key == OFFSETS_FACTOR
+            let (level, effect) = if key == OFFSETS_FACTOR
                 && (2 * count > factor || starts_small || topics.contains(OFFSETS_TOPIC))
             {
-                true => (Level::Warning, "the offsets of groups have fewer replicas"),
-                false => (level, effect),
+                (Level::Warning, "the offsets of groups have fewer replicas")
+            } else {
+                (level, effect)
             };
+
             let brokers = format_count(count, "broker");
             let sentence = format!("{key} is {factor}, and the cluster has {brokers}: {effect}");
             let command = format!("start the missing brokers, or set {key}={count}");
@@ -91,9 +94,11 @@ pub(super) fn check_retention(facts: &Facts) -> Vec<Finding> {
             format!("for {ms} hours, remove {RETENTION_MS} and set log.retention.hours={ms}");
         is_short(&ms).then(|| Rule::Retention.warning(sentence, command))
     });
+
     if !found.is_empty() {
         return found;
     }
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let short = topics.filter_map(|topic| {
         let settings = topic.settings.as_ref().filter(|set| !set.is_compacted)?;

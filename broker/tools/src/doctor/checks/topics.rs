@@ -43,11 +43,10 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
         }
         Unanswered::Silent(why) => {
             let mut servers = facts.machines.iter().flat_map(|machine| &machine.servers);
-            let command = match servers.any(|server| server.name == "broker") {
-                true => {
-                    "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
-                }
-                false => start_command(facts, Kind::Broker),
+            let command = if servers.any(|server| server.name == "broker") {
+                "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
+            } else {
+                start_command(facts, Kind::Broker)
             };
             Rule::BrokerDown.error(format!("no broker answers: {why}"), command)
         }
@@ -66,6 +65,7 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
         Some(Err(why)) => return vec![unanswered_finding(facts, why)],
         Some(Ok(kafka)) => kafka,
     };
+
     let known = known_brokers(kafka);
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
     let start = start_command(facts, Kind::Broker);
@@ -112,6 +112,7 @@ pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
     let brokers = facts.kafka().map_or(0, |kafka| kafka.brokers.len());
     let factor =
         if topic == OFFSETS_TOPIC { brokers.min(REPLICATED_FROM) } else { REPLICATED_FROM };
+
     // The option is a regular expression, in which a period would match other topics.
     let pattern = match name_or(topic, "TOPIC") {
         name if name.contains('.') => format!("'{}'", name.replace('.', "[.]")),
@@ -130,6 +131,7 @@ pub(super) fn check_empty_brokers(facts: &Facts) -> Vec<Finding> {
     let Some(kafka) = facts.kafka().filter(sees_all) else {
         return Vec::new();
     };
+
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|one| &one.replicas).copied();
     let empty = find_empty_brokers(kafka.brokers.keys().copied(), replicas);
@@ -187,7 +189,8 @@ pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
     });
     strict
         .map(|topic| {
-            let (name, count) = (&topic.name, min_in_sync(topic));
+            let name = &topic.name;
+            let count = min_in_sync(topic);
             let sentence = format!(
                 "{name} takes acks=all only while all {count} replicas are in sync: one loss stops producers"
             );
@@ -276,6 +279,7 @@ pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
             let command = format!("start the awaited broker with its own disk. This names it: {}", recover_command(facts));
             return Rule::Leaderless.error(sentence, command);
         }
+
         let sentence =
             format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
         let start = start_command(facts, Kind::Broker);
@@ -308,6 +312,7 @@ fn isr_advice(kafka: &Kafka) -> String {
     for one in partitions.filter(|one| one.leader >= 0) {
         missing.extend(one.replicas.iter().filter(|id| !one.in_sync.contains(id)));
     }
+
     let advice = missing.into_iter().map(|id: i32| {
         let mut dirs = kafka.log_dirs.iter();
         if !kafka.brokers.contains_key(&id) {
@@ -326,6 +331,7 @@ pub(super) fn check_future_timestamps(facts: &Facts) -> Vec<Finding> {
     if !check_own_clock(facts).is_empty() {
         return Vec::new();
     }
+
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let ahead = topics.filter(|topic| topic.partitions.iter().any(|one| one.has_future_record));
     ahead
@@ -354,10 +360,10 @@ pub(super) fn check_stuck_deletions(facts: &Facts) -> Vec<Finding> {
     let stuck = deletions.filter(|deletion| deletion.waited_ms > DELETION_MS);
     stuck
         .map(|deletion| {
-            let (topic, minutes) = (&deletion.topic, deletion.waited_ms / 60_000);
+            let topic = &deletion.topic;
+            let minutes = deletion.waited_ms / 60_000;
             let sentence = format!("the deletion of {topic} has waited {minutes} minutes");
-            let absent = deletion.absent_brokers.iter();
-            let absent: Vec<String> = absent.map(|id| format!("broker {id}")).collect();
+            let absent: Vec<String> = deletion.absent_brokers.iter().map(|id| format!("broker {id}")).collect();
             if absent.is_empty() {
                 let command = format!(
                     "a reassignment or a failed disk holds it up: grep -F {} in the log of the controller",

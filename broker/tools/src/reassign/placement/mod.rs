@@ -77,10 +77,7 @@ impl From<AdminError> for Stop {
                 (is_temporary, errors::message(why.code, why.reason()))
             }
         };
-        match is_temporary {
-            true => Self::Retry(text),
-            false => Self::Failed(Failure(text)),
-        }
+        if is_temporary { Self::Retry(text) } else { Self::Failed(Failure(text)) }
     }
 }
 
@@ -94,6 +91,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
     if rate == Some(0) {
         return Err(Failure::new("With --throttle 0 no replica would be copied."));
     }
+
     let mut run = Run {
         cluster,
         placement,
@@ -104,6 +102,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
         completed_plans: 0,
         has_checked_ids: false,
     };
+
     let mut reported = String::new();
     let failure = loop {
         let why = match run.reach_goal().await {
@@ -116,12 +115,14 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
                 "{why}\nReassignments that have begun continue. Repeat the command for the rest."
             ));
         }
+
         if why != reported {
             println!("Retrying: {why}");
             reported = why;
         }
         sleep(MAX_POLL_INTERVAL).await;
     };
+
     if let Some(throttle) = run.throttle.filter(Throttle::is_set) {
         let removed = throttle.remove(&mut run.cluster, &run.placement.goal).await;
         if removed.is_err() {
@@ -154,16 +155,19 @@ impl Run {
             if !std::mem::replace(&mut self.has_checked_ids, true) {
                 self.refuse_unknown_brokers(&snapshot).await?;
             }
+
             let layout = self.read_layout(&snapshot).await?;
             let goal = &self.placement.goal;
             let plan = plan(&layout, goal).or_else(|refusal| fail(refusal.to_string()))?;
-            let running = snapshot.reassignments.iter();
-            let running: Replicas = running
+            let running: Replicas = snapshot
+                .reassignments
+                .iter()
                 .filter(|(name, _)| {
                     goal.covers(&name.topic) && snapshot.partitions.contains_key(name)
                 })
                 .map(|(name, assignment)| (name.clone(), target_of(assignment)))
                 .collect();
+
             if !self.placement.executes {
                 print_preview(&layout, &plan, &running);
                 if let Some(text) = self.describe_blocked_deletions(&snapshot).await? {
@@ -171,14 +175,17 @@ impl Run {
                 }
                 return Ok(());
             }
+
             self.needed_brokers =
                 layout.brokers.keys().copied().filter(|id| !goal.drains(*id)).collect();
+
             // A reassignment that cannot end is not waited for yet: the plan may give it another target.
             let mut awaited = running.clone();
             awaited.retain(|name, target| snapshot.obstacle(name, target).is_none());
             if awaited.is_empty() && plan.changes.is_empty() {
                 awaited = running;
             }
+
             if !awaited.is_empty() {
                 self.adopt(&snapshot, awaited).await?;
             } else if plan.changes.is_empty() {
@@ -200,6 +207,7 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(());
         };
+
         let deletions = list_deletions(&mut self.cluster).await?.unwrap_or_default();
         let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
         let replicas = replicas.chain(deletions.values().flatten());
@@ -207,6 +215,7 @@ impl Run {
         let Some(id) = drained.iter().find(|id| !known.contains(id)) else {
             return Ok(());
         };
+
         // An interrupted command may have moved the last replica of a dead broker, and left its throttle.
         if let Some(throttle) = self.throttle.as_ref().filter(|_| self.placement.executes) {
             let goal = &self.placement.goal;
@@ -214,6 +223,7 @@ impl Run {
                 throttle.remove(&mut self.cluster, goal).await?;
             }
         }
+
         let known = format_first_names(known.iter().map(i32::to_string));
         fail(format!(
             "Broker {id} is not registered and has no replicas, so there is nothing to drain. The cluster's brokers: {known}."
@@ -253,6 +263,7 @@ impl Run {
                 partition.replicas = target;
             }
         }
+
         for (id, rack) in &snapshot.brokers {
             let logs = fetch_logs(&mut self.cluster, *id).await?;
             for (name, bytes) in logs.sizes() {
@@ -260,6 +271,7 @@ impl Run {
                     partition.bytes = partition.bytes.max(bytes);
                 }
             }
+
             let name = id.to_string();
             let configs =
                 fetch_configs(&mut self.cluster, Resource::Broker, &[&name], &[BROKER_MIN_FREE])
@@ -272,12 +284,13 @@ impl Run {
             };
             layout.brokers.insert(*id, broker);
         }
+
         if let Goal::Factor { topics, .. } = &self.placement.goal {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
             let configs =
                 fetch_configs(&mut self.cluster, Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
-            let minimums = configs.into_iter();
-            let minimums = minimums
+            let minimums = configs
+                .into_iter()
                 .filter_map(|(topic, keys)| Some((topic, keys.get(MIN_IN_SYNC)?.parse().ok()?)));
             layout.min_in_sync = minimums.collect();
         }
@@ -290,12 +303,14 @@ impl Run {
             "Waiting for the reassignments that have begun: {}.",
             format_names(awaited.keys())
         );
+
         if let Some(throttle) = &mut self.throttle {
             let mut moves =
                 planned_moves(&snapshot.reassignments, &Replicas::new(), &Replicas::new());
             moves.retain(|name, _| awaited.contains_key(name));
             throttle.set(&mut self.cluster, snapshot, moves).await?;
         }
+
         self.moving = awaited;
         Ok(())
     }
@@ -320,7 +335,8 @@ impl Run {
     async fn begin(&mut self, batch: &[Change]) -> Result<(), Stop> {
         let topics = batch.iter().map(|one| &*one.partition.topic).collect();
         let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
-        let (mut current, mut proposed) = (Replicas::new(), Replicas::new());
+        let mut current = Replicas::new();
+        let mut proposed = Replicas::new();
         for Change { partition, from, to, .. } in batch {
             let now = snapshot.partitions.get(partition);
             let replicas = snapshot.reassignments.get(partition).map(target_of);
@@ -333,11 +349,13 @@ impl Run {
             current.insert(partition.clone(), from.clone());
             proposed.insert(partition.clone(), to.clone());
         }
+
         if let Some(throttle) = &mut self.throttle {
             let mut moves = planned_moves(&snapshot.reassignments, &proposed, &current);
             moves.retain(|name, _| topics.contains(&*name.topic));
             throttle.set(&mut self.cluster, &snapshot, moves).await?;
         }
+
         let targets = proposed.iter().map(|(name, to)| (name, Some(to.clone())));
         let refused = send_reassignments(&mut self.cluster, targets).await?;
         proposed.retain(|name, _| refused.iter().all(|(other, ..)| other != name));
@@ -359,6 +377,7 @@ impl Run {
             let topics = self.moving.keys().map(|name| &*name.topic).collect();
             let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
             self.failing_since = None;
+
             // A deleted topic needs no move.
             self.moving.retain(|name, target| {
                 let now = snapshot.partitions.get(name);
@@ -366,6 +385,7 @@ impl Run {
                     now.replicas != *target || snapshot.reassignments.contains_key(name)
                 })
             });
+
             for (name, target) in &self.moving {
                 if snapshot.reassignments.get(name).map(target_of).as_ref() == Some(target) {
                     unlisted_since.remove(name);
@@ -377,6 +397,7 @@ impl Run {
                     ));
                 }
             }
+
             if !self.moving.is_empty() && reported_at.elapsed() >= REPORT_INTERVAL {
                 self.report_progress(&snapshot).await;
                 reported_at = Instant::now();
@@ -386,16 +407,19 @@ impl Run {
     }
 
     async fn report_progress(&mut self, snapshot: &Snapshot) {
-        let moving = self.moving.iter();
-        let blocked = moving
+        let blocked = self
+            .moving
+            .iter()
             .filter_map(|(name, target)| Some((name.clone(), snapshot.obstacle(name, target)?)));
         let blocked: Vec<_> = blocked.collect();
         for line in format_obstacles(&blocked) {
             println!("Waiting for {line}");
         }
+
         if blocked.len() == self.moving.len() {
             return;
         }
+
         let names = format_names(self.moving.keys());
         match timeout(REPORT_TIMEOUT, self.measure_copies(snapshot)).await {
             Ok(Ok((copied, total))) if total > 0 => {
@@ -412,7 +436,9 @@ impl Run {
             let logs = fetch_logs(&mut self.cluster, *id).await?;
             sizes.extend(logs.sizes().map(|(name, bytes)| ((name, *id), bytes)));
         }
-        let (mut copied, mut total) = (0, 0);
+
+        let mut copied = 0;
+        let mut total = 0;
         for (name, assignment) in &snapshot.reassignments {
             let size = |id: i32| sizes.get(&(name.clone(), id)).copied().unwrap_or(0);
             let leader = snapshot.partitions.get(name).and_then(|one| one.leader);
@@ -435,6 +461,7 @@ impl Run {
             let Some(id) = self.needed_brokers.iter().copied().find(is_missing) else {
                 return Ok(());
             };
+
             self.failing_since = None;
             if reported.replace(id) != Some(id) {
                 println!(
@@ -453,6 +480,7 @@ impl Run {
             Some(throttle) => throttle.remove(&mut self.cluster, goal).await?,
             None => report_leftovers(&mut self.cluster, snapshot, goal).await,
         }
+
         self.throttle = None;
         if !plan.skipped.is_empty() {
             let lines = format_obstacles(&plan.skipped).join("\n");
@@ -460,6 +488,7 @@ impl Run {
                 "Some partitions stay as they are. Repeat the command when they can move.\n{lines}"
             ));
         }
+
         match goal.clone() {
             Goal::Balance => println!("The cluster is balanced."),
             Goal::Factor { topics, factor } => {
@@ -490,6 +519,7 @@ impl Run {
         if others.is_empty() {
             return Ok(());
         }
+
         let failed = elect_preferred(&mut self.cluster, &others).await?;
         let elected = others.len().saturating_sub(failed.len());
         println!("Elected the preferred leader of {}.", format_count(elected, "partition"));
@@ -507,6 +537,7 @@ impl Run {
         let Goal::Drain(drained) = &self.placement.goal else {
             return Ok(None);
         };
+
         let is_away = |id: &i32| !snapshot.brokers.contains_key(id);
         let Some(mut deletions) = list_deletions(&mut self.cluster).await? else {
             if drained.iter().any(is_away) {
@@ -517,6 +548,7 @@ impl Run {
             }
             return Ok(None);
         };
+
         deletions
             .retain(|_, ids| ids.iter().any(is_away) && ids.iter().any(|id| drained.contains(id)));
         let awaited: BTreeSet<i32> =
@@ -537,6 +569,7 @@ impl Run {
             println!("Broker {id} has no replicas, and is not registered.");
             return Ok(());
         }
+
         let logs = fetch_logs(&mut self.cluster, id).await?;
         let unknown = logs.sizes().filter(|(name, _)| !snapshot.partitions.contains_key(name));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_string()).collect();
@@ -547,6 +580,7 @@ impl Run {
                 format_first_names(unknown.into_iter())
             ));
         }
+
         println!(
             "Broker {id} has no replicas, and may be stopped. While it runs, it gets replicas of new topics."
         );
@@ -561,9 +595,11 @@ fn print_preview(layout: &Layout, plan: &Plan, running: &Replicas) {
             format_names(running.keys())
         );
     }
+
     for line in format_obstacles(&plan.skipped) {
         println!("The plan leaves out {line}");
     }
+
     if plan.changes.is_empty() {
         println!("The plan is empty: no replica moves.");
     } else {

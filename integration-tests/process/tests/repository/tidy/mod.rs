@@ -207,11 +207,12 @@ fn no_crate_holds_another() {
 }
 
 /// The modules of zk-server, lowest first: each uses those before it only. The drivers use each other.
-const ZK_SERVER_LAYERS: [&[&str]; 16] = [
+const ZK_SERVER_LAYERS: [&[&str]; 17] = [
     &["ids", "loggers"],
     &["mutants"],
     &["image"],
     &["tree"],
+    &["extensions"],
     &["auth"],
     &["config"],
     &["quorum"],
@@ -227,11 +228,13 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 16] = [
+const BROKER_COMMON_LAYERS: [&str; 18] = [
     "extensions",
     "ids",
     "names",
     "clock",
+    "patterns",
+    "probe",
     "java_errors",
     "flags",
     "arguments",
@@ -251,7 +254,7 @@ const BROKER_STORAGE_LAYERS: [&str; 8] =
     ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 19] = [
+const BROKER_LAYERS: [&str; 20] = [
     "latch",
     "loggers",
     "start_error",
@@ -263,6 +266,7 @@ const BROKER_LAYERS: [&str; 19] = [
     "txn",
     "lease",
     "controller",
+    "log_recovery",
     "service",
     "membership",
     "handlers",

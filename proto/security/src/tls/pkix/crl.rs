@@ -68,10 +68,12 @@ impl Crl {
         let mut lists = Vec::new();
         let mut rest = bytes;
         while rest.first() == Some(&SEQUENCE) {
-            let list;
-            (rest, list) = CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
+            let (remaining, list) =
+                CertificateRevocationList::from_der(rest).map_err(|_| NotCrl)?;
+            rest = remaining;
             lists.push(Self::new(place, &list)?);
         }
+
         for der in CertificateRevocationListDer::pem_slice_iter(rest) {
             let der = der.map_err(|_| NotCrl)?;
             let (_, list) = CertificateRevocationList::from_der(&der).map_err(|_| NotCrl)?;
@@ -103,10 +105,12 @@ impl Crl {
     /// A sentence from the last tenth of the list's lifetime on.
     pub fn expiry_warning(&self, now: i64) -> Option<String> {
         let end = self.next_update?;
-        let state = match now > end {
-            true => "is out of date since",
-            false if end - now <= (end - self.this_update) / 10 => "ends on",
-            false => return None,
+        let state = if now > end {
+            "is out of date since"
+        } else if end - now <= (end - self.this_update) / 10 {
+            "ends on"
+        } else {
+            return None;
         };
         Some(format!(
             "the list of {} in {} {state} {}: renew it, because peers are refused without a current list",
@@ -128,6 +132,7 @@ impl Crl {
         if self.issuer != link.issuer {
             return Err(ListFault::OtherIssuer { issuer: link.issuer_text() });
         }
+
         if self.signer.get().is_none_or(|key| key != issuer.key_der()) {
             let key = issuer.key().ok();
             if !key.is_some_and(|key| key.verifies(*algorithm, &self.signed, &self.signature)) {
@@ -135,6 +140,7 @@ impl Crl {
             }
             self.signer.get_or_init(|| issuer.key_der().to_vec());
         }
+
         algorithm.check_strength(weak)?;
         let next_update = self.next_update.ok_or(ListFault::NoNextUpdate)?;
         if now - MAX_SKEW_SECONDS > next_update {
@@ -143,9 +149,11 @@ impl Crl {
         if now + MAX_SKEW_SECONDS < self.this_update {
             return Err(ListFault::NotYetValid);
         }
-        match self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
-            true => Ok(()),
-            false => Err(ListFault::OtherScope),
+
+        if self.scope.as_ref().map_err(ListFault::clone)?.has(link) {
+            Ok(())
+        } else {
+            Err(ListFault::OtherScope)
         }
     }
 
@@ -166,9 +174,10 @@ impl Scope {
             own.push(Point::Directory(link.issuer.clone()));
             points.iter().any(|point| own.contains(point))
         });
-        let is_for_others = match link.is_authority() {
-            true => self.is_for_leaves_only,
-            false => self.is_for_authorities_only,
+        let is_for_others = if link.is_authority() {
+            self.is_for_leaves_only
+        } else {
+            self.is_for_authorities_only
         };
         is_named && !is_for_others
     }
@@ -176,6 +185,7 @@ impl Scope {
 
 fn read_scope(list: &CertificateRevocationList<'_>) -> Result<Scope, ListFault> {
     const DELTA_INDICATOR: [u8; 3] = [0x55, 0x1d, 27];
+
     let mut scope = Scope::default();
     for extension in list.extensions() {
         let oid = extension.oid.as_bytes();
@@ -237,6 +247,7 @@ impl Lists<'_> {
         if self.stored.is_empty() && self.points.is_none() {
             return Ok(());
         }
+
         for (index, link) in path.links.iter().enumerate().rev() {
             // An authority that has changed its key is in the path twice, and may sign its list with either key.
             let above = (index..path.links.len()).filter_map(|at| path.issuer_of(at));
@@ -246,13 +257,15 @@ impl Lists<'_> {
                 // Java asks this of each authority but the anchor.
                 let may_sign = path.anchor.is_some_and(|anchor| anchor.der == signer.der)
                     || extension!(signer, KeyUsage).is_none_or(|usage| usage.crl_sign());
-                match may_sign {
-                    true => self.check_link(link, signer),
-                    false => Err(Cause::RevocationUnknown(vec![Obstacle::NoCrlSign {
+                if may_sign {
+                    self.check_link(link, signer)
+                } else {
+                    Err(Cause::RevocationUnknown(vec![Obstacle::NoCrlSign {
                         signer: signer.subject_text(),
-                    }])),
+                    }]))
                 }
             });
+
             let is_known = |verdict: &_| !matches!(verdict, Err(Cause::RevocationUnknown(_)));
             let verdict = match verdicts.next() {
                 Some(first) if is_known(&first) => first,
@@ -269,7 +282,8 @@ impl Lists<'_> {
             let checked = list.check(link, issuer, self.weak, self.now);
             checked.map_err(|fault| Obstacle::List { place: list.place.clone(), fault })
         };
-        let (mut obstacles, mut is_covered) = (Vec::new(), false);
+        let mut obstacles = Vec::new();
+        let mut is_covered = false;
         for list in self.stored.iter().filter(|list| list.issuer == link.issuer) {
             match check(list) {
                 Ok(()) => {
@@ -279,13 +293,16 @@ impl Lists<'_> {
                 Err(why) => obstacles.push(why),
             }
         }
+
         if is_covered {
             return Ok(());
         }
+
         if let (Some(list), true) = (self.stored.first(), obstacles.is_empty()) {
             let issuer = link.issuer_text();
             obstacles.push(Obstacle::NoList { place: list.place.clone(), issuer });
         }
+
         if let Some(look_up) = self.points {
             let before = obstacles.len();
             for point in points_of(link) {
@@ -296,6 +313,7 @@ impl Lists<'_> {
                     Err(why) => obstacles.push(why),
                 }
             }
+
             if obstacles.len() == before {
                 obstacles.push(Obstacle::NoUrl);
             }

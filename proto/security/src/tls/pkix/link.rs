@@ -101,9 +101,10 @@ impl<'a> Link<'a> {
     }
 
     pub(super) fn algorithm(&self) -> Result<Algorithm, Cause> {
-        match self.x509.signature_algorithm == self.x509.tbs_certificate.signature {
-            true => Algorithm::read(&self.x509.signature_algorithm),
-            false => Err(Cause::Malformed),
+        if self.x509.signature_algorithm == self.x509.tbs_certificate.signature {
+            Algorithm::read(&self.x509.signature_algorithm)
+        } else {
+            Err(Cause::Malformed)
         }
     }
 
@@ -132,7 +133,8 @@ impl<'a> Link<'a> {
     /// First and last second, since 1970.
     pub(super) fn lifetime(&self) -> (i64, i64) {
         let validity = self.x509.validity();
-        let (first, last) = (validity.not_before, validity.not_after);
+        let first = validity.not_before;
+        let last = validity.not_after;
         (first.timestamp(), last.timestamp())
     }
 
@@ -153,6 +155,7 @@ impl<'a> Link<'a> {
             if extension.critical && !is_known {
                 return Err(Cause::CriticalExtension(format_oid(oid)));
             }
+
             if let ParsedExtension::ParseError { .. } = extension.parsed_extension() {
                 let name = match oid {
                     [0x55, 0x1d, 15] => "keyUsage",
@@ -188,6 +191,7 @@ impl<'a> Link<'a> {
         if extension!(self, KeyUsage).is_some_and(|bits| !bits.digital_signature()) {
             return Err(Cause::NoDigitalSignature);
         }
+
         if let Some(listed) = extension!(self, ExtendedKeyUsage) {
             let mut others = listed.other.iter().map(|oid| format_oid(oid.as_bytes()));
             let is_listed = match usage {
@@ -200,6 +204,7 @@ impl<'a> Link<'a> {
                 return Err(Cause::ExtendedKeyUsage(usage));
             }
         }
+
         let fits = extension!(self, NSCertType).is_none_or(|bits| match usage {
             Usage::Client => bits.ssl_client(),
             Usage::Server => bits.ssl_server(),

@@ -142,6 +142,7 @@ impl Trust {
         if anchors.iter().any(|anchor| anchor.der == leaf.der) {
             return leaf.check_key(self.weak).map_err(|c| reject(leaf, c));
         }
+
         let mut search = Search {
             trust: self,
             links: &links,
@@ -186,6 +187,7 @@ pub fn check_own_chain(
         leaf.check_key(weak).map_err(of_leaf)?;
         return leaf.check_validity(now).map_err(of_leaf);
     }
+
     let in_order = all.windows(2).take_while(|two| two[0].issuer == two[1].subject);
     let mut links: Vec<_> = all[..=in_order.count()].iter().collect();
     let has_root = links.len() > 1 && links.last().is_some_and(|last| last.is_self_issued());
@@ -208,9 +210,11 @@ fn read_chain<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Link<'a>>, Reje
     let leaf =
         leaf.ok_or(Rejection { subject: String::new(), authority: None, cause: Cause::Malformed })?;
     if chain.len() > MAX_LINKS {
-        let (count, limit) = (chain.len(), MAX_LINKS);
+        let count = chain.len();
+        let limit = MAX_LINKS;
         return Err(reject(&leaf, Cause::TooManyLinks { count, limit }));
     }
+
     let mut links = vec![leaf];
     for der in &chain[1..] {
         let link = Link::read(der).ok_or_else(|| Rejection {
@@ -258,6 +262,7 @@ impl<'a> Search<'a> {
                 return Some(index + 1);
             }
         }
+
         let last = self.links.last()?;
         let is_known = self.anchors.iter().any(|one| one.subject == last.issuer);
         is_known.then_some(self.links.len())
@@ -268,6 +273,7 @@ impl<'a> Search<'a> {
         if let Some(path) = self.try_anchors(links, false) {
             return Some(path);
         }
+
         let last = *links.last()?;
         let authorities = links[1..].iter().filter(|link| !link.is_self_issued());
         let is_full = authorities.count() >= MAX_SEARCHED_AUTHORITIES;
@@ -284,6 +290,7 @@ impl<'a> Search<'a> {
                 return found;
             }
         }
+
         // Any other fault outranks this one.
         if self.rejection.is_none() {
             self.note(self.unknown_issuer(links));
@@ -293,23 +300,23 @@ impl<'a> Search<'a> {
 
     fn try_anchors(&mut self, links: &[&'a Link<'a>], is_ordered: bool) -> Option<Path<'a>> {
         let last = *links.last()?;
-        let anchors = self.anchors.iter();
-        let mut anchors: Vec<_> = anchors.filter(|one| one.subject == last.issuer).collect();
+        let mut anchors: Vec<_> =
+            self.anchors.iter().filter(|one| one.subject == last.issuer).collect();
         anchors.sort_by_cached_key(|anchor| !last.identifies(anchor));
+
         for anchor in anchors {
             let path =
                 Path { links: links.to_vec(), anchor: Some(anchor), place: &self.trust.place };
             let checked = path.check_signatures(&mut self.budget).and_then(|()| {
                 if is_ordered && !last.identifies(anchor) {
-                    let (issuer, place) = (last.issuer_text(), self.trust.place.clone());
+                    let issuer = last.issuer_text();
+                    let place = self.trust.place.clone();
                     return Err(path.reject(last, Cause::OtherIssuerCertificate { issuer, place }));
                 }
                 path.check_rules(self.trust.weak, self.now, &mut self.budget)?;
-                match is_ordered {
-                    true => Ok(()),
-                    false => self.check_searched_anchor(&path, anchor),
-                }
+                if is_ordered { Ok(()) } else { self.check_searched_anchor(&path, anchor) }
             });
+
             match checked {
                 Ok(()) => return Some(path),
                 Err(
@@ -335,9 +342,10 @@ impl<'a> Search<'a> {
         }
         let (first, last) = anchor.lifetime();
         let (from, to) = path.links[path.links.len() - 1].lifetime();
-        match anchor.is_version_3() || first <= from && to <= last {
-            true => Ok(()),
-            false => Err(reject(Cause::OutlivedOldRoot)),
+        if anchor.is_version_3() || first <= from && to <= last {
+            Ok(())
+        } else {
+            Err(reject(Cause::OutlivedOldRoot))
         }
     }
 
@@ -347,7 +355,8 @@ impl<'a> Search<'a> {
         let mut downwards = links.iter().rev();
         let top = downwards.find(|link| !link.is_self_issued());
         let top = top.unwrap_or(&links[0]);
-        let (issuer, place) = (top.issuer_text(), self.trust.place.clone());
+        let issuer = top.issuer_text();
+        let place = self.trust.place.clone();
         path.reject(top, Cause::UnknownIssuer { issuer, place })
     }
 

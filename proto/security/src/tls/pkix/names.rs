@@ -41,13 +41,16 @@ impl Name {
 impl Attribute {
     /// Case and repeated spaces do not count in the two usual types of strings.
     fn new(attribute: &name::Attribute<'_>) -> Self {
-        let (oid, tag, bytes) =
-            (attribute.oid.to_vec(), attribute.value.tag, attribute.value.content);
+        let oid = attribute.oid.to_vec();
+        let tag = attribute.value.tag;
+        let bytes = attribute.value.content;
         let is_text =
             matches!(tag, UTF8_STRING | PRINTABLE_STRING) && attribute.keyword().is_some();
-        let Some(text) = std::str::from_utf8(bytes).ok().filter(|_| is_text) else {
+        let text = if is_text { std::str::from_utf8(bytes).ok() } else { None };
+        let Some(text) = text else {
             return Self { oid, tag: Some(tag), value: bytes.to_vec() };
         };
+
         let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
         let value = words.join(" ").to_uppercase().to_lowercase().into_bytes();
         let tag = None;
@@ -64,6 +67,7 @@ pub(super) fn check_constraints(
     let Some(constraints) = extension!(authority, NameConstraints) else {
         return Ok(());
     };
+
     let subject = link.x509.subject();
     let listed = extension!(link, SubjectAlternativeName);
     let mut names = match listed {
@@ -73,9 +77,11 @@ pub(super) fn check_constraints(
             addresses.map(GeneralName::RFC822Name).collect()
         }
     };
+
     if !link.subject.0.is_empty() {
         names.push(GeneralName::DirectoryName(subject.clone()));
     }
+
     // The common name stands for a host where the certificate has no other name of that kind.
     let host = common_name(subject.as_raw()).unwrap_or_default();
     let address = host.parse().ok().map(|address| match address {
@@ -91,6 +97,7 @@ pub(super) fn check_constraints(
     let excluded = prepare_bases(constraints.excluded_subtrees.as_deref());
     budget.spend_comparisons(authority.der.len() + link.der.len())?;
     budget.spend_comparisons((names.len() + 1).saturating_mul(permitted.len() + excluded.len()))?;
+
     let mut all = names.iter().chain(&implied);
     match all.find(|name| !is_allowed(&permitted, &excluded, &Prepared::new(name))) {
         Some(name) => {
@@ -105,6 +112,7 @@ pub(super) fn check_readable(authority: &Link<'_>) -> Result<(), Cause> {
     let Some(parsed) = extension!(authority, NameConstraints) else {
         return Ok(());
     };
+
     let lists = [&parsed.permitted_subtrees, &parsed.excluded_subtrees];
     let subtrees = lists.into_iter().flatten().flatten();
     let read = subtrees.filter(|subtree| !matches!(subtree.base, GeneralName::Invalid(..)));
@@ -115,9 +123,10 @@ pub(super) fn check_readable(authority: &Link<'_>) -> Result<(), Cause> {
     let subtrees = raw.flat_map(|list| Der(list.content));
     let fields = subtrees.flat_map(|subtree| Der(subtree.content));
     let written = fields.filter(|field| field.whole != [0x80, 1, 0]);
-    match raw.count() == lists.into_iter().flatten().count() && written.count() == read.count() {
-        true => Ok(()),
-        false => Err(Cause::MalformedExtension("nameConstraints")),
+    if raw.count() == lists.into_iter().flatten().count() && written.count() == read.count() {
+        Ok(())
+    } else {
+        Err(Cause::MalformedExtension("nameConstraints"))
     }
 }
 
@@ -153,7 +162,8 @@ fn is_allowed(
         let bases = bases.iter().filter(|base| is_same_kind(base.name, tested.name));
         bases.map(|base| covers(base, tested)).collect()
     };
-    let (permitted, excluded) = (covering(permitted), covering(excluded));
+    let permitted = covering(permitted);
+    let excluded = covering(excluded);
     !matches!(tested.name, GeneralName::Invalid(..))
         && excluded.iter().all(|covers| *covers == Some(false))
         && (permitted.is_empty() || permitted.contains(&Some(true)))
@@ -166,6 +176,7 @@ fn is_same_kind(one: &GeneralName<'_>, other: &GeneralName<'_>) -> bool {
 /// Whether a name is in the subtree of `base`. `None` where the two cannot be compared.
 fn covers(base: &Prepared<'_>, tested: &Prepared<'_>) -> Option<bool> {
     use GeneralName::{DNSName, DirectoryName, IPAddress, RFC822Name, URI};
+
     Some(match (base.name, tested.name) {
         (DNSName(base), DNSName(name)) => prefix_before(name, base).is_some_and(|prefix| {
             prefix.is_empty() || base.is_empty() || prefix.ends_with('.') != base.starts_with('.')
@@ -199,9 +210,10 @@ fn prefix_before<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
 fn is_host_name(text: &str) -> bool {
     let has_only =
         |signs: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
-    match text.contains(['.', '*']) {
-        true => has_only("-_.*"),
-        false => has_only("-") && text.starts_with(|c: char| c.is_ascii_alphanumeric()),
+    if text.contains(['.', '*']) {
+        has_only("-_.*")
+    } else {
+        has_only("-") && text.starts_with(|c: char| c.is_ascii_alphanumeric())
     }
 }
 

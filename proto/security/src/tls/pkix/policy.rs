@@ -32,17 +32,17 @@ impl<'a> Policies<'a> {
     /// Takes the next certificate, from the anchor downwards.
     pub(super) fn step(&mut self, link: &'a Link<'_>, is_leaf: bool) -> Result<(), Cause> {
         let valid = self.valid_policies(link, is_leaf)?;
-        self.expected = match is_leaf || valid.is_empty() {
-            true => valid,
-            false => self.map(link, valid)?,
-        };
+        self.expected = if is_leaf || valid.is_empty() { valid } else { self.map(link, valid)? };
         let was_required = self.until_required == 0;
         self.count_down(link);
+
         let constraints = extension!(link, PolicyConstraints);
         let required_in = constraints.and_then(|c| c.require_explicit_policy);
         let no_mapping_in = constraints.and_then(|c| c.inhibit_policy_mapping);
+
         // RFC 5280 wants this extension to be critical, and Java ignores it otherwise.
-        let inhibit = extension!(link, InhibitAnyPolicy).filter(|_| link.is_critical(INHIBIT_ANY));
+        let inhibit =
+            if link.is_critical(INHIBIT_ANY) { extension!(link, InhibitAnyPolicy) } else { None };
         let no_any_in = inhibit.map(|inhibit| inhibit.skip_certs);
         for (counter, limit) in [
             (&mut self.until_required, required_in),
@@ -51,11 +51,9 @@ impl<'a> Policies<'a> {
         ] {
             *counter = limit.unwrap_or(u32::MAX).min(*counter);
         }
+
         let is_required = was_required || is_leaf && self.until_required == 0;
-        match is_required && self.expected.is_empty() {
-            true => Err(Cause::NoPolicy),
-            false => Ok(()),
-        }
+        if is_required && self.expected.is_empty() { Err(Cause::NoPolicy) } else { Ok(()) }
     }
 
     fn count_down(&mut self, link: &Link<'_>) {
@@ -72,7 +70,8 @@ impl<'a> Policies<'a> {
         is_leaf: bool,
     ) -> Result<BTreeSet<&'a [u8]>, Cause> {
         let mut valid = BTreeSet::new();
-        let listed = extension!(link, CertificatePolicies).filter(|_| !self.expected.is_empty());
+        let listed =
+            if self.expected.is_empty() { None } else { extension!(link, CertificatePolicies) };
         let is_critical = link.is_critical(CERTIFICATE_POLICIES);
         let mut has_any = false;
         for policy in listed.into_iter().flatten() {
@@ -85,6 +84,7 @@ impl<'a> Policies<'a> {
                 valid.insert(id);
             }
         }
+
         if has_any && (self.until_no_any > 0 || !is_leaf && link.is_self_issued()) {
             valid.extend(&self.expected);
         }
@@ -106,6 +106,7 @@ impl<'a> Policies<'a> {
             }
             mapped.entry(from).or_default().push(to);
         }
+
         let has_any = valid.contains(ANY_POLICY);
         mapped.retain(|from, _| valid.remove(from) || has_any);
         if self.until_no_mapping > 0 {

@@ -14,6 +14,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
     if addresses.all(IpAddr::is_loopback) {
         return Vec::new();
     }
+
     let mut found = Vec::new();
     for file in &machine.files {
         let (hosts, key, command) = match file.kind {
@@ -27,6 +28,7 @@ fn check_loopback_names(machine: &Machine) -> Vec<Finding> {
             ),
             _ => continue,
         };
+
         for host in hosts {
             let first = machine.addresses.get(&host).and_then(|all| all.first());
             if let Some(address) = first.filter(|address| address.is_loopback()) {
@@ -47,9 +49,11 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
             if here.iter().all(IpAddr::is_loopback) {
                 continue;
             }
+
             let (first, there) = *known.entry(host).or_insert((machine, here));
             if !here.iter().any(|address| there.contains(address)) {
-                let (here, there) = (here[0], there[0]);
+                let here = here[0];
+                let there = there[0];
                 let sentence = format!("{host} is {here} here, and {there} on {}", first.name);
                 let host = name_or(host, "HOST");
                 let command = format!("getent hosts {host} on both, then correct /etc/hosts");
@@ -70,8 +74,7 @@ pub fn firewall_command(address: &str) -> String {
 pub(super) fn check_reachable_ports(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for machine in &facts.machines {
-        let members = machine.ensemble.members.iter();
-        let running = members.filter(|member| {
+        let running = machine.ensemble.members.iter().filter(|member| {
             facts.views_of(member).any(|one| one.mode.is_some() || one.is_waiting)
         });
         for address in running.flat_map(|member| &member.closed) {

@@ -31,9 +31,10 @@ impl Machine {
 
     /// Returns the advice to run a command that concerns the kernel.
     pub(super) fn kernel_command(&self, command: &str) -> String {
-        match self.is_container() {
-            true => format!("on the container's host: {command}"),
-            false => command.to_owned(),
+        if self.is_container() {
+            format!("on the container's host: {command}")
+        } else {
+            command.to_owned()
         }
     }
 }
@@ -47,6 +48,7 @@ pub fn start_command(facts: &Facts, kind: Kind) -> String {
     let servers = facts.machines.iter().flat_map(|machine| &machine.servers);
     let running: Vec<_> = servers.map(|one| (one.service(), one.runner())).collect();
     let mut units = facts.machines.iter().flat_map(|machine| &machine.units);
+
     match Runner::infer(service, &running, units.any(|unit| unit == service.unit())) {
         Runner::Container => Runner::Container.start_command(service),
         // A client's machine does not show how the servers are run.

@@ -65,6 +65,7 @@ impl Reader {
             }],
             ..FetchRequest::default()
         };
+
         let version = self.connection.version_of::<FetchRequest>();
         let version = version.map_err(|error| error.to_string())?.min(FETCH_VERSION);
         let call = timeout(FETCH_TIMEOUT, self.connection.call_with_version(version, &request));
@@ -82,7 +83,8 @@ impl Reader {
 
     /// Reads the offsets of a filter until it has its records, or `max_spent` bytes are spent.
     async fn scan(&mut self, mut filter: Filter, max_spent: usize) -> Result<Found, String> {
-        let (mut kept, first) = (VecDeque::new(), filter.offsets.start);
+        let mut kept = VecDeque::new();
+        let first = filter.offsets.start;
         while !filter.offsets.is_empty() && self.spent < max_spent {
             let offset = filter.offsets.start;
             let mut data = self.fetch(offset, READ_COMMITTED).await?;
@@ -91,7 +93,10 @@ impl Reader {
                 data = self.fetch(offset, READ_UNCOMMITTED).await?;
                 data.last_stable_offset = stable;
             }
-            let (asked, turn, room) = (filter.clone(), self.turn.clone(), max_spent - self.spent);
+
+            let asked = filter.clone();
+            let turn = self.turn.clone();
+            let room = max_spent - self.spent;
             let decoded = tokio::task::spawn_blocking(move || {
                 let _turn = turn;
                 decode(&data, &asked, room)
@@ -100,9 +105,11 @@ impl Reader {
             self.spent += decoded.bytes;
             self.committed += decoded.committed;
             self.skipped = decoded.skipped.or(self.skipped.take());
+
             // Compaction may have removed all further records.
             let next = decoded.next.filter(|next| *next > offset);
             filter.offsets.start = next.unwrap_or(i64::MAX).min(filter.offsets.end);
+
             for record in decoded.records {
                 let next = record.offset.saturating_add(1);
                 if filter.keep(&mut kept, record) {
@@ -118,8 +125,10 @@ impl Reader {
         if !filter.keeps_last || filter.count == 0 {
             return self.scan(filter.clone(), self.budget).await;
         }
+
         // A log can only be read forwards, and its records have any size: the steps back begin small.
-        let (mut kept, mut searched) = (VecDeque::new(), filter.offsets.end..filter.offsets.end);
+        let mut kept = VecDeque::new();
+        let mut searched = filter.offsets.end..filter.offsets.end;
         let mut step: i64 = 1;
         while searched.start > filter.offsets.start && self.spent < self.budget {
             let start = searched.start.saturating_sub(step).max(filter.offsets.start);
@@ -128,18 +137,21 @@ impl Reader {
                 count: filter.count - kept.len(),
                 ..filter.clone()
             };
+
             let spent = self.spent;
             let (records, read) = self.scan(part, self.budget + MAX_BATCH_BYTES).await?;
             // An incomplete step would leave a gap.
             if read.end < searched.start {
                 break;
             }
+
             kept = records.into_iter().chain(kept).collect();
             searched.start = start;
             if kept.len() >= filter.count {
                 searched.start = kept[0].offset;
                 break;
             }
+
             if self.spent - spent < MAX_STEP_BYTES {
                 step = step.saturating_mul(STEP_GROWTH);
             }

@@ -108,7 +108,9 @@ impl Op {
         match self {
             Self::Create { data, acl, mode, ttl, .. } => {
                 let acl = calls.effective_acl(self.path(), acl);
-                let (data, acl, flags) = (data.as_deref(), borrow_acl(&acl), mode.flag());
+                let data = data.as_deref();
+                let acl = borrow_acl(&acl);
+                let flags = mode.flag();
                 if mode.is_ttl() {
                     let ttl = *ttl;
                     CreateTtlRequest { path, data, acl, flags, ttl }.write(out);
@@ -118,7 +120,8 @@ impl Op {
             }
             Self::Delete { version, .. } => DeleteRequest { path, version: *version }.write(out),
             Self::SetData { data, version, .. } => {
-                let (data, version) = (data.as_deref(), *version);
+                let data = data.as_deref();
+                let version = *version;
                 SetDataRequest { path, data, version }.write(out);
             }
             Self::Check { version, .. } => {
@@ -137,6 +140,7 @@ pub(super) fn encode(calls: &Calls, ops: &[Op]) -> Result<(OpCode, Vec<u8>), Err
     if reads != 0 && reads != ops.len() {
         return Err(Error::Argument("a multi either reads or writes, it cannot do both"));
     }
+
     let mut body = Vec::new();
     for op in ops {
         op.validate()?;
@@ -144,6 +148,7 @@ pub(super) fn encode(calls: &Calls, ops: &[Op]) -> Result<(OpCode, Vec<u8>), Err
         header.write(&mut body);
         op.write_body(calls, &mut body);
     }
+
     MultiHeader::END.write(&mut body);
     let op = if reads == 0 { OpCode::Multi } else { OpCode::MultiRead };
     Ok((op, body))

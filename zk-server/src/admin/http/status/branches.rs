@@ -18,10 +18,8 @@ const MAX_MATCHES: usize = 1000;
 const MAX_MATCHED_BYTES: usize = 1 << 20;
 
 fn closed_branch(tree: &PublicTree, id: NodeId) -> Branch {
-    let (name, path) = match id == ROOT {
-        true => ("/", "/".to_owned()),
-        false => (tree.name_of(id), tree.path_of(id)),
-    };
+    let (name, path) =
+        if id == ROOT { ("/", "/".to_owned()) } else { (tree.name_of(id), tree.path_of(id)) };
     Branch {
         name: name.to_owned(),
         href: Subject::Znode(path).href(),
@@ -40,6 +38,7 @@ fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> 
             first.pop();
         }
     }
+
     let closed = first.into_iter().map(|(_, child)| closed_branch(tree, child));
     let mut branch = closed_branch(tree, id);
     branch.children = closed.chain(way).collect();
@@ -49,11 +48,13 @@ fn open_branch(tree: &PublicTree, id: NodeId, way: Option<(NodeId, Branch)>) -> 
 
 /// The tree from the root down to the children of `subject`. The viewer has named each znode on that way.
 pub(super) fn tree_around(tree: &PublicTree, subject: NodeId) -> Branch {
-    let (mut id, mut branch) = (subject, open_branch(tree, subject, None));
+    let mut id = subject;
+    let mut branch = open_branch(tree, subject, None);
     branch.is_current = true;
     for _ in 0..MAX_LEVELS {
         let Some(parent) = tree.parent(id) else { break };
-        (id, branch) = (parent, open_branch(tree, parent, Some((id, branch))));
+        branch = open_branch(tree, parent, Some((id, branch)));
+        id = parent;
     }
     branch
 }
@@ -63,12 +64,14 @@ pub(super) fn add_matches(
     query: &Query,
     page: &mut Page,
     tree: &PublicTree,
-    (top, text): (NodeId, &str),
+    top: NodeId,
+    text: &str,
 ) {
     let lower = text.to_lowercase();
     // Of a path the last name is looked for.
     let name = lower.rsplit('/').next().unwrap_or_default();
-    let (mut found, mut unvisited) = (Vec::new(), vec![top]);
+    let mut found = Vec::new();
+    let mut unvisited = vec![top];
     let mut bytes = 0;
     'walk: while let Some(parent) = unvisited.pop() {
         for (own, id) in tree.children(parent) {
@@ -77,15 +80,18 @@ pub(super) fn add_matches(
             let Some(path) = path.filter(|path| path.to_lowercase().contains(&lower)) else {
                 continue;
             };
+
             if found.len() == MAX_MATCHES || bytes > MAX_MATCHED_BYTES {
                 let count = found.len();
                 page.notes.push(format!("The search ends after {count} znodes."));
                 break 'walk;
             }
+
             bytes += path.len();
             found.push((path, id));
         }
     }
+
     found.sort_unstable();
     let row = |at: usize| znode_row(tree, &found[at].0, found[at].1);
     let columns = &["Path", "Access", "Size", "Children", "Changed"];

@@ -6,6 +6,7 @@ use proto_runtime::format::text::format_count;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::runner::Runner;
+use proto_security::tls::{Connector, Settings};
 use proto_status::findings::{Finding, Rule};
 use proto_status::page::ensemble::{self, Server, State};
 
@@ -31,22 +32,27 @@ impl Servers {
         let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
             return Self { all: vec![own], view: None };
         };
+
         let listed = &view.config().servers;
         let server = |line: &QuorumServer| {
-            let (id, host) = (Some(line.id), host_of(line).to_owned());
-            match id == net.config.server_id {
-                true => Server { id, host, ..own.clone() },
-                false => Server {
+            let id = Some(line.id);
+            let host = host_of(line).to_owned();
+            if id == net.config.server_id {
+                Server { id, host, ..own.clone() }
+            } else {
+                Server {
                     id,
                     host,
-                    client: client_address(net, line, listed),
+                    client: client_address(line, line.client.as_ref(), net.bound.get(), listed),
                     ..Server::default()
-                },
+                }
             }
         };
+
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
         ensemble::query_servers(&mut all, None).await;
+        query_secure_ports(net, listed, &mut all).await;
         fill_from_own_view(net, &mut all);
         check_missing(net, &mut all).await;
         Self { all, view: Some(view) }
@@ -71,6 +77,7 @@ impl Servers {
         let Some(view) = &self.view else {
             return Vec::new();
         };
+
         let is_down = |server: &&Server| server.state == State::Down;
         let is_refused = |server: &&Server| server.refusal.is_some();
         let is_voter = |server: &Server| server.id.is_some_and(|id| view.is_voter(ServerId(id)));
@@ -81,6 +88,7 @@ impl Servers {
         let running: Vec<_> = running.filter_map(|server| server.id.map(ServerId)).collect();
         let mut findings = Vec::new();
         let has_leader = self.leader().is_some();
+
         if !has_leader {
             let down: Vec<String> = self.all.iter().filter(is_down).map(Server::name).collect();
             let refused: Vec<String> =
@@ -98,15 +106,17 @@ impl Servers {
             let sentence = format!("ZooKeeper has no leader and accepts no writes: {cause}.");
             findings.push(Rule::NoQuorum.error(sentence, ""));
         }
+
         let is_needed = |lost: &ServerId| !view.is_quorum(running.iter().filter(|id| *id != lost));
         let is_at_limit = has_leader && running.iter().any(is_needed);
         // Without a leader no server serves.
         for server in
             self.all.iter().filter(|server| has_leader || is_down(server) || is_refused(server))
         {
-            let effect = match is_at_limit && is_voter(server) {
-                true => ": one more loss stops all writes",
-                false => "",
+            let effect = if is_at_limit && is_voter(server) {
+                ": one more loss stops all writes"
+            } else {
+                ""
             };
             findings.extend(server.finding(&self.all, effect, runner));
         }
@@ -119,6 +129,7 @@ fn own_state(net: &Net) -> Server {
     if net.core.with_server(|_| ()).is_none() {
         return Server { host, state: State::NotServing, ..Server::default() };
     }
+
     let stats = ServerStats::collect(net);
     Server {
         host,
@@ -134,15 +145,58 @@ fn host_of(server: &QuorumServer) -> &str {
     server.addresses.first().map_or("", |(host, ..)| host.as_str())
 }
 
-/// The client address in a server's line. Without one, servers on machines of their own have this server's port.
-fn client_address(net: &Net, server: &QuorumServer, all: &[QuorumServer]) -> Option<(String, u16)> {
+/// Returns the address that is `written` in a server's line. Without one, servers on machines of their own have this
+/// server's port.
+fn client_address(
+    server: &QuorumServer,
+    written: Option<&(String, u16)>,
+    own_port: Option<u16>,
+    all: &[QuorumServer],
+) -> Option<(String, u16)> {
     let host = host_of(server);
-    match &server.client {
+    match written {
         Some((client, port)) if is_every_interface(client) => Some((host.to_owned(), *port)),
         Some(client) => Some(client.clone()),
         None => {
             let is_alone = all.iter().filter(|other| host_of(other) == host).count() == 1;
-            Some((host.to_owned(), net.bound.get().filter(|_| is_alone)?))
+            is_alone.then_some((host.to_owned(), own_port?))
+        }
+    }
+}
+
+/// Asks the servers that have not answered again, with TLS and this server's certificate, as the doctor does. A secured
+/// member opens its other port only to its own machine, and its connection for elections stays open while it hangs.
+async fn query_secure_ports(net: &Net, listed: &[QuorumServer], all: &mut [Server]) {
+    let Some(own_port) = net.secure_bound.get() else {
+        return;
+    };
+
+    let with_secure_port = |server: &Server| {
+        let line = listed.iter().find(|line| Some(line.id) == server.id)?;
+        let client = client_address(line, line.secure_client.as_ref(), Some(own_port), listed)?;
+        Some(Server { client: Some(client), is_silent: false, ..server.clone() })
+    };
+    let missing = all.iter().filter(|server| matches!(server.state, State::Down | State::Unknown));
+    let mut asked: Vec<Server> = missing.filter_map(with_secure_port).collect();
+    if asked.is_empty() {
+        return;
+    }
+
+    // The connector reads and decrypts the stores.
+    let settings = Settings { checks_names: false, ..net.config.tls.settings.clone() };
+    let connector =
+        tokio::task::spawn_blocking(|| Connector::new("the status page", settings).ok());
+    let Ok(Some(connector)) = connector.await else {
+        return;
+    };
+    ensemble::query_servers(&mut asked, Some(&connector)).await;
+
+    // A refusal proves nothing, because a server's certificate need not be valid for clients.
+    asked
+        .retain(|server| server.is_silent || !matches!(server.state, State::Down | State::Running));
+    for server in all {
+        if let Some(result) = asked.iter().find(|result| result.id == server.id) {
+            server.clone_from(result);
         }
     }
 }
@@ -155,6 +209,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
     let (Some((peer, learners)), Some(ensemble)) = (known, net.core.ensemble()) else {
         return;
     };
+
     let contacts = ensemble.election.contacts();
     let connections = Connections {
         peer: &peer,
@@ -167,6 +222,7 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
             .any(|server| server.client.is_some() && server.state != State::Down),
         has_observer_masters: net.config.ensemble.observer_port.is_some(),
     };
+
     let now = net.core.now();
     let wall_ms = |mono_us: u64| {
         now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
@@ -185,6 +241,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
     let Some(ensemble) = net.core.ensemble() else {
         return;
     };
+
     let contacts = ensemble.election.contacts();
     let has_leader = all.iter().any(|server| server.state == State::Leader);
     let is_led_here =
@@ -200,6 +257,7 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
         let Some(contact) = contact.filter(is_missing) else {
             continue;
         };
+
         let election = &ensemble.election;
         checks.push(async move {
             server.refusal = match election.check_port(&contact.addresses).await {
@@ -208,11 +266,10 @@ async fn check_missing(net: &Net, all: &mut [Server]) {
                 PortState::Listening if server.is_silent => return,
                 PortState::Refused(reason) => Some(format!("{reason}.")),
                 // A server without a leader dials the others all the time, with its login.
-                PortState::Listening => {
-                    let failing = contact.failing.as_ref().filter(|_| !has_leader);
-                    let login = failing.filter(|_| contact.has_login_failed);
-                    login.map(|(_, why)| format!("{why}."))
+                PortState::Listening if !has_leader && contact.has_login_failed => {
+                    contact.failing.as_ref().map(|(_, why)| format!("{why}."))
                 }
+                PortState::Listening => None,
             };
             server.is_silent = false;
             if server.state == State::Down {
@@ -239,6 +296,7 @@ impl Connections<'_> {
     fn state_of(&self, server: &Server, election: Option<&Contact>) -> State {
         let id = server.id.map(ServerId);
         let is_observer = id.is_some_and(|id| self.peer.active.is_observer(id));
+
         // A leader with `leaderServes=no` answers that it does not serve.
         let is_learner = matches!(self.peer.state, PeerState::Following | PeerState::Observing);
         if is_learner && self.is_serving && self.peer.leader == id {
@@ -247,12 +305,15 @@ impl Connections<'_> {
         if !matches!(server.state, State::Down | State::Unknown | State::Running) {
             return server.state;
         }
+
         let mut learners = self.learners.into_iter().flatten();
         let learner = learners.find(|learner| learner.server == id);
+
         // The connections to an unplugged machine stay open for a while.
         if server.is_silent && self.reaches_client_ports {
             return State::Down;
         }
+
         let is_connected = election.is_some_and(|contact| contact.connected);
         let has_failed = election.is_some_and(|contact| contact.failing.is_some());
         let is_led_here = self.learners.is_some() && !(is_observer && self.has_observer_masters);

@@ -33,9 +33,10 @@ pub(super) fn link_cell(text: &str, path: &str) -> Cell {
 
 /// The reason why the page shows no znode at all.
 fn unavailable_page(net: &Net, title: &str) -> Page {
-    let note = match needs_login(net) {
-        true => "Clients of this server must authenticate, so the page shows no znodes.",
-        false => "This server serves no znodes until it has a leader.",
+    let note = if needs_login(net) {
+        "Clients of this server must authenticate, so the page shows no znodes."
+    } else {
+        "This server serves no znodes until it has a leader."
     };
     let mut page = Page::titled(title.to_owned());
     page.notes.push(note.to_owned());
@@ -68,11 +69,13 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
         });
         Some((PublicTree::from_server(net, server)?, found))
     });
+
     let mut page = match found.flatten() {
         None => unavailable_page(net, path),
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
         Some((tree, Some(found))) => {
-            let (query, path) = (query.clone(), path.to_owned());
+            let query = query.clone();
+            let path = path.to_owned();
             let work = move || {
                 let mut page = describe(&query, &tree, &path, &found);
                 page.tree = Some(branches::tree_around(&tree, found.id));
@@ -81,8 +84,13 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
             tokio::task::spawn_blocking(work).await.unwrap_or_default()
         }
     };
+
+    if path == "/" {
+        return page;
+    }
+
     let ends = path.match_indices('/').map(|(at, _)| at.max(1));
-    for parent in ends.filter(|_| path != "/").filter_map(|end| path.get(..end)) {
+    for parent in ends.filter_map(|end| path.get(..end)) {
         let name = parent.rsplit('/').next().filter(|name| !name.is_empty());
         let href = Subject::Znode(parent.to_owned()).href();
         page.parents.push((name.unwrap_or("root").to_owned(), href));
@@ -96,6 +104,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         page.notes.push("The ACL of this znode does not let everyone read it.".to_owned());
         return page;
     };
+
     let stat = &found.stat;
     let kind = match found.kind {
         EphemeralType::Void => "persistent",
@@ -103,6 +112,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         EphemeralType::Container => "container",
         EphemeralType::Ttl => "TTL",
     };
+
     page.facts = vec![
         ("Type", Cell::text(kind)),
         ("Size", Cell::Bytes(node.data_len() as u64)),
@@ -111,11 +121,13 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         ("Created", time_cell(stat.ctime)),
         ("Changed", time_cell(stat.mtime)),
     ];
+
     if found.kind == EphemeralType::Normal {
         let session = format!("0x{:x}", stat.ephemeral_owner);
         let href = Subject::Session(session.clone()).href();
         page.facts.push(("Session", Cell::Link(session, href)));
     }
+
     let history = format!("{}&table=history", Subject::Znode(path.to_owned()).href());
     page.tabs.push(("History", history));
     match node.data().unwrap_or_default() {
@@ -127,16 +139,19 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         }
         data => page.data = Some(preview_data(data)),
     }
+
     if let Some(text) = &query.search {
-        branches::add_matches(query, &mut page, tree, (found.id, text));
+        branches::add_matches(query, &mut page, tree, found.id, text);
         return page;
     }
+
     let mut children: Vec<_> = tree.children(found.id).collect();
     children.sort_unstable();
     let row = |at: usize| {
         let (name, id) = children[at];
         znode_row(tree, name, id)
     };
+
     let columns = &["Name", "Access", "Size", "Children", "Changed"];
     page.add(Table::new(query, ("children", "Children"), columns, children.len(), &row));
     let entries: Vec<Acl<'_>> = found.acl.iter().take(MAX_ACL_ENTRIES).collect();
@@ -149,6 +164,7 @@ fn describe(query: &Query, tree: &PublicTree, path: &str, found: &Found) -> Page
         };
         vec![Cell::text(id.scheme), Cell::text(name), Cell::Code(format_permissions(*perms))]
     };
+
     page.add(Table::new(
         query,
         ("acl", "ACL"),
@@ -208,7 +224,7 @@ impl Largest {
         while let Some(id) = unvisited.pop() {
             let Some(node) = tree.node(id) else { continue };
             for (heap, value) in heaps.iter_mut().zip([node.data_len(), node.children() as usize]) {
-                let least = heap.peek().filter(|_| heap.len() == LISTED_ZNODES);
+                let least = if heap.len() == LISTED_ZNODES { heap.peek() } else { None };
                 if value > least.map_or(0, |Reverse((least, _))| *least) {
                     heap.push(Reverse((value, id)));
                 }
@@ -218,6 +234,7 @@ impl Largest {
             }
             unvisited.extend(tree.children(id).map(|(_, id)| id));
         }
+
         Self(heaps.map(|heap: BinaryHeap<Reverse<(usize, NodeId)>>| {
             let path = |id| {
                 if id == ROOT { "/".to_owned() } else { tree.path_of(id) }
@@ -233,12 +250,14 @@ pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) 
     let Some(Largest([by_size, by_children])) = largest else {
         return unavailable_page(net, title);
     };
+
     let mut page = Page::titled(title.to_owned());
     let row = |at: usize| {
         let (path, bytes) = &by_size[at];
         vec![link_cell(path, path), Cell::Bytes(*bytes as u64)]
     };
     page.add(Table::new(query, ("by_size", "Most bytes"), &["Path", "Size"], by_size.len(), &row));
+
     let row = |at: usize| {
         let (path, count) = &by_children[at];
         vec![link_cell(path, path), Cell::count(*count)]

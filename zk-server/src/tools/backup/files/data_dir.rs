@@ -23,8 +23,11 @@ use crate::store::names::{LOG, SNAPSHOT, WRITING, zxid_of};
 use crate::store::real::RealDisk;
 use crate::store::txnlog::FILE_HEADER_LEN;
 
-/// User and group.
-type Owner = (u32, u32);
+#[derive(Clone, Copy)]
+struct Owner {
+    uid: u32,
+    gid: u32,
+}
 
 #[derive(Debug)]
 pub struct DataDirRestore<'a> {
@@ -55,10 +58,12 @@ impl<'a> DataDirRestore<'a> {
         let copies: HashSet<PathBuf> = missing.drain(..found).collect();
         let mut dirs = vec![&self.target.snapshot_dir, &self.target.log_dir];
         dirs.dedup();
+
         for dir in dirs.into_iter().filter(|dir| dir.exists()) {
             if dir.canonicalize().ok() == self.backup.log_dir.canonicalize().ok() {
                 return Err(BackupError::DataDirIsBackup(dir.clone()));
             }
+
             let entries = RealDisk.list(dir).map_err(StoreError::io("list", dir))?;
             for entry in entries.iter().filter(|it| !it.name.starts_with(WRITING)) {
                 let path = dir.join(&entry.name);
@@ -76,21 +81,26 @@ impl<'a> DataDirRestore<'a> {
     pub fn execute(&self) -> Result<(), BackupError> {
         // The server's user must be able to use what root restores.
         let data_dir = fs::metadata(&self.config.data_dir).ok();
-        let owner = data_dir.filter(|_| geteuid().is_root());
-        let owner = owner.map(|dir| (dir.uid(), dir.gid()));
+        let owner = match data_dir {
+            Some(dir) if geteuid().is_root() => Some(Owner { uid: dir.uid(), gid: dir.gid() }),
+            _ => None,
+        };
         for dir in [&self.config.data_dir, &self.config.log_dir] {
             create_folders(dir, owner).map_err(StoreError::io("create", dir))?;
         }
+
         let _lock = FolderLock::acquire(&self.config)?;
         // Premise: the folders have no data but that of an earlier attempt, and no server runs on them.
         let paths = self.plan()?;
         remove_staged(&self.target.snapshot_dir)?;
         remove_staged(&self.target.log_dir)?;
+
         let _step = progress::begin("Copying", Some(self.verified.bytes), Unit::Bytes);
         for path in &paths {
             let copied = copy_file(&self.source_path(path), &staging_path(path), owner);
             copied.map_err(StoreError::io("write", path))?;
         }
+
         for path in &paths {
             fs::rename(staging_path(path), path).map_err(StoreError::io("create", path))?;
             sync_dir(path.parent().unwrap_or(path))?;
@@ -126,7 +136,7 @@ fn create_folders(dir: &Path, owner: Option<Owner>) -> io::Result<()> {
     for (folder, mode) in [(dir, 0o755), (&inner, 0o700)] {
         if !folder.exists() {
             DirBuilder::new().recursive(true).mode(mode).create(folder)?;
-            chown(folder, owner.map(|it| it.0), owner.map(|it| it.1))?;
+            chown(folder, owner.map(|it| it.uid), owner.map(|it| it.gid))?;
         }
     }
     RealDisk.sync_dir(dir)
@@ -136,13 +146,15 @@ fn copy_file(source: &Path, target: &Path, owner: Option<Owner>) -> io::Result<(
     let mut from = File::open(source)?;
     let mut options = OpenOptions::new();
     let mut to = options.write(true).create_new(true).mode(0o600).open(target)?;
-    fchown(&to, owner.map(|it| it.0), owner.map(|it| it.1))?;
+    fchown(&to, owner.map(|it| it.uid), owner.map(|it| it.gid))?;
     copy_content(&mut from, &mut to)?;
+
     if is_log(source) {
         // With the mark, the data folder would count as a backup whose manifest is missing.
         let offset = FILE_HEADER_LEN - LOG_MARK.len();
         to.write_all_at(&[0; LOG_MARK.len()], offset as u64)?;
     }
+
     to.set_modified(from.metadata()?.modified()?)?;
     to.sync_all()
 }

@@ -36,7 +36,8 @@ impl Checksum {
         let read = || -> io::Result<Self> {
             let mut file = File::open(path)?;
             file.seek(SeekFrom::Start(offset))?;
-            let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);
+            let mut hasher = crc32fast::Hasher::new();
+            let mut bytes = 0;
             let mut buffer = vec![0; 1 << 16];
             loop {
                 let count = file.read(&mut buffer)?;
@@ -120,7 +121,9 @@ impl Manifest {
     }
 
     fn write(&mut self, dir: &Path) -> Result<(), StoreError> {
-        (self.version, self.crc32) = (VERSION, self.compute_crc32());
+        self.version = VERSION;
+        self.crc32 = self.compute_crc32();
+
         let path = dir.join(MANIFEST);
         let staged = staging_path(&path);
         let write = || -> io::Result<()> {

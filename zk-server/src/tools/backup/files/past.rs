@@ -137,6 +137,7 @@ impl Past {
         let Some(oldest) = snapshots.first() else {
             return Err(BackupError::NoSnapshot(folders.snapshot_dir.clone()));
         };
+
         let point = locate_moment(folders, &snapshots, moment)?.filter(|at| at.zxid >= oldest.zxid);
         let Some(point) = point else {
             return Err(BackupError::BeforeFiles {
@@ -144,6 +145,7 @@ impl Past {
                 first: Point::from_snapshot(oldest),
             });
         };
+
         let mut errors = Vec::new();
         for file in snapshots.iter().rev().filter(|f| f.zxid <= point.zxid) {
             match load_snapshot(file, point.zxid, scope) {
@@ -216,25 +218,29 @@ fn locate_moment(
     let found = find_boundary(folders, &|header| moment.includes(header.zxid, header.time))?;
     let mut last = found.last.map(Point::from_header);
     let next = found.next.map(Point::from_header);
+
     // A snapshot between two neighbours of the log replaces transactions that the log does not have.
     let mut skipped = None;
     for snapshot in snapshots.iter().map(Point::from_snapshot) {
         let is_between = last.is_none_or(|last| snapshot.zxid > last.zxid)
             && next.is_none_or(|next| snapshot.zxid < next.zxid);
         if is_between && moment.includes(snapshot.zxid.0, snapshot.time_ms) {
-            (last, skipped) = (Some(snapshot), None);
+            last = Some(snapshot);
+            skipped = None;
         } else if is_between {
             skipped = skipped.or(Some(snapshot));
         }
     }
+
     let Some(last) = last else {
         return Ok(None);
     };
     if moment == Moment::Zxid(last.zxid) {
         return Ok(Some(last));
     }
+
     let is_adjacent = |next: &Point| {
-        let begins_epoch = next.zxid.0 >> 32 > last.zxid.0 >> 32 && next.zxid.0 as u32 <= 1;
+        let begins_epoch = next.zxid.epoch() > last.zxid.epoch() && next.zxid.counter() <= 1;
         next.zxid.0 == last.zxid.0 + 1 || begins_epoch
     };
     match (skipped.or(next.filter(|next| !is_adjacent(next))), moment) {
@@ -265,10 +271,7 @@ impl ImageSink for ScopedSink<'_> {
         if !is_within(node.path, "/zookeeper") {
             self.newest = self.newest.max(node.stat.mzxid).max(node.stat.pzxid);
         }
-        match self.scope.contains(node.path) {
-            true => self.database.node(node),
-            false => Ok(()),
-        }
+        if self.scope.contains(node.path) { self.database.node(node) } else { Ok(()) }
     }
 
     fn digest(&mut self, digest: ZxidDigest) {
@@ -291,6 +294,7 @@ fn load_snapshot(file: &Named, until: Zxid, scope: Scope<'_>) -> Result<Database
     Ok(sink.database)
 }
 
+/// Applies the transactions up to `until` that change the scope. Fails if any transaction is missing.
 fn replay(
     folders: &Folders,
     snapshots: &[Named],
@@ -306,14 +310,17 @@ fn replay(
         let missing = || BackupError::MissingTransactions { dir: folders.log_dir.clone(), last };
         let entry = transactions.next_record()?.ok_or_else(missing)?;
         let zxid = entry.zxid();
+        // A snapshot between two neighbours of the log reveals a gap that a new epoch would hide.
         let later = &snapshots[snapshots.partition_point(|file| file.zxid <= last)..];
         if zxid > until || later.first().is_some_and(|file| file.zxid < zxid) {
             return Err(missing());
         }
+
         if operations(&entry)?.iter().any(|op| scope.is_changed_by(op)) {
             let applied = database.apply_logged(entry.bytes);
             applied.map_err(|why| unreadable_error(&entry, &why))?;
         }
+
         if !transactions.gaps().is_empty() {
             return Err(missing());
         }

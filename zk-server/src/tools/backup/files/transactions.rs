@@ -10,7 +10,7 @@ use super::{BackupError, Folders};
 use crate::ids::Zxid;
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Damage, Entry, FOREIGN, LogReader, Step};
+use crate::store::reader::{Damage, DamageKind, Entry, LogReader, Step};
 use crate::store::real::RealDisk;
 use crate::store::scan::{DamagedFile, LogScan, ScanStep};
 use crate::tree::txn::{Body, Record, TxnError};
@@ -29,9 +29,10 @@ impl Transactions {
             ScanStep::Entry => Ok(self.0.entry().map(|(_, entry)| entry)),
             ScanStep::End => Ok(None),
             ScanStep::Damaged(DamagedFile { file, damage, last_good, newest }) => {
-                match newest && is_unfinished(&file.path, damage, last_good)? {
-                    true => Ok(None),
-                    false => Err(damaged_log_error(&file, damage, last_good)),
+                if newest && is_unfinished(&file.path, damage, last_good)? {
+                    Ok(None)
+                } else {
+                    Err(damaged_log_error(&file, damage, last_good))
                 }
             }
         }
@@ -58,16 +59,19 @@ pub(super) fn is_unfinished(
         let mut reader = LogReader::open_unchecked(&RealDisk, path)?;
         let is_empty = reader.inspect_tail(damage, last_good)?.records_after == 0;
         // A header that was being written is whole before the records are.
-        return Ok(damage.why != FOREIGN && (is_empty || open()?.is_ok()));
+        return Ok(damage.why != DamageKind::NotALog && (is_empty || open()?.is_ok()));
     };
+
     let tail = reader.inspect_tail(damage, last_good)?;
     if tail.records_after == 0 && (tail.hole || !reader.was_record_complete(damage, &tail)?) {
         return Ok(true);
     }
+
     // Its end or later records exist, so a record that was being written is whole by now.
     let Ok(mut reader) = open()? else {
         return Ok(false);
     };
+
     loop {
         match reader.advance()? {
             Step::Entry if reader.entry().offset < damage.offset => {}
@@ -121,10 +125,12 @@ fn first_header(file: &Named) -> Result<Option<TxnHeader>, BackupError> {
         },
         Err(damage) => damage,
     };
+
     let last_good = Zxid(file.zxid.0 - 1);
-    match is_unfinished(&file.path, damage, last_good)? {
-        true => Ok(None),
-        false => Err(damaged_log_error(file, damage, last_good)),
+    if is_unfinished(&file.path, damage, last_good)? {
+        Ok(None)
+    } else {
+        Err(damaged_log_error(file, damage, last_good))
     }
 }
 

@@ -18,7 +18,7 @@ use crate::ids::Zxid;
 use crate::store::epochs::{self, EpochFile};
 use crate::store::error::StoreError;
 use crate::store::names::Named;
-use crate::store::reader::{Damage, Entry, LogReader, PAST_END, Step};
+use crate::store::reader::{Damage, DamageKind, Entry, LogReader, Step};
 use crate::store::real::RealDisk;
 use crate::store::snapshot;
 use crate::store::txnlog::PREFIX_LEN;
@@ -71,10 +71,12 @@ fn check_finished(backup: &Folders, depth: Depth) -> Result<Verified, BackupErro
     if manifest.as_ref().is_some_and(|it| it.files.is_empty()) {
         return Err(BackupError::Incomplete(dir.clone()));
     }
+
     let mut verified = check(backup, manifest.as_ref(), depth)?;
     if verified.snapshots == 0 {
         return Err(BackupError::NoSnapshot(dir.clone()));
     }
+
     let is_unlisted = |it: &Manifest| verified.names.len() > it.files.len();
     let cause = match &manifest {
         None => format!("{} has no {MANIFEST} that lists its files", dir.display()),
@@ -99,6 +101,7 @@ pub(super) fn find_manifest(backup: &Folders) -> Result<Option<Manifest>, Backup
     let Ok(mut reader) = LogReader::open(&RealDisk, &newest.path)? else {
         return Ok(manifest);
     };
+
     let is_marked = reader.file_header()?.1.to_be_bytes() == LOG_MARK;
     match manifest {
         None if is_marked => {
@@ -121,6 +124,7 @@ fn is_open_in_server(folders: &Folders) -> Result<bool, BackupError> {
     let Ok(mut reader) = LogReader::open(&RealDisk, &newest.path)? else {
         return Ok(false);
     };
+
     loop {
         match reader.advance()? {
             Step::Entry => {}
@@ -140,7 +144,8 @@ fn is_before_padding(
     reader: &mut LogReader,
     damage: Damage,
 ) -> Result<bool, StoreError> {
-    Ok(damage.why != PAST_END && has_padding(file, reader.inspect_tail(damage, file.zxid)?.used))
+    Ok(damage.why != DamageKind::PastEnd
+        && has_padding(file, reader.inspect_tail(damage, file.zxid)?.used))
 }
 
 /// Checks all files of a folder, which may have none.
@@ -153,12 +158,16 @@ pub(super) fn check(
     if let Some(manifest) = manifest {
         compare_checksums(dir, manifest)?;
     }
+
     let is_listed = |file: &Named| manifest.is_some_and(|it| it.is_listed(&file.path));
     let is_parsed = |file: &&Named| depth == Depth::Content || !is_listed(file);
-    let (files, snapshots, logs) = (data_files(dir)?, backup.snapshots()?, backup.logs()?);
+    let files = data_files(dir)?;
+    let snapshots = backup.snapshots()?;
+    let logs = backup.logs()?;
     if snapshots.is_empty() && !logs.is_empty() {
         return Err(damaged_error(dir, BackupDamage::NoSnapshot));
     }
+
     let mut verified = Verified {
         snapshots: snapshots.len(),
         bytes: files.iter().map(|file| file.len).sum(),
@@ -166,15 +175,7 @@ pub(super) fn check(
         names: files.into_iter().map(|file| file.name).collect(),
         ..Verified::default()
     };
-    for epoch in [EpochFile::Current, EpochFile::Accepted] {
-        if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
-            let why = BackupDamage::BadEpoch(epoch.file_name());
-            return Err(match error {
-                StoreError::BadEpoch { .. } => damaged_error(dir, why),
-                other => other.into(),
-            });
-        }
-    }
+    check_epochs(dir)?;
 
     let parsed = snapshots.iter().chain(&logs).filter(is_parsed);
     let total = parsed.map(|file| file.len).sum();
@@ -185,12 +186,15 @@ pub(super) fn check(
         })?;
         progress::advance(file.len);
     }
+
     let mut last = snapshots.first().map_or(Zxid(0), |file| file.zxid);
     // The first log may begin with the transaction of a later snapshot.
     let first = logs.first().map(|file| file.zxid);
     if let Some(base) = snapshots.iter().find(|file| Some(file.zxid) == first) {
         last = base.zxid;
     }
+
+    // The log before a parsed one is read too, because its end shows whether there is a gap between them.
     let mut is_last_known = true;
     for (index, file) in logs.iter().enumerate() {
         let is_next_parsed = logs.get(index + 1).is_some_and(|next| is_parsed(&next));
@@ -198,6 +202,7 @@ pub(super) fn check(
             is_last_known = false;
             continue;
         }
+
         verified.transactions += read_log(file, dir, &mut |entry| {
             let zxid = entry.zxid();
             verified.end_time_ms = Some(entry.header.time);
@@ -211,12 +216,26 @@ pub(super) fn check(
                 );
                 verified.notes.push(note);
             }
+
             last = last.max(zxid);
             Ok(())
         })?;
     }
     verified.end = verified.end.max(last);
     Ok(verified)
+}
+
+fn check_epochs(dir: &Path) -> Result<(), BackupError> {
+    for epoch in [EpochFile::Current, EpochFile::Accepted] {
+        if let Err(error) = epochs::read(&RealDisk, dir, epoch) {
+            let why = BackupDamage::BadEpoch(epoch.file_name());
+            return Err(match error {
+                StoreError::BadEpoch { .. } => damaged_error(dir, why),
+                other => other.into(),
+            });
+        }
+    }
+    Ok(())
 }
 
 fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError> {
@@ -227,9 +246,12 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
         if !path.try_exists().map_err(StoreError::io("find", &path))? {
             return Err(damaged_error(dir, BackupDamage::MissingFile(name.clone())));
         }
+
         let found = Checksum::compute(&path, 0)?;
         let is_same = found == *listed;
-        let (name, found, listed) = (name.clone(), found.bytes, listed.bytes);
+        let name = name.clone();
+        let found = found.bytes;
+        let listed = listed.bytes;
         let why = match found.cmp(&listed) {
             std::cmp::Ordering::Less => BackupDamage::Truncated { name, found, listed },
             std::cmp::Ordering::Greater => BackupDamage::Extended { name, found, listed },
@@ -243,7 +265,7 @@ fn compare_checksums(dir: &Path, manifest: &Manifest) -> Result<(), BackupError>
 
 /// Whether transactions are missing between the two. The first transaction of an epoch has the counter 1.
 fn is_gap(last: Zxid, next: Zxid) -> bool {
-    let begins_epoch = next.0 >> 32 > last.0 >> 32 && next.0 as u32 <= 1;
+    let begins_epoch = next.epoch() > last.epoch() && next.counter() <= 1;
     next.0 - 1 > last.0 && !begins_epoch
 }
 
@@ -264,20 +286,23 @@ fn read_log(
         damaged_error(dir, BackupDamage::Log { name, damage })
     };
     let mut reader = LogReader::open(&RealDisk, &file.path)?.map_err(damaged)?;
-    let (mut count, mut last) = (0, Zxid(file.zxid.0 - 1));
+    let mut count = 0;
+    let mut last = Zxid(file.zxid.0 - 1);
+
     loop {
         match reader.advance()? {
             Step::Entry => {
                 let entry = reader.entry();
                 operations(&entry)?;
-                (count, last) = (count + 1, entry.zxid());
+                count += 1;
+                last = entry.zxid();
                 visit(&entry)?;
                 progress::advance(entry.end() - entry.offset);
             }
             Step::End(offset) if offset == file.len && count > 0 => return Ok(count),
             Step::End(offset) if has_padding(file, offset) => return Ok(count),
             Step::End(offset) => {
-                let why = "the file is cut off";
+                let why = DamageKind::FileCutOff;
                 return Err(damaged(Damage { offset, why }));
             }
             Step::Damaged(damage) => {

@@ -14,7 +14,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-SHIPPED_CRATES = ["zk-server", "broker", "kafka-tools"]
+SHIPPED_CRATES = ["zk-server", "broker", "kafka-tools", "deploy-planner"]
 
 RUST = "The Rust Project Developers"
 GIMLI = "Nick Fitzgerald, Philip Craig"

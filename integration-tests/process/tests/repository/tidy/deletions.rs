@@ -57,7 +57,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
-    "broker/tools/src/bin/deploy-planner/machine/peers.rs",
+    "broker/planner/src/machine/peers.rs",
     "scripts/deploy/machine/backup.sh",
     "scripts/deploy/machine/health.sh",
     "scripts/deploy/machine/units.sh",

@@ -48,7 +48,7 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
 
 const MEMBERS: [&str; 4] = ["proto", "zk-server", "broker", "integration-tests"];
 /// Each crate, and the crates of this workspace that it may depend on, in addition to theirs.
-const CRATES: [(&str, &[&str]); 15] = [
+const CRATES: [(&str, &[&str]); 16] = [
     ("proto/wire", &[]),
     ("proto/runtime", &["proto/wire"]),
     ("proto/container", &["proto/runtime"]),
@@ -60,6 +60,7 @@ const CRATES: [(&str, &[&str]); 15] = [
     ("broker/storage", &["broker/common"]),
     ("broker/server", &["broker/storage"]),
     ("broker/tools", &["broker/common", "proto/container"]),
+    ("broker/planner", &["broker/common"]),
     ("integration-tests/harness", &["proto/client"]),
     ("integration-tests/sim", &["integration-tests/harness", "zk-server", "broker/server"]),
     ("integration-tests/bench", &["integration-tests/harness"]),

@@ -39,7 +39,7 @@ describe_machine() { # number
   call "$n" print_facts "${names[@]}" | grep -aE '^(facts|obstacle) '
 }
 
-# Sends the wish and fresh facts of all machines to the planner on the first one.
+# Sends the options and fresh facts of all machines to the planner on the first one.
 ask_planner() { # plan|addresses
   local n jobs=()
   for n in "${!planners[@]}"; do

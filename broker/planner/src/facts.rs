@@ -1,4 +1,4 @@
-//! The inputs of a plan: the state of each machine, and the user's wish.
+//! The inputs of a plan: the state of each machine, and the user's options.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -169,7 +169,7 @@ pub(crate) struct Facts {
     pub taken_ports: BTreeMap<u16, Listener>,
     /// Free space by mount point.
     pub free_mb: BTreeMap<String, u64>,
-    /// Reasons why this machine cannot be changed, whatever the wish is.
+    /// Reasons why this machine cannot be changed, whatever the options are.
     pub obstacles: Vec<String>,
     pub zookeeper: Server,
     pub kafka: Server,
@@ -234,7 +234,7 @@ pub(crate) enum Goal {
 
 /// The options of the command, and the content of the folder `keys`.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Wish {
+pub(crate) struct Options {
     pub goal: Goal,
     pub is_secure: bool,
     pub closes_plaintext: bool,

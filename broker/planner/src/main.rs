@@ -1,6 +1,6 @@
 //! The part of `scripts/deploy.sh` that reads and decides. The script takes it from the package, and runs it on the machines.
 //!
-//! `machine` gathers the facts, `plan` turns facts and a wish into steps, and the script carries the steps out.
+//! `machine` gathers the facts, `plan` turns facts and options into steps, and the script carries the steps out.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
 mod facts;
@@ -68,10 +68,9 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
     Ok(match *args {
         ["protocol"] => vec![FIRST_PROTOCOL.into()],
         ["protocol", PROTOCOL] => vec![PROTOCOL.into()],
-        ["plan"] => request().map(|(machines, wish)| script::answer(&machines, &wish))?,
-        ["addresses"] => {
-            request().map(|(machines, wish)| plan::report::describe_addresses(&machines, &wish))?
-        }
+        ["plan"] => request().map(|(machines, options)| script::answer(&machines, &options))?,
+        ["addresses"] => request()
+            .map(|(machines, options)| plan::report::describe_addresses(&machines, &options))?,
         ["write", "zookeeper"] => write(settings::write_new(Service::ZooKeeper, &changes()?))?,
         ["write", "kafka"] => write(settings::write_new(Service::Kafka, &changes()?))?,
         ["edit", path] => {

@@ -5,46 +5,46 @@
 
 use serde_json::json;
 
-use crate::facts::{Goal, Machine, Part, WayBack, Wish};
+use crate::facts::{Goal, Machine, Options, Part, WayBack};
 use crate::plan::{self, Edit, Step, report, summary};
 use crate::saved::SavedCluster;
 use crate::{Failure, PROTOCOL};
 
-pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Wish), Failure> {
-    let (mut machines, mut wish) = (Vec::<Machine>::new(), Wish::default());
+pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failure> {
+    let (mut machines, mut options) = (Vec::<Machine>::new(), Options::default());
     for line in text.lines() {
         let (key, value) = line.split_once(' ').unwrap_or((line, ""));
         let optional = (!value.is_empty()).then(|| value.to_owned());
         match (key, machines.last_mut()) {
-            ("--secure", _) => wish.is_secure = true,
-            ("--close-plaintext", _) => wish.closes_plaintext = true,
-            ("--new-cluster", _) => wish.is_new_cluster = true,
-            ("--new-authority", _) => wish.adds_authority = true,
-            ("--drop-old-authority", _) => wish.drops_authority = true,
-            ("--remove-client", _) => wish.removed_client = optional,
-            ("--back-to-apache", _) => wish.goal = Goal::BackToApache,
-            ("--uninstall", _) => wish.goal = Goal::Uninstall,
-            ("--reset-clones", _) => wish.resets_clones = true,
+            ("--secure", _) => options.is_secure = true,
+            ("--close-plaintext", _) => options.closes_plaintext = true,
+            ("--new-cluster", _) => options.is_new_cluster = true,
+            ("--new-authority", _) => options.adds_authority = true,
+            ("--drop-old-authority", _) => options.drops_authority = true,
+            ("--remove-client", _) => options.removed_client = optional,
+            ("--back-to-apache", _) => options.goal = Goal::BackToApache,
+            ("--uninstall", _) => options.goal = Goal::Uninstall,
+            ("--reset-clones", _) => options.resets_clones = true,
             ("--set", _) => {
                 let (name, text) = value.split_once('=').ok_or(Failure::Request(key.into()))?;
-                wish.changes.insert(name.into(), Some(text.trim().into()));
+                options.changes.insert(name.into(), Some(text.trim().into()));
             }
             ("--unset", _) => {
-                wish.changes.insert(value.into(), None);
+                options.changes.insert(value.into(), None);
             }
-            ("--backup", _) => wish.goal = Goal::Backup,
-            ("--restore", _) => wish.restored_id = Some(value.into()),
-            ("saved", _) => wish.saved = Some(SavedCluster::parse(value)?),
-            ("protocol", _) => wish.wants_summary = value == PROTOCOL,
-            ("again", _) => wish.is_second_plan = true,
-            ("keys", _) => wish.keys = value.into(),
-            ("authority", _) => wish.authority = value.into(),
-            ("users-authority", _) => wish.users_authority = value.into(),
+            ("--backup", _) => options.goal = Goal::Backup,
+            ("--restore", _) => options.restored_id = Some(value.into()),
+            ("saved", _) => options.saved = Some(SavedCluster::parse(value)?),
+            ("protocol", _) => options.wants_summary = value == PROTOCOL,
+            ("again", _) => options.is_second_plan = true,
+            ("keys", _) => options.keys = value.into(),
+            ("authority", _) => options.authority = value.into(),
+            ("users-authority", _) => options.users_authority = value.into(),
             ("cluster", _) => {
-                wish.known_clusters.push(value.split_whitespace().map(Into::into).collect())
+                options.known_clusters.push(value.split_whitespace().map(Into::into).collect())
             }
-            ("target", _) => wish.target = value.into(),
-            ("options", _) => wish.repeated_options = value.into(),
+            ("target", _) => options.target = value.into(),
+            ("options", _) => options.repeated_options = value.into(),
             ("machine", _) => machines.push(Machine {
                 name: value.into(),
                 is_unreachable: true,
@@ -66,11 +66,11 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Wish), Failure> 
     }
     let is_complete = machines.first().is_some_and(|first| first.part == Part::Stays)
         && machines.iter().all(|one| !one.is_unreachable || one.part == Part::Leaves);
-    if is_complete { Ok((machines, wish)) } else { Err(Failure::Request("machine".into())) }
+    if is_complete { Ok((machines, options)) } else { Err(Failure::Request("machine".into())) }
 }
 
-pub(crate) fn answer(machines: &[Machine], wish: &Wish) -> Vec<String> {
-    let plan = match plan::plan(machines, wish) {
+pub(crate) fn answer(machines: &[Machine], options: &Options) -> Vec<String> {
+    let plan = match plan::plan(machines, options) {
         Ok(plan) => plan,
         Err(problems) => {
             let problems = summary::merge_machines(&problems, machines);
@@ -82,9 +82,9 @@ pub(crate) fn answer(machines: &[Machine], wish: &Wish) -> Vec<String> {
         Vec::from_iter(plan.checks.iter().flat_map(|(n, step)| encode_step(*n, step, machines)));
     lines.push("heading 0 Plan".into());
     lines.extend(
-        report::describe_plan(&plan, machines, wish).iter().map(|line| format!("say 0 {line}")),
+        report::describe_plan(&plan, machines, options).iter().map(|line| format!("say 0 {line}")),
     );
-    if wish.wants_summary {
+    if options.wants_summary {
         lines.extend(
             summary::summarize(&plan, machines).iter().map(|line| format!("summary 0 {line}")),
         );
@@ -97,7 +97,7 @@ pub(crate) fn answer(machines: &[Machine], wish: &Wish) -> Vec<String> {
     let ends = Vec::from_iter((0..machines.len()).map(|n| find_end(&plan.steps, n, &machines[n])));
     for (at, (n, step)) in plan.steps.iter().enumerate() {
         lines.extend(encode_step(*n, step, machines));
-        if wish.wants_summary {
+        if options.wants_summary {
             let finished = (0..machines.len()).filter(|m| ends[*m] == Some(at));
             lines.extend(finished.map(|m| format!("finished {m}")));
         }
@@ -157,9 +157,9 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         Step::Stop(service) => {
             change(&format!("stopping {service}"), &format!("retire_service {service}"))
         }
-        Step::Wait(patience, conditions) => {
+        Step::Wait(timeout, conditions) => {
             let items = conditions.iter().map(|(m, condition)| format!("{m}:{}", json!(condition)));
-            vec![format!("wait {n} {patience:?} {}", Vec::from_iter(items).join(" "))]
+            vec![format!("wait {n} {timeout:?} {}", Vec::from_iter(items).join(" "))]
         }
         Step::PlanAgain => vec![format!("plan-again {n}")],
         Step::CheckClients => {

@@ -36,7 +36,7 @@ impl Layout<'_> {
             ));
         }
 
-        if self.wish.saved.as_ref().is_some_and(|saved| saved.cluster_id != self.cluster_id()) {
+        if self.options.saved.as_ref().is_some_and(|saved| saved.cluster_id != self.cluster_id()) {
             self.problems.push(
                 "the folder has the backup of another cluster. Keep it, and name a new folder"
                     .into(),
@@ -45,10 +45,10 @@ impl Layout<'_> {
         if self.least_trust() == Trust::Missing {
             self.problems.push(format!(
                 "{} does not have the keys of this cluster. Name their folder with --keys",
-                self.wish.keys
+                self.options.keys
             ));
         }
-        if self.wish.is_secure && self.first_stage() != Stage::Closed {
+        if self.options.is_secure && self.first_stage() != Stage::Closed {
             self.problems.push(
                 "a backup does not secure the cluster. Give --secure a run of its own".into(),
             );
@@ -145,8 +145,8 @@ impl Layout<'_> {
             machines: machines.collect(),
         };
         if self.has_tls() {
-            saved.authority.clone_from(&self.wish.authority);
-            saved.users_authority.clone_from(&self.wish.users_authority);
+            saved.authority.clone_from(&self.options.authority);
+            saved.users_authority.clone_from(&self.options.users_authority);
         }
         saved
     }

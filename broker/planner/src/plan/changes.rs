@@ -82,7 +82,7 @@ impl Layout<'_> {
     }
 
     pub(super) fn apply_changes(&self, service: Service, settings: &mut Settings) {
-        for (written, value) in &self.wish.changes {
+        for (written, value) in &self.options.changes {
             match (self.key_for(service, written, value.is_none()), value) {
                 (Some(key), Some(value)) => settings.set(key, value),
                 (Some(key), None) => settings.remove(key),
@@ -123,7 +123,7 @@ impl Layout<'_> {
     }
 
     pub(super) fn check_changes(&mut self) {
-        if self.wish.changes.is_empty() {
+        if self.options.changes.is_empty() {
             return;
         }
         if self.has_new_server() {
@@ -131,7 +131,7 @@ impl Layout<'_> {
             return self.problems.push(problem.into());
         }
 
-        for (written, value) in &self.wish.changes {
+        for (written, value) in &self.options.changes {
             let key = written.trim_start_matches("zookeeper:");
             let is_in_use =
                 self.servers().any(|(n, one)| self.settings(n, one).0.contains_key(key));
@@ -208,7 +208,7 @@ impl Layout<'_> {
         if read_stage(Kafka, &settings).is_ok_and(|stage| stage != Stage::Plain) {
             let mut needed = settings.clone();
             self.add_super_users(&mut needed);
-            if needed != settings && self.wish.changes.contains_key("super.users") {
+            if needed != settings && self.options.changes.contains_key("super.users") {
                 let users = needed.get("super.users").unwrap_or_default();
                 self.refuse(
                     n,
@@ -220,7 +220,7 @@ impl Layout<'_> {
         for synonyms in SYNONYMS {
             let mut present = synonyms.iter().filter(|key| settings.get(key).is_some());
             let Some(first) = present.next() else { continue };
-            if let Some(key) = present.find(|key| self.wish.changes.contains_key(**key)) {
+            if let Some(key) = present.find(|key| self.options.changes.contains_key(**key)) {
                 self.refuse(n, format!("{key} has no effect next to {first}. Add --unset {first}"));
             }
         }

@@ -16,10 +16,10 @@ const MIN_FREE_MB: u64 = 500;
 
 impl Layout<'_> {
     pub(super) fn check(&mut self) {
-        if self.wish.goal == Goal::Uninstall {
+        if self.options.goal == Goal::Uninstall {
             return self.check_uninstall();
         }
-        if self.wish.goal == Goal::Backup {
+        if self.options.goal == Goal::Backup {
             return self.check_backup();
         }
 
@@ -28,13 +28,13 @@ impl Layout<'_> {
             self.machines.iter().map(|one| (!one.is_unreachable).then_some(&one.facts.identity));
         self.check_distinct(identities.collect(), "are the same machine. Name it once");
         self.check_clocks();
-        match self.founder {
-            Some(founder) => self.check_existing_cluster(founder),
+        match self.first_member {
+            Some(first_member) => self.check_existing_cluster(first_member),
             None => self.check_new_cluster(),
         }
         self.check_security();
         self.check_changes();
-        if self.uses_keys() || self.has_new_server() || self.wish.restored_id.is_some() {
+        if self.uses_keys() || self.has_new_server() || self.options.restored_id.is_some() {
             self.remaining().into_iter().for_each(|n| self.check_name(n));
         }
         self.check_firewalls();
@@ -42,7 +42,7 @@ impl Layout<'_> {
             self.check_managed_hosts(n);
             self.check_apaches_key(n);
         }
-        if self.wish.goal == Goal::BackToApache {
+        if self.options.goal == Goal::BackToApache {
             self.check_way_back();
         }
     }
@@ -227,7 +227,7 @@ impl Layout<'_> {
         self.notes.push("This founds a new cluster. To replace a card, name all machines of its cluster instead.".into());
         // An empty machine cannot know its past, but clients and brokers still have its address.
         let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
-        for n in self.select(|_| !self.wish.is_new_cluster) {
+        for n in self.select(|_| !self.options.is_new_cluster) {
             self.check_stopped_server(n);
             let (list, config) =
                 (members::read(self.settings(n, ZooKeeper)), &self.server(n, ZooKeeper).config);
@@ -247,14 +247,14 @@ impl Layout<'_> {
                 );
             }
         }
-        let mut known = self.wish.known_clusters.iter().filter(|_| !self.wish.is_new_cluster);
+        let mut known = self.options.known_clusters.iter().filter(|_| !self.options.is_new_cluster);
         if let Some(names) =
             known.find(|names| names.iter().any(is_named) && !names.iter().all(is_named))
         {
             self.problems.push(format!(
                 "{} knows the cluster {}, and this command would found a second one at one of its addresses. \
                  Name all of its machines. If that cluster no longer exists, add --new-cluster",
-                self.wish.keys, names.join(" ")
+                self.options.keys, names.join(" ")
             ));
         }
     }
@@ -275,10 +275,10 @@ impl Layout<'_> {
         self.check_distinct(self.broker_ids.clone(), "have the same broker.id");
     }
 
-    fn check_existing_cluster(&mut self, founder: usize) {
+    fn check_existing_cluster(&mut self, first_member: usize) {
         self.reachable().into_iter().for_each(|n| self.check_files(n));
         self.check_identities();
-        self.check_votes(founder);
+        self.check_votes(first_member);
         self.check_new_settings();
         if self.is_resized() {
             self.all().for_each(|n| self.check_resize(n));
@@ -333,7 +333,7 @@ impl Layout<'_> {
                 Some(data)
                     if !server.has_file
                         && ((server.settings.0.is_empty()
-                            && (self.is_resized() || self.wish.is_secure))
+                            && (self.is_resized() || self.options.is_secure))
                             || self.select(|m| self.part(m) == Part::Stays).len() > 1) =>
                 {
                     self.refuse(
@@ -356,7 +356,7 @@ impl Layout<'_> {
     }
 
     /// Empty servers with a majority would elect one of themselves, and the others would drop their znodes.
-    fn check_votes(&mut self, founder: usize) {
+    fn check_votes(&mut self, first_member: usize) {
         let voters = self.select(|n| {
             self.server_ids[n].and_then(|id| self.members.get(&id)).is_some_and(|one| one.is_voter)
         });
@@ -365,7 +365,7 @@ impl Layout<'_> {
             self.problems.push(format!(
                 "{} have no znodes, and would outvote {}. Follow \"From one machine to three\" in docs/reference/migration.md",
                 Vec::from_iter(empty.iter().map(|n| self.name(*n))).join(" "),
-                self.name(founder)
+                self.name(first_member)
             ));
         }
     }
@@ -449,13 +449,13 @@ impl Layout<'_> {
         // The user may have given the key a password.
         let uses_key = settings.has("ssl.keystore.location", &key)
             && settings.get("ssl.key.password").is_none();
-        if self.wish.goal == Goal::BackToApache && uses_key {
+        if self.options.goal == Goal::BackToApache && uses_key {
             self.refuse(n, format!(
                 "Apache's Kafka {major}.{minor} ({}) cannot read {key}, because that key has no password. \
                  First give the broker a PKCS12 store: see \"Remove the package\" in docs/reference/migration.md",
                 broker.jar
             ));
-        } else if self.wish.is_secure && self.stage(n, Kafka) == Stage::Plain {
+        } else if self.options.is_secure && self.stage(n, Kafka) == Stage::Plain {
             let note = format!(
                 "Apache's Kafka {major}.{minor} cannot read the keys of --secure, so --back-to-apache will need other key stores."
             );

@@ -49,7 +49,7 @@ impl Preparation {
                 continue;
             };
 
-            if self.wish.resets_clones {
+            if self.options.resets_clones {
                 self.reset(n);
             } else {
                 problems.push(format!(

@@ -35,11 +35,11 @@ impl Layout<'_> {
     fn find_new_ports(&self, from: usize, to: usize) -> Vec<&str> {
         let is_new =
             |n| self.part(n) == Part::Joins || self.is_new(n, ZooKeeper) || self.is_new(n, Kafka);
-        let is_new_path = is_new(from) || is_new(to) || self.wish.restored_id.is_some();
+        let is_new_path = is_new(from) || is_new(to) || self.options.restored_id.is_some();
         let stage = self.first_stage();
         let begins_plain = is_new_path && stage < Stage::Closed;
-        let begins_tls =
-            (self.wish.is_secure && stage < Stage::Closed) || (is_new_path && stage > Stage::Plain);
+        let begins_tls = (self.options.is_secure && stage < Stage::Closed)
+            || (is_new_path && stage > Stage::Plain);
 
         // The probes went to the name of the command. A server may use another network.
         let name = self.name(to);

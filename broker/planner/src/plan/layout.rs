@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::Problems;
 use super::members::{self, Member, Members};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Machine, Part, Server, Service, Wish};
+use crate::facts::{Machine, Options, Part, Server, Service};
 use crate::health::Cluster;
 use crate::settings::{Settings, is_wildcard};
 
@@ -15,9 +15,9 @@ const SAMPLE_CONNECT: &str = "localhost:2181";
 
 pub(super) struct Layout<'a> {
     pub machines: &'a [Machine],
-    pub wish: &'a Wish,
+    pub options: &'a Options,
     /// A machine with znodes. A new cluster has none.
-    pub founder: Option<usize>,
+    pub first_member: Option<usize>,
     pub cluster: Option<&'a Cluster>,
     /// The list in each machine's file.
     pub lists: Vec<Option<Members>>,
@@ -31,14 +31,14 @@ pub(super) struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    pub(super) fn read(machines: &'a [Machine], wish: &'a Wish) -> Self {
-        let is_founder =
+    pub(super) fn read(machines: &'a [Machine], options: &'a Options) -> Self {
+        let has_znodes =
             |one: &Machine| one.part == Part::Stays && one.facts.zookeeper.data.is_some();
         let mut staying = machines.iter().filter(|one| one.part == Part::Stays);
         let mut layout = Self {
             machines,
-            wish,
-            founder: machines.iter().position(is_founder),
+            options,
+            first_member: machines.iter().position(has_znodes),
             cluster: staying.find_map(|one| one.facts.cluster.as_ref()),
             lists: vec![None; machines.len()],
             members: Members::new(),
@@ -48,11 +48,11 @@ impl<'a> Layout<'a> {
             problems: Vec::new(),
             notes: Vec::new(),
         };
-        match layout.founder {
-            Some(founder) => {
+        match layout.first_member {
+            Some(first_member) => {
                 layout.read_lists();
-                layout.choose_members(founder);
-                layout.find_server_ids(founder);
+                layout.choose_members(first_member);
+                layout.find_server_ids(first_member);
                 layout.find_broker_ids();
             }
             None => layout.number_new_cluster(),
@@ -110,7 +110,7 @@ impl<'a> Layout<'a> {
                 server.settings.get("zookeeper.connect").is_some_and(|all| all != SAMPLE_CONNECT)
             }
         };
-        self.founder.is_none() || (server.data.is_none() && !(server.has_file && is_joined))
+        self.first_member.is_none() || (server.data.is_none() && !(server.has_file && is_joined))
     }
 
     pub(super) fn has_new_server(&self) -> bool {
@@ -167,8 +167,8 @@ impl<'a> Layout<'a> {
         }
     }
 
-    fn choose_members(&mut self, founder: usize) {
-        let first = self.lists[founder].clone().unwrap_or_default();
+    fn choose_members(&mut self, first_member: usize) {
+        let first = self.lists[first_member].clone().unwrap_or_default();
         let lists = |machines: Vec<usize>| {
             machines.into_iter().filter_map(|n| Some((n, self.lists[n].clone()?)))
         };
@@ -196,14 +196,14 @@ impl<'a> Layout<'a> {
             }
             _ => self.problems.push(format!(
                 "{} and {} list different members in {}. Repeat an interrupted --add or --remove, or correct the lines server.N",
-                self.name(founder),
+                self.name(first_member),
                 self.name(*n),
                 self.server(*n, ZooKeeper).config
             )),
         }
     }
 
-    fn find_server_ids(&mut self, founder: usize) {
+    fn find_server_ids(&mut self, first_member: usize) {
         // A machine with a new disk has the id of the line with its name.
         for n in self.select(|n| self.server_ids[n].is_none()) {
             let list = self.lists[n].as_ref().unwrap_or(&self.members);
@@ -214,9 +214,9 @@ impl<'a> Layout<'a> {
         }
         let has_stranger =
             self.all().any(|n| self.part(n) == Part::Stays && !self.is_in(n, &self.members));
-        let Server { data, config, .. } = self.server(founder, ZooKeeper);
+        let Server { data, config, .. } = self.server(first_member, ZooKeeper);
         if self.members.len() == 1 && has_stranger {
-            self.refuse(founder, format!(
+            self.refuse(first_member, format!(
                 "{} is data of a single server, and {config} lists no others. To keep the data, write --add before each new machine",
                 data.as_deref().unwrap_or_default()
             ));
@@ -225,7 +225,7 @@ impl<'a> Layout<'a> {
         {
             self.problems.push(format!(
                 "{} is in an ensemble of {}: {}. Name all of its machines. Write --add before a new one, and --remove before one that leaves",
-                self.name(founder),
+                self.name(first_member),
                 self.members.len(),
                 members::describe(&self.members)
             ));
@@ -300,7 +300,7 @@ impl<'a> Layout<'a> {
             } else if let (1, [id]) = (lost_count, &absent[..]) {
                 self.broker_ids[n] = Some(*id);
             } else if self.cluster.is_none()
-                && !self.wish.is_second_plan
+                && !self.options.is_second_plan
                 && self.part(n) == Part::Stays
             {
                 // The second plan reads the replicas, and only that one writes the broker's file.

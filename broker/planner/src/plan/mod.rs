@@ -25,7 +25,7 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
-use crate::facts::{Goal, Machine, Service, WayBack, Wish};
+use crate::facts::{Goal, Machine, Options, Service, WayBack};
 use crate::health::Condition;
 use crate::saved::SavedCluster;
 use crate::settings::Changes;
@@ -49,7 +49,7 @@ pub(crate) enum Step {
     Heading(String),
     /// Makes or renews the certificates, for all names of each machine.
     MakeKeys(Vec<String>),
-    /// Writes the list of revoked certificates, after it has added the client of the wish.
+    /// Writes the list of revoked certificates, after it has added the client of `--remove-client`.
     MakeRevocations,
     /// Copies the package, whose programs must accept the machine's files.
     Send,
@@ -63,7 +63,7 @@ pub(crate) enum Step {
     /// Stops a server, and keeps it from starting with the machine.
     Stop(Service),
     /// Waits until all conditions hold in one pass over their machines.
-    Wait(Patience, Vec<(usize, Condition)>),
+    Wait(Timeout, Vec<(usize, Condition)>),
     /// Gathers the facts again. The steps after this one are only a forecast.
     PlanAgain,
     /// Ends the run if the last stage of TLS would cut clients off.
@@ -127,7 +127,7 @@ pub(crate) enum Keys {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum Timeout {
     /// The run fails after the time of `--wait`.
     Full,
     /// The run fails after some seconds.
@@ -140,34 +140,38 @@ pub(crate) enum Patience {
 #[derive(Default)]
 struct Preparation {
     machines: Vec<Machine>,
-    wish: Wish,
+    options: Options,
     checks: Vec<(usize, Step)>,
     steps: Vec<(usize, Step)>,
     notes: Vec<String>,
 }
 
-fn prepare(machines: &[Machine], wish: &Wish) -> Result<Preparation, Problems> {
-    let mut preparation =
-        Preparation { machines: machines.to_vec(), wish: wish.clone(), ..Preparation::default() };
-    if let Some(id) = &wish.restored_id {
+fn prepare(machines: &[Machine], options: &Options) -> Result<Preparation, Problems> {
+    let mut preparation = Preparation {
+        machines: machines.to_vec(),
+        options: options.clone(),
+        ..Preparation::default()
+    };
+    if let Some(id) = &options.restored_id {
         let saved =
-            wish.saved.as_ref().ok_or_else(|| vec!["the folder has no backup".to_owned()])?;
+            options.saved.as_ref().ok_or_else(|| vec!["the folder has no backup".to_owned()])?;
         preparation.restore(id, saved)?;
-    } else if wish.goal != Goal::Uninstall {
+    } else if options.goal != Goal::Uninstall {
         restore::refuse_unfinished(machines)?;
-        if wish.goal == Goal::Run {
+        if options.goal == Goal::Run {
             preparation.reset_clones()?;
         }
     }
     Ok(preparation)
 }
 
-/// Returns the steps from the facts to the wish. The first machine must be one that stays.
-pub(crate) fn plan(machines: &[Machine], wish: &Wish) -> Result<Plan, Problems> {
-    let Preparation { machines, wish, mut checks, mut steps, mut notes } = prepare(machines, wish)?;
+/// Returns the steps from the facts to the wanted state. The first machine must be one that stays.
+pub(crate) fn plan(machines: &[Machine], options: &Options) -> Result<Plan, Problems> {
+    let Preparation { machines, options, mut checks, mut steps, mut notes } =
+        prepare(machines, options)?;
 
-    let mut layout = Layout::read(&machines, &wish);
-    if wish.goal == Goal::Uninstall {
+    let mut layout = Layout::read(&machines, &options);
+    if options.goal == Goal::Uninstall {
         // The state of the data and the disks does not matter for a removal.
         layout.problems.clear();
     }

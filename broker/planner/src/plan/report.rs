@@ -5,16 +5,16 @@ use super::security::{Stage, read_stage};
 use super::summary::{merge_machines, name_action, name_common_action};
 use super::{Edit, Keys, Plan, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Machine, Runs, Server, Service, Wish};
+use crate::facts::{Machine, Options, Runs, Server, Service};
 use crate::settings::join_address;
 
-pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], wish: &Wish) -> Vec<String> {
+pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], options: &Options) -> Vec<String> {
     let (mut lines, mut machines) = (Vec::new(), machines.to_vec());
     for (n, step) in &plan.steps {
         if let Step::Heading(heading) = step {
             lines.push(format!("{heading}:"));
         }
-        lines.extend(describe_common_step(step, wish).map(|text| format!("  {text}")));
+        lines.extend(describe_common_step(step, options).map(|text| format!("  {text}")));
         let texts = describe_step(step, &mut machines[*n]);
         lines.extend(texts.iter().map(|text| format!("  {}: {text}", machines[*n].name)));
     }
@@ -31,11 +31,11 @@ pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], wish: &Wish) -> V
     lines
 }
 
-fn describe_common_step(step: &Step, wish: &Wish) -> Option<String> {
+fn describe_common_step(step: &Step, options: &Options) -> Option<String> {
     Some(match step {
-        Step::MakeKeys(_) => format!("make or renew the certificates in {}", wish.keys),
+        Step::MakeKeys(_) => format!("make or renew the certificates in {}", options.keys),
         Step::MakeRevocations => {
-            format!("revoke the certificate of {}", wish.removed_client.as_ref()?)
+            format!("revoke the certificate of {}", options.removed_client.as_ref()?)
         }
         Step::PlanAgain => "check the brokers again, which may change the next steps".into(),
         Step::CheckClients => "stop here if the next stage would cut clients off".into(),
@@ -116,13 +116,13 @@ fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
     texts.collect()
 }
 
-pub(crate) fn describe_addresses(machines: &[Machine], wish: &Wish) -> Vec<String> {
-    let layout = Layout::read(machines, wish);
+pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec<String> {
+    let layout = Layout::read(machines, options);
     let (Server { config, settings, .. }, stage) = (layout.server(0, Kafka), layout.first_stage());
     if read_stage(Kafka, settings).is_err() {
         return vec![format!("The listeners are those of {config}.")];
     }
-    let Wish { keys, target, repeated_options, .. } = wish;
+    let Options { keys, target, repeated_options, .. } = options;
     let brokers =
         layout.remaining().into_iter().map(|n| (layout.settings(n, Kafka), layout.name(n)));
     let plain =

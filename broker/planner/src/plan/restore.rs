@@ -53,7 +53,7 @@ impl Preparation {
         if !is_starting {
             self.check_blank(id)?;
         }
-        if !self.wish.is_second_plan {
+        if !self.options.is_second_plan {
             self.checks.push((0, Step::VerifyBackup));
             self.steps.push((0, Step::Heading("Restoring".into())));
             self.restore_keys(saved)?;
@@ -123,15 +123,15 @@ impl Preparation {
         if saved.authority.is_empty() {
             return Ok(());
         }
-        if !self.wish.authority.is_empty() && self.wish.authority != saved.authority {
+        if !self.options.authority.is_empty() && self.options.authority != saved.authority {
             return Err(vec![format!(
                 "{} has another authority than the backup. Rename that folder, or name a new one with --keys",
-                self.wish.keys
+                self.options.keys
             )]);
         }
 
-        self.wish.authority.clone_from(&saved.authority);
-        self.wish.users_authority.clone_from(&saved.users_authority);
+        self.options.authority.clone_from(&saved.authority);
+        self.options.users_authority.clone_from(&saved.users_authority);
         self.steps.push((0, Step::RestoreKeys));
         Ok(())
     }

@@ -6,7 +6,7 @@ use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
 use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, add_lines_for_apache, principal};
-use super::{Edit, Keys, Patience, Step};
+use super::{Edit, Keys, Step, Timeout};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
 use crate::health::{Condition, START_EMPTY_KEY};
@@ -34,7 +34,7 @@ pub(super) fn order_steps(layout: &Layout) -> Vec<(usize, Step)> {
         heading: None,
         steps: Vec::new(),
     };
-    match layout.wish.goal {
+    match layout.options.goal {
         Goal::Run => rollout.run(),
         Goal::Backup => return layout.order_backup(),
         Goal::BackToApache => rollout.go_back(),
@@ -49,14 +49,15 @@ impl Rollout<'_> {
         self.prepare();
         self.begin("Setting up and starting");
         self.start_zookeeper();
-        let broken =
-            layout.select(|n| self.runs(n, Kafka) && self.is_broken(n) && self.has_cure(n, Kafka));
+        let broken = layout.select(|n| {
+            self.runs(n, Kafka) && self.is_broken(n) && self.restart_would_help(n, Kafka)
+        });
         let is_unclear = layout.cluster.is_none() || !broken.is_empty();
-        if layout.founder.is_some() && is_unclear && !layout.wish.is_second_plan {
+        if layout.first_member.is_some() && is_unclear && !layout.options.is_second_plan {
             // A broker may only have been starting, or waiting for ZooKeeper.
             let running = layout.select(|n| self.runs(n, Kafka));
             self.wait(
-                Patience::Optional,
+                Timeout::Optional,
                 running.into_iter().map(|n| (n, Condition::Registered)).collect(),
             );
             self.push(0, Step::PlanAgain);
@@ -77,10 +78,10 @@ impl Rollout<'_> {
         if layout.rotates_authority() {
             self.rotate_authority();
         }
-        if layout.wish.is_secure {
+        if layout.options.is_secure {
             self.move_to_tls();
         }
-        if let Some(client) = &layout.wish.removed_client {
+        if let Some(client) = &layout.options.removed_client {
             self.remove_client(client);
         }
         self.heading = None;
@@ -123,16 +124,16 @@ impl Rollout<'_> {
         present
     }
 
-    fn wait(&mut self, patience: Patience, conditions: Vec<(usize, Condition)>) {
+    fn wait(&mut self, timeout: Timeout, conditions: Vec<(usize, Condition)>) {
         let is_empty = conditions.is_empty();
-        let step = Step::Wait(patience, conditions);
+        let step = Step::Wait(timeout, conditions);
         if !is_empty && self.steps.last().is_none_or(|(_, last)| *last != step) {
             self.push(0, step);
         }
     }
 
     fn wait_for_quorum(&mut self, machines: &[usize]) {
-        self.wait(Patience::Full, machines.iter().map(|n| (*n, Condition::Serving)).collect());
+        self.wait(Timeout::Full, machines.iter().map(|n| (*n, Condition::Serving)).collect());
     }
 
     /// Waits until all servers serve and all replicas are in sync.
@@ -144,7 +145,7 @@ impl Rollout<'_> {
         let is_gone = |n| layout.is_new(n, Kafka) || !layout.is_in(n, &layout.members);
         let gone = layout.all().find(|n| layout.part(*n) == Part::Leaves && is_gone(*n));
         conditions.push((0, Condition::InSync(gone.and_then(|n| layout.broker_ids[n]))));
-        self.wait(Patience::Full, conditions);
+        self.wait(Timeout::Full, conditions);
     }
 
     fn prepare(&mut self) {
@@ -221,8 +222,9 @@ impl Rollout<'_> {
             !std::mem::replace(&mut self.is_set_up[n], true) && layout.part(n) != Part::Leaves;
         let id = layout.server_ids[n];
         // Only the znodes show which id the broker of a lost disk had. The second plan has read them.
-        let knows_ids =
-            layout.founder.is_none() || layout.cluster.is_some() || layout.wish.is_second_plan;
+        let knows_ids = layout.first_member.is_none()
+            || layout.cluster.is_some()
+            || layout.options.is_second_plan;
         let mut edit = self.edit(n, |service, settings| {
             let is_new =
                 is_first && layout.is_new(n, service) && (service == ZooKeeper || knows_ids);
@@ -269,10 +271,10 @@ impl Rollout<'_> {
     }
 
     /// True if a restart would give the server another file, program or certificate.
-    fn has_cure(&self, n: usize, service: Service) -> bool {
+    fn restart_would_help(&self, n: usize, service: Service) -> bool {
         let (machine, server) = (&self.layout.machines[n], self.layout.server(n, service));
         let is_renewed =
-            self.layout.wish.is_secure && self.layout.stage(n, service) != Stage::Plain;
+            self.layout.options.is_secure && self.layout.stage(n, service) != Stage::Plain;
         server.runs == Some(Runs::Unit)
             && (self.layout.is_edited(n, service)
                 || server.is_stale
@@ -288,8 +290,9 @@ impl Rollout<'_> {
             for service in [Kafka, ZooKeeper] {
                 // A unit that fails for want of myid would start as soon as that file is back, and vote too early.
                 let may_start = self.runs(n, service) || self.machines[n].installed.is_some();
-                let is_early =
-                    service == ZooKeeper && layout.founder.is_some() && layout.has_lost_znodes(n);
+                let is_early = service == ZooKeeper
+                    && layout.first_member.is_some()
+                    && layout.has_lost_znodes(n);
                 if (layout.is_new(n, service) && self.runs(n, service)) || (is_early && may_start) {
                     self.stop(n, service);
                 }
@@ -313,7 +316,7 @@ impl Rollout<'_> {
                     self.set_members(n);
                 } else if self.runs(n, ZooKeeper)
                     && !self.machines[n].facts.is_serving
-                    && self.has_cure(n, ZooKeeper)
+                    && self.restart_would_help(n, ZooKeeper)
                 {
                     self.install(n);
                     self.restart(n, vec![ZooKeeper]);
@@ -329,7 +332,7 @@ impl Rollout<'_> {
 
         // Restored znodes have the sessions of the former brokers, which must expire first.
         let stopped = self.restored().into_iter().filter(|n| !self.runs(*n, Kafka));
-        self.wait(Patience::Full, stopped.map(|n| (n, Condition::Unregistered)).collect());
+        self.wait(Timeout::Full, stopped.map(|n| (n, Condition::Unregistered)).collect());
 
         for n in self.present() {
             let has_replicas = match layout.cluster.zip(layout.broker_ids[n]) {
@@ -349,13 +352,13 @@ impl Rollout<'_> {
         for n in broken {
             self.install(n);
             self.restart(n, vec![Kafka]);
-            self.wait(Patience::Optional, vec![(n, Condition::Registered)]);
+            self.wait(Timeout::Optional, vec![(n, Condition::Registered)]);
         }
         for n in layout.remaining().into_iter().filter(|n| !layout.find_lost_topics(*n).is_empty())
         {
-            self.wait(Patience::Full, vec![(n, Condition::Registered)]);
+            self.wait(Timeout::Full, vec![(n, Condition::Registered)]);
             self.wait(
-                Patience::Short,
+                Timeout::Short,
                 Vec::from_iter(layout.broker_ids[n].map(|id| (n, Condition::Leads(id)))),
             );
         }
@@ -407,7 +410,7 @@ impl Rollout<'_> {
             self.restart(n, stale);
             self.settle();
             if is_taken_over {
-                self.wait(Patience::Short, vec![(n, Condition::InUnits)]);
+                self.wait(Timeout::Short, vec![(n, Condition::InUnits)]);
             }
         }
     }
@@ -428,7 +431,7 @@ impl Rollout<'_> {
         self.mark_started(n, ZooKeeper);
         // A server with the new list may find no quorum until the next one has that list too.
         if was_running {
-            self.wait(Patience::Optional, vec![(n, Condition::Serving)]);
+            self.wait(Timeout::Optional, vec![(n, Condition::Serving)]);
         }
     }
 
@@ -519,7 +522,7 @@ impl Rollout<'_> {
             self.stop(n, Kafka);
         }
         // A topic may have been created since the last move. The next run then starts the broker again.
-        self.wait(Patience::Short, vec![(0, Condition::Drained(id))]);
+        self.wait(Timeout::Short, vec![(0, Condition::Drained(id))]);
     }
 
     /// Gives a former single machine the replicas of a cluster.
@@ -540,7 +543,7 @@ impl Rollout<'_> {
 
     /// Each phase works with the one before. The restarts end the connections that former certificates have opened.
     fn rotate_authority(&mut self) {
-        let drops = self.layout.wish.drops_authority;
+        let drops = self.layout.options.drops_authority;
         let phases = [
             (
                 Keys::Trust,
@@ -564,7 +567,7 @@ impl Rollout<'_> {
         let layout = self.layout;
         for (stage, title) in STAGES.into_iter().filter(|(stage, _)| *stage > layout.first_stage())
         {
-            if stage == Stage::Closed && !layout.wish.closes_plaintext {
+            if stage == Stage::Closed && !layout.options.closes_plaintext {
                 self.heading = None;
                 self.settle();
                 self.push(0, Step::CheckClients);

@@ -138,29 +138,30 @@ impl Layout<'_> {
     /// Returns the stage that all servers have reached. A new cluster begins with the last one.
     pub(super) fn first_stage(&self) -> Stage {
         let existing = self.servers().filter(|(n, service)| !self.is_new(*n, *service));
-        let new = if self.wish.is_secure || self.has_tls() { Stage::Closed } else { Stage::Plain };
+        let new =
+            if self.options.is_secure || self.has_tls() { Stage::Closed } else { Stage::Plain };
         existing.map(|(n, service)| self.stage(n, service)).min().unwrap_or(new)
     }
 
     pub(super) fn uses_keys(&self) -> bool {
         let is_growing = self.all().any(|n| self.part(n) == Part::Joins);
-        self.wish.is_secure
-            || self.wish.removed_client.is_some()
+        self.options.is_secure
+            || self.options.removed_client.is_some()
             || (self.has_tls() && (self.has_new_server() || is_growing))
     }
 
     pub(super) fn uses_revocations(&self) -> bool {
         let file = Kafka.tls_file("revoked.pem");
-        self.wish.removed_client.is_some()
+        self.options.removed_client.is_some()
             || self.all().any(|n| self.settings(n, Kafka).has(REVOCATIONS_KEY, &file))
     }
 
     fn trust(&self, n: usize, service: Service) -> Trust {
-        let (trusts, authority) = (&self.server(n, service).trusts, &self.wish.authority);
+        let (trusts, authority) = (&self.server(n, service).trusts, &self.options.authority);
         match trusts.strip_prefix(authority) {
             _ if self.stage(n, service) == Stage::Plain => Trust::Sole,
             _ if authority.is_empty() || !trusts.contains(authority) => Trust::Missing,
-            Some(rest) if rest.is_empty() || rest == self.wish.users_authority => Trust::Sole,
+            Some(rest) if rest.is_empty() || rest == self.options.users_authority => Trust::Sole,
             _ => Trust::Shared,
         }
     }
@@ -172,9 +173,9 @@ impl Layout<'_> {
     /// True if the authority changes in phases. A cluster that is down can change it at once.
     pub(super) fn rotates_authority(&self) -> bool {
         let is_down = self.machines.iter().all(|machine| !machine.facts.is_serving);
-        self.wish.is_secure
+        self.options.is_secure
             && self.least_trust() != Trust::Sole
-            && !(is_down && self.wish.drops_authority)
+            && !(is_down && self.options.drops_authority)
     }
 
     pub(super) fn add_super_users(&self, settings: &mut Settings) {
@@ -252,19 +253,19 @@ impl Layout<'_> {
             Some((n, format!("{} has {key}", self.server(n, service).config)))
         });
         match own {
-            Some((n, own)) if self.wish.is_secure => self.refuse(n, format!(
+            Some((n, own)) if self.options.is_secure => self.refuse(n, format!(
                 "{own}, which --secure does not change. Follow docs/reference/tls.md and docs/reference/acls.md, or leave out --secure"
             )),
             Some((n, own)) if self.is_resized() => self.refuse(n, format!(
                 "{own}, so deploy.sh cannot change the members. Follow \"Add and remove members\" in docs/reference/zookeeper.md"
             )),
-            Some((n, own)) if self.founder.is_some() && self.has_new_server() => self.refuse(n, format!(
+            Some((n, own)) if self.first_member.is_some() && self.has_new_server() => self.refuse(n, format!(
                 "{own}, which deploy.sh cannot repeat on a new machine. Copy both configuration files and the keys there"
             )),
             _ if self.uses_keys() => self.remaining().into_iter().for_each(|n| self.check_keys(n)),
             _ => {}
         }
-        if self.wish.is_secure && self.first_stage() != Stage::Closed {
+        if self.options.is_secure && self.first_stage() != Stage::Closed {
             self.remaining().into_iter().for_each(|n| self.check_open_listeners(n));
             let mut ids = self.cluster.into_iter().flat_map(|cluster| cluster.brokers.keys());
             if let Some(id) = ids.find(|id| !self.broker_ids.contains(&Some(**id))) {
@@ -277,27 +278,28 @@ impl Layout<'_> {
         if self.has_tls() && !self.uses_keys() && self.all().all(is_stuck) {
             self.notes.push("All ZooKeeper servers run, and none serves. If their certificates have expired, add --secure.".into());
         }
-        if self.rotates_authority() && (self.wish.adds_authority || self.wish.drops_authority) {
+        if self.rotates_authority() && (self.options.adds_authority || self.options.drops_authority)
+        {
             self.check_rotation();
         }
-        if let Some(client) = &self.wish.removed_client {
+        if let Some(client) = &self.options.removed_client {
             self.check_removed_client(&principal(client));
         }
     }
 
     /// Another authority, or a certificate for another name, would lock the machine out.
     fn check_keys(&mut self, n: usize) {
-        let (name, wish, keys) = (self.name(n), self.wish, &self.wish.keys);
+        let (name, options, keys) = (self.name(n), self.options, &self.options.keys);
         let broker = self.settings(n, Kafka);
         let problem = match self.trust(n, ZooKeeper).min(self.trust(n, Kafka)) {
             _ if name == "client" || name == "users" => {
                 format!("is the name of a folder in {keys}. Use another name of that machine")
             }
-            Trust::Missing if !wish.adds_authority => format!(
+            Trust::Missing if !options.adds_authority => format!(
                 "trusts another authority than that in {keys}, or that folder is missing. Name the folder that secured this cluster with --keys. \
                  If that folder is lost, use --secure --new-authority"
             ),
-            Trust::Shared if !wish.adds_authority && !wish.drops_authority => format!(
+            Trust::Shared if !options.adds_authority && !options.drops_authority => format!(
                 "trusts another authority in addition to those in {keys}. End that change with --secure --drop-old-authority"
             ),
             _ if self.stage(n, Kafka) != Stage::Plain
@@ -320,14 +322,14 @@ impl Layout<'_> {
                  and use --new-authority together with --drop-old-authority".into(),
             );
         }
-        self.notes.push(String::from(match self.wish.drops_authority {
+        self.notes.push(String::from(match self.options.drops_authority {
             true => "Each client needs files that add-client.sh has made with the new authority. All other clients are cut off.",
             false => "Next, run add-client.sh for each client, and give it the new files. Then run this with --secure --drop-old-authority.",
         }));
     }
 
     fn check_removed_client(&mut self, user: &str) {
-        if self.founder.is_none() || self.first_stage() != Stage::Closed {
+        if self.first_member.is_none() || self.first_stage() != Stage::Closed {
             self.problems.push("this cluster still admits clients without a certificate. First run this with --secure".into());
         }
         for n in self.all() {

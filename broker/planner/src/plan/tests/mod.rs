@@ -6,21 +6,21 @@ mod random;
 
 use super::{Step, plan};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{ApacheBroker, Goal, ManagedHosts, Part, Runs, StoppedServer, Wish};
+use crate::facts::{ApacheBroker, Goal, ManagedHosts, Options, Part, Runs, StoppedServer};
 use crate::health::{Condition, START_EMPTY_KEY};
 use crate::settings::Settings;
 
 use model::{RETENTION, World};
 
-type Event = fn(&mut World, &mut Wish);
+type Event = fn(&mut World, &mut Options);
 
 /// Runs a command on a secured cluster of three, after an event.
 fn run_after(events: &[(&str, Event)], check: impl Fn(&str, World, Result<bool, Vec<String>>)) {
     let sound = World::running(3, true);
     for (expected, event) in events {
-        let (mut world, mut wish) = (sound.clone(), Wish::default());
-        event(&mut world, &mut wish);
-        let result = world.run(&wish, usize::MAX);
+        let (mut world, mut options) = (sound.clone(), Options::default());
+        event(&mut world, &mut options);
+        let result = world.run(&options, usize::MAX);
         check(expected, world, result);
     }
 }
@@ -51,10 +51,10 @@ const REFUSALS: &[(&str, Event)] = &[
     ("Name all of its machines", |world, _| world.named.truncate(1)),
     ("Write --add before a new one", |world, _| world.named.push((3, Part::Stays))),
     ("would outvote pi0", |world, _| (1..3).for_each(|n| world.replace_card(n))),
-    ("would found a second one", |world, wish| {
+    ("would found a second one", |world, options| {
         world.replace_card(1);
         world.named = vec![(1, Part::Stays)];
-        wish.known_clusters = vec![vec!["pi0".into(), "pi1".into()]];
+        options.known_clusters = vec![vec!["pi0".into(), "pi1".into()]];
     }),
     ("would be -1 here, and is 5 on pi2", |world, _| {
         world.replace_card(1);
@@ -96,37 +96,37 @@ const REFUSALS: &[(&str, Event)] = &[
             crate::facts::Listener { program: "nginx".into(), pid: 7, is_quickstart: false };
         world.facts(1).taken_ports.insert(9094, holder);
     }),
-    ("the listener SASL_PLAINTEXT has no TLS", |world, wish| {
+    ("the listener SASL_PLAINTEXT has no TLS", |world, options| {
         world.write(1, Kafka, "listeners", "PLAINTEXT://:9092,SSL://:9093,SASL_PLAINTEXT://:9095");
         world.write(1, Kafka, "authorizer.dry.run", "true");
-        wish.is_secure = true;
+        options.is_secure = true;
     }),
     ("list different members", |world, _| world.write(1, ZooKeeper, "server.3", "other:1:2")),
     ("its data is that of broker 2", |world, _| world.write(1, Kafka, "broker.id", "9")),
     ("different Kafka clusters", |world, _| {
         (0..2).for_each(|n| world.facts(n).cluster_id = Some(n.to_string()))
     }),
-    ("use --secure --new-authority", |world, wish| {
-        (world.authority, wish.is_secure) = ("<new>".into(), true)
+    ("use --secure --new-authority", |world, options| {
+        (world.authority, options.is_secure) = ("<new>".into(), true)
     }),
-    ("is a super user", |_, wish| wish.removed_client = Some("client".into())),
+    ("is a super user", |_, options| options.removed_client = Some("client".into())),
     ("fewer brokers would remain", |world, _| world.named[2].1 = Part::Leaves),
     ("lists the cluster server.1=pi0", |world, _| {
         (world.facts(1).zookeeper.data, world.facts(1).kafka.data) = (None, None);
         world.named = vec![(1, Part::Stays)];
     }),
-    ("First finish --secure", |world, wish| {
+    ("First finish --secure", |world, options| {
         world.write(1, Kafka, "authorizer.dry.run", "true");
-        wish.goal = Goal::BackToApache;
+        options.goal = Goal::BackToApache;
     }),
     ("pi3: it does not reach port 3888 of pi0", |world, _| {
         world.facts(3).blocked_ports = vec![("pi0".into(), 3888)];
         world.named.push((3, Part::Joins));
     }),
-    ("pi2: it does not reach port 2281 and port 9093 of pi1", |world, wish| {
+    ("pi2: it does not reach port 2281 and port 9093 of pi1", |world, options| {
         *world = World::running(3, false);
         block_ports(world, &[2281, 9093]);
-        wish.is_secure = true;
+        options.is_secure = true;
     }),
     ("pi2: it does not reach port 9093 of pi1", |world, _| {
         world.replace_card(1);
@@ -146,13 +146,13 @@ const REFUSALS: &[(&str, Event)] = &[
         world.facts(1).managed_hosts =
             Some(ManagedHosts { template: "template".into(), lost_names: Vec::new() });
     }),
-    ("Apache's Kafka 2.7 (libs/kafka_2.13-2.7.0.jar) cannot read", |world, wish| {
+    ("Apache's Kafka 2.7 (libs/kafka_2.13-2.7.0.jar) cannot read", |world, options| {
         world.facts(2).apache_broker = ApacheBroker::from_jar("libs/kafka_2.13-2.7.0.jar");
-        wish.goal = Goal::BackToApache;
+        options.goal = Goal::BackToApache;
     }),
-    ("Apache's Kafka 3.2 (kafka_2.13-7.2.1-ccs.jar) cannot read", |world, wish| {
+    ("Apache's Kafka 3.2 (kafka_2.13-7.2.1-ccs.jar) cannot read", |world, options| {
         world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-7.2.1-ccs.jar");
-        wish.goal = Goal::BackToApache;
+        options.goal = Goal::BackToApache;
     }),
     ("Remove clientPortAddress", |world, _| {
         *world = World::running(1, false);
@@ -163,12 +163,12 @@ const REFUSALS: &[(&str, Event)] = &[
         world.facts(3).zookeeper.data = Some("log.1".into());
         world.named.push((3, Part::Joins));
     }),
-    ("first take it out with --remove", |world, wish| {
+    ("first take it out with --remove", |world, options| {
         world.named.truncate(1);
-        wish.goal = Goal::Uninstall;
+        options.goal = Goal::Uninstall;
     }),
-    ("neither a unit nor the scripts", |world, wish| {
-        (world.facts(2).kafka.way_back, wish.goal) = (None, Goal::BackToApache)
+    ("neither a unit nor the scripts", |world, options| {
+        (world.facts(2).kafka.way_back, options.goal) = (None, Goal::BackToApache)
     }),
 ];
 
@@ -189,20 +189,20 @@ const HARMLESS_STATES: &[(&str, Event)] = &[
         world.version = 2;
         block_ports(world, &[2281, 9093]);
     }),
-    ("a new cluster next to a stopped one", |world, wish| {
+    ("a new cluster next to a stopped one", |world, options| {
         *world = World::empty(3);
         (0..3).for_each(|n| world.write(n, Kafka, RETENTION, "-1"));
         add_stopped_server(world);
-        wish.is_new_cluster = true;
+        options.is_new_cluster = true;
     }),
-    ("a broker of Apache that reads PEM", |world, wish| {
+    ("a broker of Apache that reads PEM", |world, options| {
         world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-3.3.1.jar");
-        wish.goal = Goal::BackToApache;
+        options.goal = Goal::BackToApache;
     }),
-    ("an old broker of Apache whose key has a password", |world, wish| {
+    ("an old broker of Apache whose key has a password", |world, options| {
         world.facts(2).apache_broker = ApacheBroker::from_jar("kafka_2.13-2.7.0.jar");
         world.write(2, Kafka, "ssl.key.password", "secret");
-        wish.goal = Goal::BackToApache;
+        options.goal = Goal::BackToApache;
     }),
 ];
 
@@ -216,12 +216,12 @@ fn lines_that_the_next_boot_removes_are_named() {
     let mut world = World::running(3, false);
     let lost_names = vec!["pi0".into(), "pi2".into()];
     world.facts(1).managed_hosts = Some(ManagedHosts { template: "template".into(), lost_names });
-    let notes = plan(&world.machines(), &Wish::default()).unwrap().notes.concat();
+    let notes = plan(&world.machines(), &Options::default()).unwrap().notes.concat();
     assert!(notes.contains("boot of pi1, cloud-init removes pi0 and pi2"), "{notes}");
 }
 
 const ORDERS: &[(&str, Event)] = &[
-    ("", |_, wish| wish.is_secure = true),
+    ("", |_, options| options.is_secure = true),
     ("1 restarts, 2 restarts, 0 restarts", |world, _| {
         (0..3).for_each(|n| world.facts(n).is_leader = n == 0);
         world.version = 2;
@@ -263,11 +263,11 @@ fn new_card_gets_the_settings_that_its_machine_had() {
         world.write(n, ZooKeeper, "maxClientCnxns", "7");
         world.facts(n).kafka.settings.remove("min.insync.replicas");
     }
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     let before = world.pis[1].started.clone();
     world.write(0, Kafka, START_EMPTY_KEY, "true");
     world.replace_card(1);
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     assert_eq!(world.pis[1].started, before);
 }
 
@@ -281,13 +281,13 @@ fn new_card_gets_the_listeners_that_the_user_has_added() {
     ] {
         let mut world = World::running(3, true);
         add_login_listener(&mut world, bound, advertised);
-        world.run(&Wish::default(), usize::MAX).unwrap();
+        world.run(&Options::default(), usize::MAX).unwrap();
         let before = world.pis[1].started.clone();
         world.replace_card(1);
         if let Some(own) = own {
             world.write(1, Kafka, "advertised.listeners", own);
         }
-        world.run(&Wish::default(), usize::MAX).unwrap();
+        world.run(&Options::default(), usize::MAX).unwrap();
         assert_eq!(world.pis[1].started, before);
     }
 }
@@ -299,7 +299,7 @@ fn topic_whose_only_replica_is_lost_is_named_with_its_remedy() {
     world.replace_card(1);
     world.catch_up();
     let machines = world.machines();
-    let notes = plan(&machines, &Wish::default()).unwrap().notes.concat();
+    let notes = plan(&machines, &Options::default()).unwrap().notes.concat();
     for text in [notes, Condition::Leads(2).find_missing(&machines[0].facts).unwrap()] {
         assert!(text.contains("orders") && text.contains("kafka-recover.sh"), "{text}");
     }
@@ -311,7 +311,7 @@ fn edited_sample_on_a_new_card_gets_the_id_and_the_settings() {
     world.replace_card(1);
     world.facts(1).kafka.settings = Settings::sample(Kafka);
     world.write(1, Kafka, "broker.rack", "left");
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     for (key, value) in
         [("broker.id", "2"), ("broker.rack", "left"), ("log.dirs", "/opt/kafka_data")]
     {
@@ -327,9 +327,9 @@ fn new_card_gets_the_id_of_the_only_absent_broker() {
     (1..3).for_each(|n| world.stop(n, ZooKeeper));
     let mut guessed = world.clone();
     guessed.write(0, Kafka, "broker.id", "1");
-    let problems = guessed.run(&Wish::default(), usize::MAX).unwrap_err().concat();
+    let problems = guessed.run(&Options::default(), usize::MAX).unwrap_err().concat();
     assert!(problems.contains("the brokers [0] have replicas"), "{problems}");
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     assert_eq!(world.facts(0).broker_id(), Some(0));
 }
 
@@ -338,7 +338,7 @@ fn unit_of_an_emptied_server_stops_before_it_gets_its_id() {
     let mut world = World::running(3, false);
     world.stop(2, ZooKeeper);
     (world.facts(2).zookeeper.data, world.facts(2).zookeeper.stored_id) = (None, None);
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     assert_eq!(world.done.iter().find(|(n, _)| *n == 2), Some(&(2, Step::Stop(ZooKeeper))));
 }
 
@@ -346,7 +346,7 @@ fn unit_of_an_emptied_server_stops_before_it_gets_its_id() {
 fn apaches_zookeeper_gets_the_class_that_it_needs_for_tls() {
     let mut world = World::running(3, true);
     world.facts(1).zookeeper.settings.remove("serverCnxnFactory");
-    world.run(&Wish { goal: Goal::BackToApache, ..Wish::default() }, usize::MAX).unwrap();
+    world.run(&Options { goal: Goal::BackToApache, ..Options::default() }, usize::MAX).unwrap();
     assert!(world.pis[1].started[0].get("serverCnxnFactory").unwrap().contains("Netty"));
 }
 
@@ -355,7 +355,7 @@ fn server_that_a_unit_of_the_user_has_started_is_inspected() {
     let mut world = World::running(3, false);
     world.stop(1, Kafka);
     world.facts(1).kafka.has_own_unit = true;
-    let steps = plan(&world.machines(), &Wish::default()).unwrap().steps;
+    let steps = plan(&world.machines(), &Options::default()).unwrap().steps;
     let mut later = steps.iter().skip_while(|(_, step)| *step != Step::Start(Kafka));
     assert!(later.any(|(_, step)| *step == Step::PlanAgain));
 }
@@ -365,12 +365,12 @@ fn removed_machine_that_has_booted_again_is_drained() {
     let mut world = World::running(4, false);
     let former = world.pis[3].clone();
     world.named[3].1 = Part::Leaves;
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     world.pis[3] = former;
     world.catch_up();
     world.create_topic();
     assert!(world.cluster.partitions_on(4).next().is_some());
-    world.run(&Wish::default(), usize::MAX).unwrap();
+    world.run(&Options::default(), usize::MAX).unwrap();
     assert!(world.cluster.partitions_on(4).next().is_none());
     assert!(!world.pis[3].runs(Kafka) && !world.pis[3].runs(ZooKeeper));
 }

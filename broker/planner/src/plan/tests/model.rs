@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{
-    Facts, Goal, Machine, Part, RestoreMark, Runs, SERVICES, Service, WayBack, Wish,
+    Facts, Goal, Machine, Options, Part, RestoreMark, Runs, SERVICES, Service, WayBack,
 };
 use crate::health::{Cluster, Partition};
 use crate::plan::security::{Stage, principal, read_stage};
-use crate::plan::{Edit, Keys, Patience, Problems, Step, members, plan};
+use crate::plan::{Edit, Keys, Problems, Step, Timeout, members, plan};
 use crate::settings::Settings;
 
 pub(super) const MACHINE_COUNT: usize = 7;
@@ -98,7 +98,7 @@ impl World {
     pub(super) fn running(count: usize, is_secure: bool) -> Self {
         let mut world = Self::empty(count);
         (0..count).for_each(|n| world.write(n, Kafka, RETENTION, "-1"));
-        world.run(&Wish { is_secure, ..Wish::default() }, usize::MAX).unwrap();
+        world.run(&Options { is_secure, ..Options::default() }, usize::MAX).unwrap();
         world.create_topic();
         world.done.clear();
         world
@@ -156,17 +156,17 @@ impl World {
     }
 
     /// Makes a backup, and returns the command that restores it.
-    pub(super) fn back_up(&mut self) -> Wish {
+    pub(super) fn back_up(&mut self) -> Options {
         let before = self.machines();
         self.done.clear();
-        self.run(&Wish { goal: Goal::Backup, ..Wish::default() }, usize::MAX).unwrap();
+        self.run(&Options { goal: Goal::Backup, ..Options::default() }, usize::MAX).unwrap();
         assert_eq!(self.machines(), before);
 
         let saved = self.done.drain(..).find_map(|(_, step)| match step {
             Step::BeginBackup(saved) => Some(saved),
             _ => None,
         });
-        Wish { restored_id: Some(BACKUP_ID.into()), saved, ..Wish::default() }
+        Options { restored_id: Some(BACKUP_ID.into()), saved, ..Options::default() }
     }
 
     fn restore_files(&mut self, n: usize, edit: Edit) {
@@ -276,19 +276,21 @@ impl World {
     }
 
     /// Runs the command, and interrupts it after some steps. Returns whether it has reached its end.
-    pub(super) fn run(&mut self, wish: &Wish, max_steps: usize) -> Result<bool, Problems> {
-        let wish = Wish { authority: self.authority.clone(), ..wish.clone() };
-        for (count, (index, step)) in plan(&self.machines(), &wish)?.steps.into_iter().enumerate() {
+    pub(super) fn run(&mut self, options: &Options, max_steps: usize) -> Result<bool, Problems> {
+        let options = Options { authority: self.authority.clone(), ..options.clone() };
+        for (count, (index, step)) in
+            plan(&self.machines(), &options)?.steps.into_iter().enumerate()
+        {
             if count == max_steps {
                 return Ok(false);
             }
             if step == Step::PlanAgain {
-                assert!(!wish.is_second_plan);
-                return self.run(&Wish { is_second_plan: true, ..wish }, max_steps - count);
+                assert!(!options.is_second_plan);
+                return self.run(&Options { is_second_plan: true, ..options }, max_steps - count);
             }
             let n = self.named[index].0;
             self.done.push((n, step.clone()));
-            self.apply(n, step, wish.goal)?;
+            self.apply(n, step, options.goal)?;
             self.assert_rules();
         }
         Ok(true)
@@ -325,7 +327,7 @@ impl World {
             }
             Step::Stop(service) if goal == Goal::Uninstall => self.stop(n, service),
             Step::Stop(service) => self.stop_safely(n, service),
-            Step::Wait(Patience::Full | Patience::Short, conditions) => {
+            Step::Wait(Timeout::Full | Timeout::Short, conditions) => {
                 self.catch_up();
                 let mut missing = conditions.iter().filter_map(|(index, one)| {
                     one.find_missing(&self.report(self.named[*index].0))

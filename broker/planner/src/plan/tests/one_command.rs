@@ -3,79 +3,79 @@
 use super::model::World;
 use super::{Event, run_after};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Part, Wish};
+use crate::facts::{Goal, Options, Part};
 use crate::plan::{Step, plan, summary};
 
-fn set(wish: &mut Wish, key: &str, value: &str) {
-    wish.changes.insert(key.into(), Some(value.into()));
+fn set(options: &mut Options, key: &str, value: &str) {
+    options.changes.insert(key.into(), Some(value.into()));
 }
 
 /// Runs a restore up to the first step of a kind.
-fn restore_until(world: &mut World, is_last: fn(&Step) -> bool) -> Wish {
-    let wish = world.back_up();
+fn restore_until(world: &mut World, is_last: fn(&Step) -> bool) -> Options {
+    let options = world.back_up();
     world.lose_all_cards();
 
     let mut whole = world.clone();
-    whole.run(&wish, usize::MAX).unwrap();
+    whole.run(&options, usize::MAX).unwrap();
     let count = whole.done.iter().position(|(_, step)| is_last(step)).unwrap();
-    world.run(&wish, count + 1).unwrap();
+    world.run(&options, count + 1).unwrap();
     world.done.clear();
-    wish
+    options
 }
 
 const REFUSALS: &[(&str, Event)] = &[
-    ("did you mean log.retention.hours", |_, wish| set(wish, "log.retention.hour", "1")),
-    ("is a setting of a topic", |_, wish| set(wish, "retention.ms", "1")),
-    ("broker.id concerns the identity", |_, wish| set(wish, "broker.id", "1")),
-    ("dataDir concerns the identity", |_, wish| set(wish, "zookeeper:dataDir", "/srv")),
-    ("metrics.http.host concerns", |_, wish| set(wish, "metrics.http.host", "10.0.0.1")),
-    ("ssl.client.auth belongs to --secure", |_, wish| set(wish, "ssl.client.auth", "none")),
-    ("belongs to --secure", |_, wish| set(wish, "listener.name.ssl.ssl.client.auth", "none")),
-    ("belongs to --secure", |_, wish| set(wish, "zookeeper:ssl.clientAuth", "none")),
-    ("belongs to --secure", |_, wish| set(wish, "allow.everyone.if.no.acl.found", "true")),
-    ("would refuse each other", |_, wish| set(wish, "super.users", "User:CN=me")),
-    ("needs 4 brokers", |_, wish| set(wish, "min.insync.replicas", "4")),
-    ("Add --unset log.retention.ms", |world, wish| {
+    ("did you mean log.retention.hours", |_, options| set(options, "log.retention.hour", "1")),
+    ("is a setting of a topic", |_, options| set(options, "retention.ms", "1")),
+    ("broker.id concerns the identity", |_, options| set(options, "broker.id", "1")),
+    ("dataDir concerns the identity", |_, options| set(options, "zookeeper:dataDir", "/srv")),
+    ("metrics.http.host concerns", |_, options| set(options, "metrics.http.host", "10.0.0.1")),
+    ("ssl.client.auth belongs to --secure", |_, options| set(options, "ssl.client.auth", "none")),
+    ("belongs to --secure", |_, options| set(options, "listener.name.ssl.ssl.client.auth", "none")),
+    ("belongs to --secure", |_, options| set(options, "zookeeper:ssl.clientAuth", "none")),
+    ("belongs to --secure", |_, options| set(options, "allow.everyone.if.no.acl.found", "true")),
+    ("would refuse each other", |_, options| set(options, "super.users", "User:CN=me")),
+    ("needs 4 brokers", |_, options| set(options, "min.insync.replicas", "4")),
+    ("Add --unset log.retention.ms", |world, options| {
         world.write(1, Kafka, "log.retention.ms", "5");
-        set(wish, "log.retention.hours", "1");
+        set(options, "log.retention.hours", "1");
     }),
-    ("ssl.protocol is for a secured cluster", |world, wish| {
+    ("ssl.protocol is for a secured cluster", |world, options| {
         *world = World::running(3, false);
-        set(wish, "ssl.protocol", "TLSv1.3");
+        set(options, "ssl.protocol", "TLSv1.3");
     }),
-    ("not all machines are set up", |world, wish| {
+    ("not all machines are set up", |world, options| {
         world.replace_card(1);
-        set(wish, "num.partitions", "2");
+        set(options, "num.partitions", "2");
     }),
-    ("its servers are not set up", |world, wish| {
+    ("its servers are not set up", |world, options| {
         world.replace_card(1);
-        wish.goal = Goal::Backup;
+        options.goal = Goal::Backup;
     }),
-    ("Add User:CN=client to super.users", |world, wish| {
+    ("Add User:CN=client to super.users", |world, options| {
         world.write(1, Kafka, "super.users", "User:CN=pi1");
-        wish.goal = Goal::Backup;
+        options.goal = Goal::Backup;
     }),
-    ("does not have the keys", |world, wish| {
+    ("does not have the keys", |world, options| {
         world.authority = "<other>".into();
-        wish.goal = Goal::Backup;
+        options.goal = Goal::Backup;
     }),
-    ("backup of another cluster", |world, wish| {
-        wish.saved = world.back_up().saved;
+    ("backup of another cluster", |world, options| {
+        options.saved = world.back_up().saved;
         world.facts(0).cluster_id = Some("other".into());
-        wish.goal = Goal::Backup;
+        options.goal = Goal::Backup;
     }),
-    ("pi0: it has data", |world, wish| *wish = world.back_up()),
-    ("pi2: it has data", |world, wish| {
-        *wish = world.back_up();
+    ("pi0: it has data", |world, options| *options = world.back_up()),
+    ("pi2: it has data", |world, options| {
+        *options = world.back_up();
         world.lose_all_cards();
         world.facts(2).kafka.default_data = Some("orders-0".into());
     }),
-    ("the backup is of the machines pi0 pi1 pi2", |world, wish| {
-        *wish = world.back_up();
+    ("the backup is of the machines pi0 pi1 pi2", |world, options| {
+        *options = world.back_up();
         world.named = vec![(3, Part::Stays)];
     }),
-    ("another authority than the backup", |world, wish| {
-        *wish = world.back_up();
+    ("another authority than the backup", |world, options| {
+        *options = world.back_up();
         world.lose_all_cards();
         world.authority = "<other>".into();
     }),
@@ -83,13 +83,13 @@ const REFUSALS: &[(&str, Event)] = &[
         restore_until(world, |step| matches!(step, Step::RestoreRecords(_)));
     }),
     // The part on the machine is of another backup.
-    ("pi0: it has data", |world, wish| {
-        *wish = restore_until(world, |step| matches!(step, Step::RestoreRecords(_)));
-        wish.restored_id = Some("other".into());
+    ("pi0: it has data", |world, options| {
+        *options = restore_until(world, |step| matches!(step, Step::RestoreRecords(_)));
+        options.restored_id = Some("other".into());
     }),
     // Clients may have written to the other machines.
-    ("to replace a card, run this without --restore", |world, wish| {
-        *wish = restore_until(world, |step| *step == Step::Start(Kafka));
+    ("to replace a card, run this without --restore", |world, options| {
+        *options = restore_until(world, |step| *step == Step::Start(Kafka));
         world.replace_card(1);
     }),
     ("pi0: it has a copy of the files of pi2", |world, _| world.clone_card(2, 0)),
@@ -100,13 +100,13 @@ const REFUSALS: &[(&str, Event)] = &[
         world.facts(0).zookeeper.stored_id = own.zookeeper.stored_id;
     }),
     // Only the file is a copy, so the records must stay.
-    ("write broker.id=1", |world, wish| {
+    ("write broker.id=1", |world, options| {
         world.facts(0).kafka.settings = world.facts(2).kafka.settings.clone();
-        wish.resets_clones = true;
+        options.resets_clones = true;
     }),
-    ("would outvote pi2", |world, wish| {
+    ("would outvote pi2", |world, options| {
         (0..2).for_each(|n| world.clone_card(2, n));
-        wish.resets_clones = true;
+        options.resets_clones = true;
     }),
 ];
 
@@ -122,16 +122,16 @@ fn unsafe_commands_are_refused_before_any_step() {
 fn restore_continues_after_each_step_with_the_former_ids() {
     let mut lost = World::running(3, true);
     let before = lost.pis.clone();
-    let wish = lost.back_up();
+    let options = lost.back_up();
     lost.lose_all_cards();
     lost.named.reverse();
 
     for max_steps in 0.. {
         let mut world = lost.clone();
-        if world.run(&wish, max_steps).unwrap() {
+        if world.run(&options, max_steps).unwrap() {
             break;
         }
-        world.run(&wish, usize::MAX).unwrap();
+        world.run(&options, usize::MAX).unwrap();
         for (pi, former) in world.pis.iter().zip(&before) {
             assert_eq!(pi.started, former.started);
             assert_eq!(pi.machine.facts, former.machine.facts);
@@ -143,29 +143,29 @@ fn restore_continues_after_each_step_with_the_former_ids() {
 fn generated_broker_id_is_restored() {
     let mut world = World::running(3, false);
     world.facts(1).kafka.settings.remove("broker.id");
-    let wish = world.back_up();
+    let options = world.back_up();
     world.lose_all_cards();
 
-    world.run(&wish, usize::MAX).unwrap();
+    world.run(&options, usize::MAX).unwrap();
     assert_eq!(world.facts(1).broker_id(), Some(2));
 }
 
 #[test]
 fn each_key_is_checked_everywhere_and_reaches_its_server() {
     let mut world = World::running(3, true);
-    let mut wish = Wish::default();
-    set(&mut wish, "maxClientCnxns", "7");
-    set(&mut wish, "zookeeper:ssl.protocol", "TLSv1.3");
+    let mut options = Options::default();
+    set(&mut options, "maxClientCnxns", "7");
+    set(&mut options, "zookeeper:ssl.protocol", "TLSv1.3");
 
     let machines = world.machines();
-    let planned = plan(&machines, &wish).unwrap();
+    let planned = plan(&machines, &options).unwrap();
     assert_eq!(Vec::from_iter(planned.checks.iter().map(|(n, _)| *n)), [0, 1, 2]);
     assert_eq!(
         summary::summarize(&planned, &machines),
         ["pi0, pi1, pi2: write the settings, restart zookeeper"]
     );
 
-    world.run(&wish, usize::MAX).unwrap();
+    world.run(&options, usize::MAX).unwrap();
     assert!(
         world.pis[..3]
             .iter()
@@ -180,7 +180,7 @@ fn server_that_a_setting_has_stopped_starts_without_it() {
     world.stop(1, Kafka);
 
     let changes = [("metrics.http.port".into(), None)].into();
-    world.run(&Wish { changes, ..Wish::default() }, usize::MAX).unwrap();
+    world.run(&Options { changes, ..Options::default() }, usize::MAX).unwrap();
     let own_steps =
         Vec::from_iter(world.done.iter().filter(|(n, _)| *n == 1).map(|(_, step)| step));
     assert!(matches!(own_steps[..], [Step::Configure(_), Step::Start(Kafka)]), "{own_steps:?}");

@@ -2,7 +2,7 @@
 
 use super::model::{MACHINE_COUNT, Pi, RETENTION, World};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Part, Runs, SERVICES, Wish};
+use crate::facts::{Goal, Options, Part, Runs, SERVICES};
 use crate::plan::security::Stage;
 use crate::plan::{Step, plan};
 
@@ -28,8 +28,8 @@ fn each_seed(default_count: u64, test: impl Fn(&mut Dice)) {
 }
 
 /// Lets something happen, and returns the command that the manual has for it.
-fn begin_day(world: &mut World, dice: &mut Dice) -> Wish {
-    let (count, mut wish) = (world.named.len(), Wish::default());
+fn begin_day(world: &mut World, dice: &mut Dice) -> Options {
+    let (count, mut options) = (world.named.len(), Options::default());
     let at = dice.below(count);
     let n = world.named[at].0;
     let is_secure = world.pis[n].stage(Kafka) == Stage::Closed;
@@ -57,13 +57,14 @@ fn begin_day(world: &mut World, dice: &mut Dice) -> Wish {
         }
         5 => {
             world.pis.iter_mut().for_each(|pi| pi.issuer.clear());
-            wish.is_secure = true;
+            options.is_secure = true;
         }
         6 if is_secure => {
             world.authority = format!("<{}>", dice.0);
-            (wish.is_secure, wish.adds_authority, wish.drops_authority) = (true, true, true);
+            (options.is_secure, options.adds_authority, options.drops_authority) =
+                (true, true, true);
         }
-        7 if is_secure => wish.removed_client = Some("importer".into()),
+        7 if is_secure => options.removed_client = Some("importer".into()),
         8 if count > 1 => {
             let right =
                 world.facts(n).kafka.settings.get("advertised.listeners").unwrap().to_owned();
@@ -71,37 +72,37 @@ fn begin_day(world: &mut World, dice: &mut Dice) -> Wish {
             world.start(n, Kafka, Runs::Unit);
             world.write(n, Kafka, "advertised.listeners", &right);
         }
-        9 => wish.goal = [Goal::Uninstall, Goal::BackToApache][dice.below(2)],
+        9 => options.goal = [Goal::Uninstall, Goal::BackToApache][dice.below(2)],
         10 => {
-            wish = world.back_up();
+            options = world.back_up();
             world.lose_all_cards();
             world.named.rotate_left(at);
         }
         11 | 12 => {
             for key in ["num.partitions", "maxClientCnxns"] {
                 let value = dice.below(3);
-                wish.changes.insert(key.into(), (value > 0).then(|| value.to_string()));
+                options.changes.insert(key.into(), (value > 0).then(|| value.to_string()));
             }
         }
         13 if count > 1 => {
             world.clone_card(world.named[(at + 1) % count].0, n);
-            wish.resets_clones = true;
+            options.resets_clones = true;
         }
         _ => world.version += 1,
     }
     world.catch_up();
-    wish
+    options
 }
 
 /// Repeats the command until it ends. Between the runs, time may pass and servers may stop.
-fn finish_day(world: &mut World, wish: &Wish, dice: &mut Dice) {
+fn finish_day(world: &mut World, options: &Options, dice: &mut Dice) {
     for max_steps in [dice.below(12), dice.below(25), dice.below(50), usize::MAX] {
         world.done.clear();
-        match world.run(wish, max_steps) {
+        match world.run(options, max_steps) {
             Ok(true) => return,
             Ok(false) => {}
             Err(problems) => {
-                panic!("{problems:?} for {wish:?} on {:?} after {:?}", world.named, world.done)
+                panic!("{problems:?} for {options:?} on {:?} after {:?}", world.named, world.done)
             }
         }
         for _ in 0..[0, 0, 1, 30][dice.below(4)] {
@@ -113,7 +114,7 @@ fn finish_day(world: &mut World, wish: &Wish, dice: &mut Dice) {
     }
 }
 
-fn assert_fulfilled(world: &mut World, wish: &Wish) {
+fn assert_fulfilled(world: &mut World, options: &Options) {
     if let Some(&(n, Part::Leaves)) = world.named.last() {
         assert!(!world.pis[n].runs(Kafka) && !world.pis[n].runs(ZooKeeper));
         world.pis[n] = Pi::new(n);
@@ -123,7 +124,7 @@ fn assert_fulfilled(world: &mut World, wish: &Wish) {
     for (n, part) in &mut world.named {
         *part = Part::Stays;
         let pi = &world.pis[*n];
-        for (key, value) in &wish.changes {
+        for (key, value) in &options.changes {
             let found = Vec::from_iter(pi.started.iter().filter_map(|settings| settings.get(key)));
             assert_eq!(found, value.as_deref().as_slice());
         }
@@ -135,13 +136,13 @@ fn assert_fulfilled(world: &mut World, wish: &Wish) {
             world.cluster.partitions_on(pi.machine.facts.broker_id().unwrap()).next().is_some()
         );
         assert!(
-            !wish.is_secure
+            !options.is_secure
                 || (pi.stage(Kafka) == Stage::Closed
                     && pi.machine.facts.kafka.trusts == world.authority)
         );
     }
     assert!(world.cluster.partitions.iter().all(|one| one.in_sync.len() == count.min(3)));
-    let again = plan(&world.machines(), &Wish::default()).unwrap().steps;
+    let again = plan(&world.machines(), &Options::default()).unwrap().steps;
     assert!(again.iter().all(|(_, step)| matches!(step, Step::Wait(..))), "{again:?}");
 }
 
@@ -150,22 +151,26 @@ fn interrupted_days_keep_the_rules_and_end_in_the_wish() {
     each_seed(5, |dice| {
         let mut world = World::empty([1, 3, 3, 4][dice.below(4)]);
         (0..world.named.len()).for_each(|n| world.write(n, Kafka, RETENTION, "-1"));
-        finish_day(&mut world, &Wish { is_secure: dice.below(2) == 0, ..Wish::default() }, dice);
+        finish_day(
+            &mut world,
+            &Options { is_secure: dice.below(2) == 0, ..Options::default() },
+            dice,
+        );
         world.create_topic();
         for _ in 0..8 {
-            let wish = begin_day(&mut world, dice);
-            finish_day(&mut world, &wish, dice);
-            if wish.goal != Goal::Run {
-                let runs = (wish.goal == Goal::BackToApache).then_some(Runs::Apache);
+            let options = begin_day(&mut world, dice);
+            finish_day(&mut world, &options, dice);
+            if options.goal != Goal::Run {
+                let runs = (options.goal == Goal::BackToApache).then_some(Runs::Apache);
                 assert!(
                     world
                         .machines()
                         .iter()
                         .all(|one| one.installed.is_none() && one.facts.kafka.runs == runs)
                 );
-                finish_day(&mut world, &Wish::default(), dice);
+                finish_day(&mut world, &Options::default(), dice);
             }
-            assert_fulfilled(&mut world, &wish);
+            assert_fulfilled(&mut world, &options);
         }
     });
 }
@@ -175,8 +180,8 @@ fn interrupted_days_keep_the_rules_and_end_in_the_wish() {
 fn any_command_in_any_state_keeps_the_rules() {
     each_seed(25, |dice| {
         let mut world = World::running([1, 3, 4, 5][dice.below(4)], dice.below(2) == 0);
-        let wish = begin_day(&mut world, dice);
-        let _ = world.run(&wish, dice.below(40));
+        let options = begin_day(&mut world, dice);
+        let _ = world.run(&options, dice.below(40));
         for _ in 0..3 {
             let (n, at) = (dice.below(MACHINE_COUNT), dice.below(world.named.len()));
             let part = [Part::Stays, Part::Joins][dice.below(2)];
@@ -196,7 +201,7 @@ fn any_command_in_any_state_keeps_the_rules() {
             world.catch_up();
             let known_clusters = vec![world.pis.iter().map(|pi| pi.machine.name.clone()).collect()];
             let _ = world.run(
-                &Wish { is_secure: dice.below(2) == 0, known_clusters, ..Wish::default() },
+                &Options { is_secure: dice.below(2) == 0, known_clusters, ..Options::default() },
                 dice.below(60),
             );
         }

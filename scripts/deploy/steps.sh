@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Asks the planner, and carries out its steps. Sourced by deploy.sh, never run.
-# broker/tools/src/bin/deploy-planner/script.rs describes the lines of both directions.
+# broker/planner/src/script.rs describes the lines of both directions.
 
 has_begun=no has_set_up=no is_takeover=no
 # By the number of a machine.
@@ -39,7 +39,7 @@ describe_machine() { # number
   call "$n" print_facts "${names[@]}" | grep -aE '^(facts|obstacle) '
 }
 
-# Sends the wish and fresh facts of all machines to the planner on the first one.
+# Sends the options and fresh facts of all machines to the planner on the first one.
 ask_planner() { # plan|addresses
   local n jobs=()
   for n in "${!planners[@]}"; do
@@ -76,7 +76,11 @@ run_plan() {
       say) if [ "$dry_run" = yes ]; then say "$rest"; else detail "$rest"; fi ;;
       summary) summarize "$rest" ;;
       finished) finish_machine "$n" ;;
-      takeover) is_takeover=yes ;;
+      takeover)
+        [ "$is_recalled" = no ] || [ $has_begun = yes ] || is_wished --backup ||
+          fail "Apache's servers run there. To replace them, name the machines: ${targets[*]}"
+        is_takeover=yes
+        ;;
       progress) progress "$n" "$rest" ;;
       begin)
         [ "$dry_run" = no ] || exit 0

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::new_files::DISK_LIMIT_KEY;
 use super::{Edit, Preparation, Problems, Step};
 use crate::facts::Service::Kafka;
 use crate::facts::{Facts, Machine, SERVICES};
@@ -52,7 +53,7 @@ impl Preparation {
         if !is_starting {
             self.check_blank(id)?;
         }
-        if !self.wish.is_second_plan {
+        if !self.options.is_second_plan {
             self.checks.push((0, Step::VerifyBackup));
             self.steps.push((0, Step::Heading("Restoring".into())));
             self.restore_keys(saved)?;
@@ -64,6 +65,11 @@ impl Preparation {
             return Ok(());
         }
 
+        self.notes.push(
+            "The brokers delete restored records that are older than their retention, or that exceed a log.dir.limit on these disks. \
+             The backup keeps them."
+                .into(),
+        );
         for n in 0..self.machines.len() {
             if let Some(own) = saved.machine(&self.machines[n].name) {
                 self.restore_machine(n, own);
@@ -117,15 +123,15 @@ impl Preparation {
         if saved.authority.is_empty() {
             return Ok(());
         }
-        if !self.wish.authority.is_empty() && self.wish.authority != saved.authority {
+        if !self.options.authority.is_empty() && self.options.authority != saved.authority {
             return Err(vec![format!(
                 "{} has another authority than the backup. Rename that folder, or name a new one with --keys",
-                self.wish.keys
+                self.options.keys
             )]);
         }
 
-        self.wish.authority.clone_from(&saved.authority);
-        self.wish.users_authority.clone_from(&saved.users_authority);
+        self.options.authority.clone_from(&saved.authority);
+        self.options.users_authority.clone_from(&saved.users_authority);
         self.steps.push((0, Step::RestoreKeys));
         Ok(())
     }
@@ -142,6 +148,10 @@ impl Preparation {
             .push((n, Step::CheckFolders { broker_id: saved.broker_id, folders: folders.clone() }));
 
         let machine = &mut self.machines[n];
+        if let Some(limit) = broker.get(DISK_LIMIT_KEY) {
+            self.notes
+                .push(format!("{}: the restored file has {DISK_LIMIT_KEY}={limit}.", machine.name));
+        }
         if let Some(version) = machine.offered.take() {
             machine.installed = Some(version);
             self.steps.extend([(n, Step::Send), (n, Step::Install)]);

@@ -114,7 +114,10 @@ const FORMS: &[(&str, &str)] = &[
     ("../zookeeper/bin/zkServer.sh --config . stop", "closes 2181"),
     ("bash ../zookeeper/bin/zkTxnLogToolkit.sh --dump znodes/version-2/log.1", "prints /brokers"),
     ("PATH=../zookeeper/bin:$PATH bash zkSnapShotToolkit.sh -d $SNAPSHOT", "prints /zookeeper"),
-    ("../zookeeper/bin/zkSnapshotRecursiveSummaryToolkit.sh $SNAPSHOT / 1", "prints /zookeeper"),
+    (
+        "JVMFLAGS=-Xmx128m ../zookeeper/bin/zkSnapshotRecursiveSummaryToolkit.sh $SNAPSHOT / 1",
+        "prints /zookeeper",
+    ),
     (
         "../zookeeper/bin/zkSnapshotComparer.sh --left $SNAPSHOT -r $SNAPSHOT -b 1 -n 1",
         "prints 'All layers compared'",

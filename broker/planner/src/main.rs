@@ -47,6 +47,7 @@ fn main() -> ExitCode {
         &proto_runtime::process::java_options::kafka_variables(),
     );
     proto_runtime::process::console::exit_on_broken_pipe();
+
     let args = proto_runtime::process::console::arguments();
     match run(&Vec::from_iter(args.iter().map(String::as_str))) {
         Ok(lines) => {

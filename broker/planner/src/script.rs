@@ -11,7 +11,8 @@ use crate::saved::SavedCluster;
 use crate::{Failure, PROTOCOL};
 
 pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failure> {
-    let (mut machines, mut options) = (Vec::<Machine>::new(), Options::default());
+    let mut machines = Vec::<Machine>::new();
+    let mut options = Options::default();
     for line in text.lines() {
         let (key, value) = line.split_once(' ').unwrap_or((line, ""));
         let optional = (!value.is_empty()).then(|| value.to_owned());
@@ -58,12 +59,14 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             ("architecture", Some(machine)) => machine.architecture = value.into(),
             ("clock", Some(machine)) => machine.clock_ms = serde_json::from_str(value)?,
             ("facts", Some(machine)) => {
-                (machine.facts, machine.is_unreachable) = (serde_json::from_str(value)?, false)
+                machine.facts = serde_json::from_str(value)?;
+                machine.is_unreachable = false;
             }
             ("obstacle", Some(machine)) => machine.facts.obstacles.push(value.into()),
             _ => return Err(Failure::Request(key.into())),
         }
     }
+
     let is_complete = machines.first().is_some_and(|first| first.part == Part::Stays)
         && machines.iter().all(|one| !one.is_unreachable || one.part == Part::Leaves);
     if is_complete { Ok((machines, options)) } else { Err(Failure::Request("machine".into())) }
@@ -123,6 +126,7 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
     let tool = |progress: &str, function: &str| {
         vec![format!("progress {n} {progress}"), format!("call {n} {function}")]
     };
+
     let give = |edit: &Edit| {
         let files = edit.files.iter().map(|(service, changes)| {
             let ending = if edit.new_files.contains(service) { ".new" } else { "" };
@@ -130,6 +134,7 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         });
         Vec::from_iter(files.chain(edit.myid.map(|id| format!("give {n} myid {id}"))))
     };
+
     match step {
         Step::Heading(heading) => vec![format!("heading {n} {heading}")],
         Step::MakeKeys(hosts) => vec![format!("make-keys {n} {}", hosts.join(" "))],

@@ -82,7 +82,9 @@ impl Settings {
     /// Replaces PLAINTEXT and SSL in a list of listeners, and keeps the others.
     pub(crate) fn set_listeners(&mut self, key: &str, ours: String) {
         let mut all = vec![ours];
-        all.extend(self.added_listeners(key).into_iter().map(join_listener));
+        for (name, host, port) in self.added_listeners(key) {
+            all.push(join_listener(name, host, port));
+        }
         self.set(key, all.join(","));
     }
 
@@ -138,7 +140,7 @@ pub(crate) fn join_address((host, port): (&str, &str)) -> String {
     format!("{host}:{port}")
 }
 
-pub(crate) fn join_listener((name, host, port): (&str, &str, &str)) -> String {
+pub(crate) fn join_listener(name: &str, host: &str, port: &str) -> String {
     format!("{name}://{host}:{port}")
 }
 
@@ -164,14 +166,16 @@ pub(crate) fn edit(text: &[u8], changes: &Changes) -> Result<Vec<u8>, Properties
     let now = Settings::parse("the configuration", text)?;
     let mut changes = changes.clone();
     changes.retain(|key, value| now.0.get(key) != value.as_ref());
-    Ok(match changes.is_empty() {
-        true => text.to_vec(),
-        false => rewrite(&strip_bom_to_latin_1(text), &changes, true),
+    Ok(if changes.is_empty() {
+        text.to_vec()
+    } else {
+        rewrite(&strip_bom_to_latin_1(text), &changes, true)
     })
 }
 
 fn rewrite(text: &[u8], changes: &Changes, keeps_former: bool) -> Vec<u8> {
-    let (mut out, mut written) = (Vec::new(), BTreeSet::new());
+    let mut out = Vec::new();
+    let mut written = BTreeSet::new();
     let mut lines = proto::java::properties::natural_lines(text);
     let end: &[u8] = if text.windows(2).any(|two| two == b"\r\n") { b"\r\n" } else { b"\n" };
     let mut has_heading = false;
@@ -183,6 +187,7 @@ fn rewrite(text: &[u8], changes: &Changes, keeps_former: bool) -> Vec<u8> {
             // An empty line ends a continuation at the end of the file, which would take the next key.
             parts.push(lines.next().unwrap_or_default());
         }
+
         let own = Settings::parse("", &parts.join(&b'\n')).unwrap_or_default();
         let change = own.0.keys().find_map(|key| changes.get_key_value(key));
         if change.is_none() || keeps_former {
@@ -193,6 +198,7 @@ fn rewrite(text: &[u8], changes: &Changes, keeps_former: bool) -> Vec<u8> {
             out.extend([format_line(key, value).as_bytes(), end].concat());
         }
     }
+
     for (key, value) in changes.iter().filter(|(key, _)| !written.contains(key)) {
         let Some(value) = value else { continue };
         if !std::mem::replace(&mut has_heading, true) {

@@ -79,6 +79,7 @@ impl Host {
         let zookeeper = self.zookeeper.server.settings.client_port();
         let before = list_connections()?;
         std::thread::sleep(PROBE_TIME);
+
         let mut clients = self.list_refusals(run_start_s)?;
         for (port, peer) in before.intersection(&list_connections()?) {
             let address = peer.ip().to_canonical();
@@ -97,23 +98,31 @@ impl Host {
         {
             authorizer.acls.set(&resource, entries.unwrap_or_default());
         }
+
         let mut command = Command::new("journalctl");
         command.args(["--quiet", "--no-pager", "--all", "--output=short-unix", "--unit=kafka"]);
         let mut journal = command
             .arg(format!("--since=@{}", run_start_s - REFUSAL_AGE_S))
             .stdout(Stdio::piped())
             .spawn()?;
+
         let mut found = BTreeSet::new();
         for line in
             journal.stdout.take().into_iter().flat_map(|out| BufReader::new(out).split(b'\n'))
         {
             let line = String::from_utf8_lossy(&line?).into_owned();
-            let refusal = Refusal::parse(&line).filter(|_| found.len() < MAX_LISTED_CLIENTS);
+            if found.len() >= MAX_LISTED_CLIENTS {
+                continue;
+            }
+
+            let refusal = Refusal::parse(&line);
             found.extend(refusal.and_then(|refusal| refusal.describe(&authorizer, run_start_s)));
         }
-        match journal.wait()?.success() {
-            true => Ok(found),
-            false => Err(Failure::Unreadable("the journal".into(), io::ErrorKind::Other.into())),
+
+        if journal.wait()?.success() {
+            Ok(found)
+        } else {
+            Err(Failure::Unreadable("the journal".into(), io::ErrorKind::Other.into()))
         }
     }
 

@@ -57,9 +57,10 @@ fn read_text(path: &str) -> Result<Option<String>, Failure> {
 fn output(program: &str, args: &[&str]) -> Result<String, Failure> {
     let failure = |error| Failure::Unreadable(format!("the output of {program}"), error);
     let done = Command::new(program).args(args).stdin(Stdio::null()).output().map_err(failure)?;
-    match done.status.success() {
-        true => Ok(String::from_utf8_lossy(&done.stdout).trim_end().to_owned()),
-        false => Err(failure(io::Error::other(String::from_utf8_lossy(&done.stderr).trim()))),
+    if done.status.success() {
+        Ok(String::from_utf8_lossy(&done.stdout).trim_end().to_owned())
+    } else {
+        Err(failure(io::Error::other(String::from_utf8_lossy(&done.stderr).trim())))
     }
 }
 
@@ -93,7 +94,9 @@ impl Host {
                 self.read_cluster(true)
             }
         };
-        let (zookeeper, kafka) = (self.zookeeper.server.clone(), self.kafka.server.clone());
+
+        let zookeeper = self.zookeeper.server.clone();
+        let kafka = self.kafka.server.clone();
         Facts {
             zookeeper,
             kafka,
@@ -108,7 +111,8 @@ impl Host {
     pub(crate) fn shell_variables(&self) -> Result<Vec<String>, Failure> {
         let mut lines = Vec::new();
         for found in [&self.zookeeper, &self.kafka] {
-            let (server, process) = (&found.server, found.process.as_ref());
+            let server = &found.server;
+            let process = found.process.as_ref();
             let mut add =
                 |name: &str, value: &str| lines.push(format!("{}.{name} {value}", found.service));
             add("config", &server.config);
@@ -130,6 +134,7 @@ impl Host {
                 .for_each(|variable| add("variables", &variable));
             found.find_obstacles(self)?.iter().for_each(|obstacle| add("obstacles", obstacle));
         }
+
         let settings = &self.kafka.server.settings;
         let address = match settings.plain_listener() {
             Some(_) => settings.plain_address("localhost"),
@@ -147,6 +152,7 @@ impl Host {
         {
             return Vec::new();
         }
+
         let stores = settings
             .0
             .iter()
@@ -249,7 +255,9 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         facts.caller = peers::find_caller()?;
     }
     // A broker that has never run may have another path for its znodes than the cluster.
-    facts.cluster = facts.cluster.filter(|_| host.kafka.server.data.is_some());
+    if host.kafka.server.data.is_none() {
+        facts.cluster = None;
+    }
     Ok(facts)
 }
 

@@ -40,9 +40,11 @@ pub(super) fn find_blocked_ports(
 /// Returns the address of a server that dials the election port. `None` proves nothing, because a server dials only after an election.
 pub(super) fn find_caller() -> Result<Option<String>, Failure> {
     let listener = TcpListener::bind("[::]:3888").or_else(|_| TcpListener::bind("0.0.0.0:3888"));
-    let (known, start) = (read_text(CALLER_FILE)?, Instant::now());
+    let known = read_text(CALLER_FILE)?;
+    let start = Instant::now();
     let (None, Ok(listener)) = (&known, listener) else { return Ok(known) };
     listener.set_nonblocking(true)?;
+
     while start.elapsed() < LISTEN_TIME {
         thread::sleep(POLL_INTERVAL);
         let Ok((mut stream, peer)) = listener.accept() else { continue };

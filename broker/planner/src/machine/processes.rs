@@ -67,12 +67,14 @@ impl Process {
         let name = read_entry(pid, "comm")?;
         let program =
             ["java", "zk-server", "broker"].into_iter().find(|known| *known == name.trim_end())?;
+
         // With a link, any user can give this name to a program that runs as root.
         let file = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
         let is_genuine = file.file_name()?.to_string_lossy().starts_with(program);
         if !is_genuine || !is_same_file(format!("/proc/{pid}/ns/pid"), "/proc/self/ns/pid") {
             return None;
         }
+
         let words =
             Vec::from_iter(read_entry(pid, "cmdline")?.split_terminator('\0').map(str::to_owned));
         let service = classify(program, &words)?;
@@ -81,6 +83,7 @@ impl Process {
         if config.components().any(|part| part == Component::ParentDir) {
             config = config.canonicalize().unwrap_or(config);
         }
+
         let status = read_entry(pid, "status")?;
         let uid = status
             .lines()
@@ -89,6 +92,7 @@ impl Process {
             .next()?
             .parse()
             .ok()?;
+
         let config = config.display().to_string();
         Some(Self {
             pid,
@@ -121,10 +125,12 @@ impl Process {
         let environment = read_entry(self.pid, "environ").unwrap_or_default();
         let names = [kafka_variables(), vec!["SERVER_JVMFLAGS", "JVMFLAGS"]].concat();
         let values = environment.split('\0').filter_map(|line| line.split_once('='));
+
         // Java has the options of Apache's scripts in its command line. Other variables may be those of the other service.
-        let values = values.filter(|(name, _)| match self.is_java {
-            true => BEFORE_COMMAND_LINE.contains(name) || *name == AFTER_COMMAND_LINE,
-            false => {
+        let values = values.filter(|(name, _)| {
+            if self.is_java {
+                BEFORE_COMMAND_LINE.contains(name) || *name == AFTER_COMMAND_LINE
+            } else {
                 names.contains(name)
                     && name.contains("JVMFLAGS") == (self.service == Service::ZooKeeper)
             }
@@ -164,7 +170,8 @@ fn anchor_exporter(option: &str, folder: &Path) -> Option<String> {
     let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
     let (address, rules) = arguments.rsplit_once(':')?;
     address.rsplit(':').next()?.parse::<u16>().ok()?;
-    let (jar, rules) = (folder.join(jar), folder.join(rules));
+    let jar = folder.join(jar);
+    let rules = folder.join(rules);
     Some(format!("-javaagent:{}={address}:{}", jar.display(), rules.display()))
 }
 

@@ -40,10 +40,14 @@ fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Fai
         let unit =
             output("systemctl", &["show", "--property=User,LoadState", &service.to_string()])?;
         let user = unit.lines().find_map(|line| line.strip_prefix("User="));
-        if let Some(user) = user.filter(|_| unit.lines().any(|line| line == "LoadState=loaded")) {
-            return Ok(if user.is_empty() { "root" } else { user }.into());
+        let is_loaded = unit.lines().any(|line| line == "LoadState=loaded");
+        match user {
+            Some("") if is_loaded => return Ok("root".into()),
+            Some(user) if is_loaded => return Ok(user.into()),
+            _ => {}
         }
     }
+
     let file = data.and_then(|path| fs::symlink_metadata(path).ok());
     Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
 }
@@ -75,6 +79,7 @@ pub(super) fn find_data(folders: &[String]) -> Result<Option<String>, Failure> {
         if names.iter().any(|name| name == "meta.properties") {
             return Ok(Some(format!("{folder}/meta.properties")));
         }
+
         for name in names.iter().filter(|name| {
             name.split('-').skip(1).any(|end| end.starts_with(|c: char| c.is_ascii_digit()))
         }) {
@@ -111,7 +116,8 @@ fn data_folders(service: Service, settings: &Settings) -> Vec<String> {
 pub(crate) fn find_foreign_znodes(config: &str, own_id: &str) -> Result<Option<String>, Failure> {
     let folders = data_folders(ZooKeeper, &read_settings(config)?);
     let is_own = read_text(&format!("{}/myid", folders[0]))?.is_some_and(|id| id == own_id);
-    Ok(find_data(&folders)?.filter(|_| !is_own))
+    let data = find_data(&folders)?;
+    Ok(if is_own { None } else { data })
 }
 
 impl Found {
@@ -131,6 +137,7 @@ impl Found {
         if let Some(dynamic) = settings.get("dynamicConfigFile").map(read_settings) {
             settings.0.extend(dynamic?.0.into_iter().filter(|(key, _)| key.starts_with("server.")));
         }
+
         let folders = data_folders(service, &settings);
         let data = find_data(&folders)?;
         let user = process
@@ -141,6 +148,7 @@ impl Found {
             Some(user) => user,
             None => find_stopped_user(service, data.as_deref())?,
         };
+
         let runs = process.as_ref().map(|process| match process {
             _ if process.is_java => Runs::Apache,
             _ if process.is_managed() => Runs::Unit,
@@ -167,7 +175,8 @@ impl Found {
 
     /// Reads the facts that only a plan needs.
     pub(super) fn read_details(&mut self) -> Result<(), Failure> {
-        let (service, server) = (self.service, &mut self.server);
+        let service = self.service;
+        let server = &mut self.server;
         server.default_data = find_data(&[format!("/opt/{service}_data")])?;
         server.trusts = read_text(&service.tls_file("authority.pem"))?
             .unwrap_or_default()
@@ -178,6 +187,7 @@ impl Found {
         let Some(file) = fs::metadata(&server.config).ok().filter(|file| file.is_file()) else {
             return Ok(());
         };
+
         let sum = |program| {
             output(program, &[&server.config])
                 .map(|line| line.split(' ').take(1).collect::<String>())
@@ -194,6 +204,7 @@ impl Found {
         let is_changed =
             read_record(service, "started")?.is_some_and(|started| !started.starts_with(&checksum));
         let program = service.pick("/opt/zookeeper/lib/zk-server", "/opt/kafka/libs/broker");
+
         // The user may have restarted the server with a wrong line, and then restored the file.
         server.is_edited = is_changed || file.modified().ok() > process.start_time();
         server.is_stale = server.is_edited
@@ -224,11 +235,13 @@ impl Found {
     }
 
     pub(super) fn find_obstacles(&self, host: &Host) -> Result<Vec<String>, Failure> {
-        let (service, Server { config, settings, .. }) = (self.service, &self.server);
+        let service = self.service;
+        let Server { config, settings, .. } = &self.server;
         let mut found = Vec::new();
         if read_file(config)?.is_some_and(|text| text.contains(&0)) {
             found.push(format!("{config} is saved as UTF-16. Save it as UTF-8"));
         }
+
         for path in self.folders.iter().chain([config]) {
             if !path.starts_with('/')
                 || !path.chars().all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))
@@ -236,15 +249,18 @@ impl Found {
                 found.push(format!("a unit cannot name {path}: it needs an absolute path of letters, digits and . _ + -"));
             }
         }
+
         if settings.get("secureClientPort").is_some() && host.zookeeper_address().is_none() {
             found.push(format!("{config} has no clientPort, where deploy.sh asks for the replicas. Add one, with clientPortAddress=127.0.0.1"));
         }
+
         if !self.further.is_empty() {
             found.push(format!(
                 "{} servers of {service} run here, and deploy.sh handles one",
                 self.further.len() + 1
             ));
         }
+
         match &self.process {
             Some(process) if process.is_managed() => {}
             Some(process) => found.extend(self.check_takeover(process, host)?),
@@ -261,11 +277,17 @@ impl Found {
 
     /// Returns the reasons why a unit cannot take the place of the running server.
     fn check_takeover(&self, process: &Process, host: &Host) -> Result<Vec<String>, Failure> {
-        let (service, Server { config, user, .. }) = (self.service, &self.server);
-        let (mut found, mut kept) = (Vec::new(), String::new());
-        for name in ["java.env", "zookeeper-env.sh"].into_iter().filter(|_| service == ZooKeeper) {
-            kept.extend(read_text(&Path::new(config).with_file_name(name).to_string_lossy())?);
+        let service = self.service;
+        let Server { config, user, .. } = &self.server;
+        let mut found = Vec::new();
+        let mut kept = String::new();
+        if service == ZooKeeper {
+            // The unit reads these files too, so their options stay.
+            for name in ["java.env", "zookeeper-env.sh"] {
+                kept.extend(read_text(&Path::new(config).with_file_name(name).to_string_lossy())?);
+            }
         }
+
         let variables = process.java_variables();
         let options = variables
             .iter()
@@ -286,12 +308,14 @@ impl Found {
                 found.push(format!("{service} runs with {name}, which its unit would not have. Replace this server by hand: docs/reference/migration.md"));
             }
         }
+
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-:=[]@".contains(c);
         if let Some(option) = process.exporter_option().filter(|one| !one.chars().all(is_plain)) {
             found.push(format!(
                 "a unit cannot have {option}: it needs paths of letters, digits and . _ + -"
             ));
         }
+
         // Root must not give the user a folder only because the user's file names it.
         for folder in &self.folders {
             if output("runuser", &["-u", user, "--", "test", "-w", folder]).is_err() {
@@ -301,6 +325,7 @@ impl Found {
                 ));
             }
         }
+
         let (numbers, oldest) = match service {
             _ if !process.is_java => return Ok(found),
             ZooKeeper => {
@@ -313,6 +338,7 @@ impl Found {
                 [2, 7],
             ),
         };
+
         if numbers.len() == 2 && numbers[..] < oldest[..] {
             found.push(format!(
                 "Apache's {service} {}.{} cannot be in one cluster with ours, which needs {}.{}. On all machines, stop the \
@@ -334,9 +360,8 @@ fn find_way_back(service: Service, process: Option<&Process>) -> Result<Option<W
     if let Some(unit) = running.or(read_record(service, "unit")?).or(renamed) {
         return Ok(Some(WayBack::Unit(unit)));
     }
-    let (folder, script) = (
-        if is_installed { "bin.apache" } else { "bin" },
-        service.pick("zkServer.sh", "kafka-server-start.sh"),
-    );
+
+    let folder = if is_installed { "bin.apache" } else { "bin" };
+    let script = service.pick("zkServer.sh", "kafka-server-start.sh");
     Ok(Path::new(&format!("/opt/{service}/{folder}/{script}")).exists().then_some(WayBack::Script))
 }

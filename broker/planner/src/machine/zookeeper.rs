@@ -31,6 +31,7 @@ impl Host {
                     .split_once(';')?;
                 Some(address.rsplit_once(':').unwrap_or((host, address)))
             })?;
+
         Some(format!(
             "{}:{}",
             if is_wildcard(host) { "127.0.0.1" } else { host.trim() },
@@ -46,6 +47,7 @@ impl Host {
             .find_map(|address| TcpStream::connect_timeout(&address, ANSWER_TIMEOUT).ok())?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT)).ok()?;
         stream.write_all(b"srvr").ok()?;
+
         let mut answer = String::new();
         // A reset after the answer does no harm.
         let _ = stream.take(MAX_FILE_BYTES).read_to_string(&mut answer);
@@ -130,6 +132,7 @@ async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
             });
         }
     }
+
     let states = partitions.iter().map(|one| paths::partition_state(&one.topic, one.index));
     let states = access::get_all(client, states.collect(), false).await.ok()?;
     for (partition, node) in partitions.iter_mut().zip(states) {

@@ -57,41 +57,51 @@ impl Layout<'_> {
 
     fn check_machine(&mut self, n: usize) {
         let facts = &self.machines[n].facts;
-        let (zookeeper, kafka) = (&facts.zookeeper, &facts.kafka);
+        let kafka = &facts.kafka;
         facts.obstacles.iter().for_each(|obstacle| self.refuse(n, obstacle));
         if self.part(n) == Part::Leaves {
             return;
         }
+
         for (disk, free) in facts.free_mb.iter().filter(|(_, free)| **free < MIN_FREE_MB) {
             self.refuse(
                 n,
                 format!("the disk of {disk} has {free} MB free, and needs {MIN_FREE_MB}"),
             );
         }
+
         if let Some((written, stored)) =
             facts.broker_id().zip(kafka.stored_id).filter(|(one, other)| one != other)
         {
             self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. \
                  If that data is this machine's own, write broker.id={stored}. If you have swapped two disks, swap them back", kafka.config));
         }
+
         if kafka.settings.get("process.roles").is_some() {
             self.refuse(
                 n,
                 format!("{} is for KRaft, which this broker does not have", kafka.config),
             );
         }
+
         if kafka.settings.has(START_EMPTY_KEY, "true") {
             self.notes.push(format!(
                 "Remove {START_EMPTY_KEY} on {} when all partitions have leaders.",
                 self.name(n)
             ));
         }
+        self.check_server_ports(n);
+    }
+
+    fn check_server_ports(&mut self, n: usize) {
         let member = self.server_ids[n].and_then(|id| self.members.get(&id));
         let mut ports =
             Vec::from_iter(member.map_or("2888:3888", |member| &member.ports).split(':'));
-        ports.push(zookeeper.settings.client_port());
-        ports.extend(kafka.settings.plain_listener().map(|(_, port)| port));
-        ports.extend(["2281", "9093"].into_iter().filter(|_| self.uses_keys()));
+        ports.push(self.settings(n, ZooKeeper).client_port());
+        ports.extend(self.settings(n, Kafka).plain_listener().map(|(_, port)| port));
+        if self.uses_keys() {
+            ports.extend(["2281", "9093"]);
+        }
         let ports = ports.into_iter().filter_map(|port| port.parse().ok()).collect();
         self.check_ports(n, ports);
     }
@@ -121,6 +131,7 @@ impl Layout<'_> {
         else {
             return;
         };
+
         let difference = ahead.clock_ms.0.saturating_sub(behind.clock_ms.1);
         let sentence = format!(
             "The clock of {} is {} s ahead of that of {}. Run on both: sudo timedatectl set-ntp true",
@@ -136,7 +147,8 @@ impl Layout<'_> {
     }
 
     fn check_name(&mut self, n: usize) {
-        let (name, own) = (self.name(n), &self.machines[n].facts.own_addresses);
+        let name = self.name(n);
+        let own = &self.machines[n].facts.own_addresses;
         let line = format!("{} {name}", own.first().map_or("ADDRESS", String::as_str));
         let mut seen = None;
         for m in self.reachable() {
@@ -148,6 +160,7 @@ impl Layout<'_> {
                     managed.template
                 ),
             };
+
             match (self.machines[m].facts.resolved.get(name), seen) {
                 (None, _) => self.refuse(m, format!("{name} has no address there. {remedy}")),
                 (Some(address), _) if is_loopback(address) => {
@@ -167,6 +180,7 @@ impl Layout<'_> {
                 (address, _) => seen = address,
             }
         }
+
         if let Some(seen) = seen.filter(|seen| !own.contains(seen)) {
             self.notes.push(format!(
                 "The other machines know {name} as {seen}, which is not among its addresses."
@@ -204,8 +218,10 @@ impl Layout<'_> {
         if self.is_resized() {
             return self.refuse(0, "it has no znodes, and --add and --remove need a cluster. Name the cluster's machines without an option");
         }
+
         for n in self.all() {
-            let (zookeeper, kafka) = (self.server(n, ZooKeeper), self.server(n, Kafka));
+            let zookeeper = self.server(n, ZooKeeper);
+            let kafka = self.server(n, Kafka);
             if let Some(data) = [&kafka.data, &kafka.default_data, &zookeeper.default_data]
                 .into_iter()
                 .flatten()
@@ -216,6 +232,7 @@ impl Layout<'_> {
                      Restore that cluster's configuration, or move the folder away"
                 ));
             }
+
             if kafka.settings.chroot() != self.settings(0, Kafka).chroot() {
                 self.problems.push(format!(
                     "{} and {} have different paths in zookeeper.connect",
@@ -224,13 +241,20 @@ impl Layout<'_> {
                 ));
             }
         }
+
         self.notes.push("This founds a new cluster. To replace a card, name all machines of its cluster instead.".into());
-        // An empty machine cannot know its past, but clients and brokers still have its address.
+        if !self.options.is_new_cluster {
+            self.check_former_cluster();
+        }
+    }
+
+    /// An empty machine cannot know its past, but clients and brokers still have its address.
+    fn check_former_cluster(&mut self) {
         let is_named = |name: &String| self.machines.iter().any(|machine| machine.name == *name);
-        for n in self.select(|_| !self.options.is_new_cluster) {
+        for n in self.all() {
             self.check_stopped_server(n);
-            let (list, config) =
-                (members::read(self.settings(n, ZooKeeper)), &self.server(n, ZooKeeper).config);
+            let list = members::read(self.settings(n, ZooKeeper));
+            let config = &self.server(n, ZooKeeper).config;
             if let Some(caller) = &self.machines[n].facts.caller {
                 self.refuse(n, format!(
                     "the ZooKeeper server at {caller} has it in its cluster, and this command would found a second one. \
@@ -247,7 +271,8 @@ impl Layout<'_> {
                 );
             }
         }
-        let mut known = self.options.known_clusters.iter().filter(|_| !self.options.is_new_cluster);
+
+        let mut known = self.options.known_clusters.iter();
         if let Some(names) =
             known.find(|names| names.iter().any(is_named) && !names.iter().all(is_named))
         {
@@ -271,6 +296,7 @@ impl Layout<'_> {
                 ));
             }
         }
+
         self.check_distinct(self.server_ids.clone(), "have the same myid");
         self.check_distinct(self.broker_ids.clone(), "have the same broker.id");
     }
@@ -283,6 +309,7 @@ impl Layout<'_> {
         if self.is_resized() {
             self.all().for_each(|n| self.check_resize(n));
         }
+
         for n in self.remaining() {
             self.check_written_id(n);
             let topics = Vec::from_iter(self.find_lost_topics(n)).join(", ");
@@ -312,8 +339,11 @@ impl Layout<'_> {
     /// Returns the topics with a partition whose only replica was on a disk that is gone.
     pub(super) fn find_lost_topics(&self, n: usize) -> BTreeSet<&str> {
         let is_empty = self.server(n, Kafka).data.is_none() && self.machines.len() > 1;
-        let partitions =
-            self.cluster.iter().filter(|_| is_empty).flat_map(|cluster| &cluster.partitions);
+        if !is_empty {
+            return BTreeSet::new();
+        }
+
+        let partitions = self.cluster.iter().flat_map(|cluster| &cluster.partitions);
         let lost = partitions.filter(|one| one.replicas == self.broker_ids[n].as_slice());
         lost.map(|one| one.topic.as_str()).collect()
     }
@@ -323,6 +353,7 @@ impl Layout<'_> {
             .all()
             .any(|m| SERVICES.iter().any(|one| self.server(m, *one).runs == Some(Runs::Apache)));
         let has_data = SERVICES.iter().any(|service| self.server(n, *service).data.is_some());
+
         // Only its process shows where a server of Apache has its files. A stopped one must not be set up again.
         let may_hide = (has_apache && self.part(n) == Part::Stays)
             || (has_data && self.machines[n].installed.is_none());
@@ -387,6 +418,7 @@ impl Layout<'_> {
         {
             self.refuse(n, "its ensemble has reconfigEnabled or groups. Follow \"Add and remove members\" in docs/reference/zookeeper.md");
         }
+
         let (host, _) = self.settings(n, Kafka).tls_address(self.name(n));
         if is_loopback(host) {
             self.refuse(n, format!("other machines cannot reach its broker at {host}. Correct listeners and advertised.listeners"));
@@ -395,23 +427,28 @@ impl Layout<'_> {
         {
             self.refuse(n, "it has a cluster of its own. Stop its servers, and move their data and configuration files away");
         }
+
         if self.part(n) != Part::Leaves {
             return self.check_client_address(n);
         }
+
         if !self.is_in(n, &self.members) {
             self.notes.push(format!("{} is not a member of ZooKeeper's ensemble.", self.name(n)));
         }
+
         if self.machines[n].is_unreachable {
             self.notes.push(format!(
                 "If {} boots again, its broker joins the cluster. Erase its card before that, or else repeat --remove.",
                 self.name(n)
             ));
         }
+
         let Some((id, cluster)) = self.broker_ids[n].zip(self.cluster) else { return };
         let is_gone = self.is_new(n, Kafka);
         if is_gone && cluster.brokers.contains_key(&id) {
             self.refuse(n, format!("its broker {id} is still registered, and ssh does not reach that broker. Repair ssh, or turn the machine off and wait a minute"));
         }
+
         if let Some(one) = cluster.partitions_on(id).find(|one| one.factor > self.remaining().len())
         {
             self.refuse(n, format!(
@@ -419,6 +456,7 @@ impl Layout<'_> {
                 one.topic, one.factor
             ));
         }
+
         if let Some(one) = cluster.partitions_on(id).find(|one| is_gone && one.replicas == [id]) {
             self.refuse(n, format!(
                 "{}-{} has its only replica there. First bring the machine back, with a new card if necessary",
@@ -477,6 +515,7 @@ impl Layout<'_> {
                 ));
             }
         }
+
         if self.uses_revocations() {
             self.notes.push("Apache's brokers accept the certificates of removed clients. These clients still have no ACLs.".into());
         }

@@ -16,7 +16,7 @@ const SAMPLE_CONNECT: &str = "localhost:2181";
 pub(super) struct Layout<'a> {
     pub machines: &'a [Machine],
     pub options: &'a Options,
-    /// A machine with znodes. A new cluster has none.
+    /// The first machine that stays and has znodes. A new cluster has none.
     pub first_member: Option<usize>,
     pub cluster: Option<&'a Cluster>,
     /// The list in each machine's file.
@@ -48,11 +48,14 @@ impl<'a> Layout<'a> {
             problems: Vec::new(),
             notes: Vec::new(),
         };
+
         match layout.first_member {
             Some(first_member) => {
                 layout.read_lists();
                 layout.choose_members(first_member);
-                layout.find_server_ids(first_member);
+                layout.find_server_ids();
+                layout.check_named_members(first_member);
+                layout.choose_wanted_members();
                 layout.find_broker_ids();
             }
             None => layout.number_new_cluster(),
@@ -141,7 +144,8 @@ impl<'a> Layout<'a> {
 
     fn number_new_cluster(&mut self) {
         for (id, n) in (1..).zip(self.all()) {
-            (self.server_ids[n], self.broker_ids[n]) = (Some(id), Some(id));
+            self.server_ids[n] = Some(id);
+            self.broker_ids[n] = Some(id);
             self.members.insert(id, Member::new(self.name(n)));
         }
         members::assign_votes(&mut self.members);
@@ -152,7 +156,8 @@ impl<'a> Layout<'a> {
         let written =
             Vec::from_iter(self.all().map(|n| members::read(self.settings(n, ZooKeeper))));
         for n in self.select(|n| !self.is_new(n, ZooKeeper)) {
-            let (mut list, mut id) = (written[n].clone(), self.server(n, ZooKeeper).stored_id);
+            let mut list = written[n].clone();
+            let mut id = self.server(n, ZooKeeper).stored_id;
             if list.len() <= 1 {
                 list = [(*id.get_or_insert(1), Member::new(self.name(n)))].into();
             } else if let Some((id, own)) = id.and_then(|id| Some((id, list.get_mut(&id)?))) {
@@ -163,15 +168,19 @@ impl<'a> Layout<'a> {
                     _ => {}
                 }
             }
-            (self.lists[n], self.server_ids[n]) = (Some(list), id);
+
+            self.lists[n] = Some(list);
+            self.server_ids[n] = id;
         }
     }
 
+    /// Chooses the current list. After an interrupted change of one member, that is the newer of the two lists.
     fn choose_members(&mut self, first_member: usize) {
         let first = self.lists[first_member].clone().unwrap_or_default();
         let lists = |machines: Vec<usize>| {
             machines.into_iter().filter_map(|n| Some((n, self.lists[n].clone()?)))
         };
+
         // The file of a machine that has left is never changed again.
         let counts = |n| {
             self.part(n) != Part::Leaves
@@ -182,6 +191,7 @@ impl<'a> Layout<'a> {
         let Some((n, other)) = others.first() else { return };
         let is_one_change = self.is_resized() && others.iter().all(|(_, list)| list == other);
         let role = |list: &Members, id| list.get(&id).map(|member| member.is_voter);
+
         match members::find_differences(&self.members, other)[..] {
             [id] if is_one_change && role(&self.members, id) != role(other, id) => {
                 // The member that changes gets the new list first, unless it leaves.
@@ -203,15 +213,22 @@ impl<'a> Layout<'a> {
         }
     }
 
-    fn find_server_ids(&mut self, first_member: usize) {
+    fn find_server_ids(&mut self) {
         // A machine with a new disk has the id of the line with its name.
         for n in self.select(|n| self.server_ids[n].is_none()) {
             let list = self.lists[n].as_ref().unwrap_or(&self.members);
             let line = list.iter().find(|(_, member)| member.host == self.name(n));
-            let stored =
-                self.server(n, ZooKeeper).stored_id.filter(|_| self.part(n) == Part::Stays);
+            let stored = if self.part(n) == Part::Stays {
+                self.server(n, ZooKeeper).stored_id
+            } else {
+                None
+            };
             self.server_ids[n] = stored.or(line.map(|(id, _)| *id));
         }
+    }
+
+    /// Refuses a command whose machines are not those of the ensemble.
+    fn check_named_members(&mut self, first_member: usize) {
         let has_stranger =
             self.all().any(|n| self.part(n) == Part::Stays && !self.is_in(n, &self.members));
         let Server { data, config, .. } = self.server(first_member, ZooKeeper);
@@ -230,18 +247,21 @@ impl<'a> Layout<'a> {
                 members::describe(&self.members)
             ));
         }
+    }
+
+    fn choose_wanted_members(&mut self) {
         self.wanted_members = self.members.clone();
         for n in self.select(|n| self.part(n) == Part::Joins) {
-            let (id, member) = (
-                self.server_ids[n].unwrap_or_else(|| self.find_free_id()),
-                Member::new(self.name(n)),
-            );
+            let id = self.server_ids[n].unwrap_or_else(|| self.find_free_id());
+            let member = Member::new(self.name(n));
             self.server_ids[n] = Some(id);
             self.wanted_members.entry(id).or_insert(member);
         }
+
         for n in self.select(|n| self.part(n) == Part::Leaves) {
             self.wanted_members.retain(|id, _| Some(*id) != self.server_ids[n]);
         }
+
         if self.is_resized() {
             members::assign_votes(&mut self.wanted_members);
         }
@@ -278,23 +298,31 @@ impl<'a> Layout<'a> {
             self.broker_ids[n] =
                 self.machines[n].facts.broker_id().filter(|id| !is_sample || *id != 0);
         }
-        let are_alike =
+        self.infer_missing_broker_ids();
+    }
+
+    /// Gives a broker without a file the id of its ZooKeeper server, or that of the only absent broker. A wrong id would leave
+    /// replicas without a broker, so any other case is refused.
+    fn infer_missing_broker_ids(&mut self) {
+        let uses_server_ids =
             self.all().all(|n| self.is_new(n, Kafka) || self.broker_ids[n] == self.server_ids[n]);
         let partitions = self.cluster.iter().flat_map(|cluster| &cluster.partitions);
-        let mut orphans = Vec::from_iter(partitions.flat_map(|one| one.replicas.iter().copied()));
-        orphans.retain(|id| !self.broker_ids.contains(&Some(*id)));
+        let mut unowned_ids =
+            Vec::from_iter(partitions.flat_map(|one| one.replicas.iter().copied()));
+        unowned_ids.retain(|id| !self.broker_ids.contains(&Some(*id)));
+
         let unknown = self.select(|n| self.is_new(n, Kafka) && self.broker_ids[n].is_none());
         let lost_count = unknown.iter().filter(|n| self.part(**n) != Part::Joins).count();
         let absent = self.find_absent_brokers();
         for n in unknown {
             // Replicas of another id without a machine may be those of this machine's former disk.
-            let is_doubtful =
-                !are_alike || orphans.iter().any(|id| !self.server_ids.contains(&Some(*id)));
-            let has_replicas = self.server_ids[n].is_some_and(|id| orphans.contains(&id));
+            let is_ambiguous = !uses_server_ids
+                || unowned_ids.iter().any(|id| !self.server_ids.contains(&Some(*id)));
+            let has_replicas = self.server_ids[n].is_some_and(|id| unowned_ids.contains(&id));
             if self.part(n) == Part::Joins
                 || !self.is_in(n, &self.members)
-                || !is_doubtful
-                || (are_alike && has_replicas)
+                || !is_ambiguous
+                || (uses_server_ids && has_replicas)
             {
                 self.broker_ids[n] = self.server_ids[n];
             } else if let (1, [id]) = (lost_count, &absent[..]) {
@@ -307,7 +335,7 @@ impl<'a> Layout<'a> {
             } else if self.part(n) == Part::Stays {
                 let config = &self.server(n, Kafka).config;
                 self.refuse(n, format!("its broker.id does not follow from the others. The brokers {absent:?} have replicas and do not run. Create {config} there, with only the line broker.id"));
-            } else if self.cluster.is_none() || !orphans.is_empty() {
+            } else if self.cluster.is_none() || !unowned_ids.is_empty() {
                 self.refuse(n, "its broker.id does not follow from the others. First run kafka-reassign-partitions.sh --drain for it");
             }
         }

@@ -55,16 +55,19 @@ pub(super) fn write(members: &Members, own: i64, settings: &mut Settings) {
         settings.set_default("syncLimit", "10");
         settings.set("quorumListenOnAllIPs", "true");
     }
+
     for id in former.keys().filter(|id| !members.contains_key(id)) {
         settings.remove(&format!("server.{id}"));
     }
+
     for (id, member) in members {
-        let line = former.get(id).filter(|_| former.len() > 1);
+        let line = if former.len() > 1 { former.get(id) } else { None };
         if line.is_none_or(|line| line.is_voter != member.is_voter) {
             let line = Member { is_voter: member.is_voter, ..line.unwrap_or(member).clone() };
             settings.set(&format!("server.{id}"), line.value());
         }
     }
+
     if members.get(&own).is_some_and(|member| !member.is_voter) {
         settings.set("peerType", "observer");
     } else if settings.has("peerType", "observer") {

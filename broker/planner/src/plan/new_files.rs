@@ -71,18 +71,23 @@ impl Layout<'_> {
             None => self.template(service),
         };
         let server = self.server(n, service);
-        let (sample, is_log_dir_own) =
-            (Settings::sample(service), server.settings.get("log.dir").is_some());
+        let sample = Settings::sample(service);
+        let is_log_dir_own = server.settings.get("log.dir").is_some();
         if is_log_dir_own {
             settings.remove("log.dirs");
         }
-        for (key, value) in server.settings.0.iter().filter(|_| server.has_file) {
-            // A line that the user has left as in the sample is not a choice.
-            match sample.has(key, value) {
-                true => settings.set_default(key, value),
-                false => settings.set(key, value),
+
+        if server.has_file {
+            for (key, value) in &server.settings.0 {
+                // A line that the user has left as in the sample is not a choice.
+                if sample.has(key, value) {
+                    settings.set_default(key, value);
+                } else {
+                    settings.set(key, value);
+                }
             }
         }
+
         match service {
             ZooKeeper => {
                 settings.0.retain(|key, _| !key.starts_with("server."));
@@ -90,6 +95,7 @@ impl Layout<'_> {
             }
             Kafka => self.identify_broker(n, &mut settings),
         }
+
         if donor.is_none() {
             self.secure(n, service, self.first_stage(), &mut settings);
         }
@@ -107,6 +113,7 @@ impl Layout<'_> {
     fn inherit(&self, n: usize, donor: &Settings) -> Settings {
         let mut settings = donor.clone();
         settings.0.retain(|key, _| !is_own(key));
+
         // The machine's own name may stand for 127.0.1.1 there.
         let mut seen =
             self.machines.iter().filter_map(|other| other.facts.resolved.get(self.name(n)));
@@ -116,9 +123,10 @@ impl Layout<'_> {
         for (key, host) in ADDRESS_KEYS.iter().filter_map(|key| Some((key, donor.get(key)?))) {
             settings.set(key, adapt(host));
         }
+
         if let Some(list) = donor.get("listeners") {
             let listeners = split_listeners(list)
-                .map(|(name, host, port)| join_listener((name, adapt(host), port)));
+                .map(|(name, host, port)| join_listener(name, adapt(host), port));
             settings.set("listeners", Vec::from_iter(listeners).join(","));
         }
         settings
@@ -129,6 +137,7 @@ impl Layout<'_> {
         if settings.get("log.dir").is_none() {
             settings.set_default("log.dirs", "/opt/kafka_data");
         }
+
         let Ok(stage) = security::read_stage(Kafka, settings) else { return };
         let plain = format!("PLAINTEXT://{}", join_address(settings.plain_address(self.name(n))));
         let tls = format!("SSL://{}", join_address(settings.tls_address(self.name(n))));
@@ -138,23 +147,26 @@ impl Layout<'_> {
             Stage::Closed => tls,
         };
         let mut advertised = vec![advertised];
+
         if let Some(&donor) = self.donors(Kafka).first() {
             for (name, host, _) in self.settings(donor, Kafka).added_listeners(ADVERTISED_KEY) {
                 let Some((_, port)) = settings.listener("listeners", name) else { continue };
                 if settings.listener(ADVERTISED_KEY, name).is_none() {
                     let host =
                         if is_loopback(host) { host } else { settings.tls_address(self.name(n)).0 };
-                    advertised.push(join_listener((name, host, port)));
+                    advertised.push(join_listener(name, host, port));
                 }
             }
         }
+
         settings.set_listeners(ADVERTISED_KEY, advertised.join(","));
         self.name_machines(settings);
     }
 
     /// Refuses a listener of the donor whose address on the new machine is unknown: it is in another network, or behind a router.
     fn check_added_listeners(&mut self, n: usize, donor: usize) {
-        let (theirs, broker) = (self.settings(donor, Kafka), self.server(n, Kafka));
+        let theirs = self.settings(donor, Kafka);
+        let broker = self.server(n, Kafka);
         let other = self.name(donor);
         let is_known = |host: &str| {
             let mut addresses =
@@ -164,6 +176,7 @@ impl Layout<'_> {
                 || host == other
                 || addresses.any(|address| address == host)
         };
+
         let mut problems = Vec::new();
         for (name, host, port) in theirs.added_listeners("listeners") {
             let is_chosen = |key: &str| broker.settings.listener(key, name).is_some();
@@ -173,6 +186,7 @@ impl Layout<'_> {
                      Copy both configuration files and the keys there, and correct the id and the addresses"
                 ));
             }
+
             let Some(address) = theirs.listener(ADVERTISED_KEY, name) else { continue };
             let is_direct = is_known(address.0) && address.1 == port;
             if !is_direct && !is_chosen(ADVERTISED_KEY) {
@@ -184,9 +198,11 @@ impl Layout<'_> {
                 ));
             }
         }
+
         for problem in problems {
             self.refuse(n, problem);
         }
+
         let settings = self.new_settings(n, Kafka);
         let added = settings.added_listeners("listeners").into_iter();
         self.check_ports(n, added.filter_map(|(.., port)| port.parse().ok()).collect());
@@ -206,10 +222,12 @@ impl Layout<'_> {
             let Some(&donor) = self.donors(Kafka).iter().find(|donor| **donor != n) else {
                 continue;
             };
+
             let broker = self.server(n, Kafka);
             if broker.runs.is_some() || (broker.data.is_some() && self.part(n) == Part::Stays) {
                 continue;
             }
+
             let own = if self.is_new(n, Kafka) {
                 self.check_added_listeners(n, donor);
                 self.new_settings(n, Kafka)
@@ -227,6 +245,7 @@ impl Layout<'_> {
                     self.name(other)
                 ));
             }
+
             let limit = own.get(DISK_LIMIT_KEY);
             let has_other_limit = |m| self.settings(m, Kafka).get(DISK_LIMIT_KEY) != limit;
             if self.is_new(n, Kafka)
@@ -238,6 +257,7 @@ impl Layout<'_> {
                     broker.config
                 ));
             }
+
             if self.settings(donor, Kafka).get("broker.rack").is_some()
                 && own.get("broker.rack").is_none()
             {
@@ -250,6 +270,7 @@ impl Layout<'_> {
                 );
             }
         }
+
         for service in SERVICES {
             self.note_donor(service);
         }
@@ -265,6 +286,7 @@ impl Layout<'_> {
         differing.retain(|key| {
             !is_own(key) && key != "listeners" && !ADDRESS_KEYS.contains(&key.as_str())
         });
+
         let differing = Vec::from_iter(differing).join(", ");
         for n in self.select(|n| self.part(n) != Part::Leaves && self.is_new(n, service)) {
             let own = self.new_settings(n, service);

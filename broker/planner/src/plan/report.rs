@@ -9,7 +9,8 @@ use crate::facts::{Machine, Options, Runs, Server, Service};
 use crate::settings::join_address;
 
 pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], options: &Options) -> Vec<String> {
-    let (mut lines, mut machines) = (Vec::new(), machines.to_vec());
+    let mut lines = Vec::new();
+    let mut machines = machines.to_vec();
     for (n, step) in &plan.steps {
         if let Step::Heading(heading) = step {
             lines.push(format!("{heading}:"));
@@ -18,15 +19,18 @@ pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], options: &Options
         let texts = describe_step(step, &mut machines[*n]);
         lines.extend(texts.iter().map(|text| format!("  {}: {text}", machines[*n].name)));
     }
+
     if lines.is_empty() {
         lines.push("No machine needs a change.".into());
     }
+
     if plan.steps.iter().any(|(_, step)| matches!(step, Step::Restart(_))) {
         lines.push(String::from(match machines.len() {
             1 => "Clients wait during a restart, because there is no other machine.",
             _ => "Working servers restart on one machine at a time, and only while all replicas are in sync.",
         }));
     }
+
     lines.extend(merge_machines(&plan.notes, &machines).iter().map(|note| format!("Note: {note}")));
     lines
 }
@@ -92,13 +96,15 @@ fn describe_restart(service: Service, server: &mut Server) -> String {
 fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
     let texts = edit.files.iter().map(|(service, changes)| {
         let server = machine.facts.server(*service);
-        let (had_file, config) = (!edit.new_files.contains(service), &server.config);
+        let had_file = !edit.new_files.contains(service);
+        let config = &server.config;
         let identity = match service {
             ZooKeeper => edit.myid.map(|id| format!("server {id}")),
             Kafka => {
                 changes.get("broker.id").and_then(Option::as_ref).map(|id| format!("broker {id}"))
             }
         };
+
         match (had_file, identity) {
             (false, Some(identity)) => format!("write {config} for {identity}"),
             (false, None) => format!("write {config}"),
@@ -118,21 +124,26 @@ fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
 
 pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec<String> {
     let layout = Layout::read(machines, options);
-    let (Server { config, settings, .. }, stage) = (layout.server(0, Kafka), layout.first_stage());
+    let Server { config, settings, .. } = layout.server(0, Kafka);
+    let stage = layout.first_stage();
     if read_stage(Kafka, settings).is_err() {
         return vec![format!("The listeners are those of {config}.")];
     }
+
     let Options { keys, target, repeated_options, .. } = options;
     let brokers =
         layout.remaining().into_iter().map(|n| (layout.settings(n, Kafka), layout.name(n)));
     let plain =
         Vec::from_iter(brokers.clone().map(|(own, name)| join_address(own.plain_address(name))));
     let tls = Vec::from_iter(brokers.map(|(own, name)| join_address(own.tls_address(name))));
-    let (mut lines, mut sudo, mut connection) = (Vec::new(), "", plain[0].clone());
+    let mut lines = Vec::new();
+    let mut sudo = "";
+    let mut connection = plain[0].clone();
     if stage < Stage::Closed {
         lines.push(format!("Kafka:        {}", plain.join(",")));
         lines.push(format!("ZooKeeper:    {}", layout.zookeeper_connect(false, settings.chroot())));
     }
+
     if stage > Stage::Plain {
         let connect = layout.zookeeper_connect(true, settings.chroot());
         lines
@@ -141,11 +152,10 @@ pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec
         lines.push(format!(
             "A new client: scripts/add-client.sh {target} NAME TOPIC{repeated_options}"
         ));
-        (sudo, connection) = (
-            "sudo ",
-            format!("{} --command-config {}", tls[0], Kafka.tls_file("client.properties")),
-        );
+        sudo = "sudo ";
+        connection = format!("{} --command-config {}", tls[0], Kafka.tls_file("client.properties"));
     }
+
     lines.push(format!(
         "Try it:       ssh -t {target} {sudo}/opt/kafka/bin/kafka-topics.sh --bootstrap-server {connection} --create --topic test"
     ));
@@ -153,6 +163,7 @@ pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec
         Some(port) => format!("Status pages: ssh -N -L 7071:localhost:{port} -L 8080:localhost:8080 {target}, then http://localhost:7071/"),
         None => format!("Status pages: add metrics.http.port=7071 and metrics.http.host=127.0.0.1 to {config}, and run this again"),
     });
+
     // With ACLs the status pages show no records.
     if stage > Stage::Plain {
         lines.push(format!(
@@ -160,6 +171,7 @@ pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec
              --port 7073 --bootstrap-server {connection}"
         ));
     }
+
     if stage < Stage::Closed {
         lines.push("Any program that reaches the ports without TLS can read and change all data. --secure closes them.".into());
     }

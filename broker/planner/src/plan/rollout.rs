@@ -34,6 +34,7 @@ pub(super) fn order_steps(layout: &Layout) -> Vec<(usize, Step)> {
         heading: None,
         steps: Vec::new(),
     };
+
     match layout.options.goal {
         Goal::Run => rollout.run(),
         Goal::Backup => return layout.order_backup(),
@@ -49,6 +50,7 @@ impl Rollout<'_> {
         self.prepare();
         self.begin("Setting up and starting");
         self.start_zookeeper();
+
         let broken = layout.select(|n| {
             self.runs(n, Kafka) && self.is_broken(n) && self.restart_would_help(n, Kafka)
         });
@@ -62,6 +64,7 @@ impl Rollout<'_> {
             );
             self.push(0, Step::PlanAgain);
         }
+
         self.start_brokers(broken);
         let starts_own_unit = |(n, step): &(usize, Step)| matches!(step, Step::Start(service) if layout.server(*n, *service).has_own_unit);
         if self.steps.iter().any(starts_own_unit) {
@@ -69,6 +72,7 @@ impl Rollout<'_> {
             self.settle();
             self.push(0, Step::PlanAgain);
         }
+
         self.roll("Updating one machine at a time", |_, service, settings| {
             layout.apply_changes(service, settings)
         });
@@ -81,9 +85,11 @@ impl Rollout<'_> {
         if layout.options.is_secure {
             self.move_to_tls();
         }
+
         if let Some(client) = &layout.options.removed_client {
             self.remove_client(client);
         }
+
         self.heading = None;
         self.settle();
         for n in self.restored() {
@@ -163,6 +169,7 @@ impl Rollout<'_> {
                 self.push(0, Step::MakeRevocations);
             }
         }
+
         for n in layout.all() {
             if layout.part(n) == Part::Leaves && !self.present().contains(&n) {
                 self.machines[n].offered = None;
@@ -170,6 +177,7 @@ impl Rollout<'_> {
                 self.push(n, Step::Send);
             }
         }
+
         // The renewal precedes each wait, because servers with expired certificates have no quorum.
         for n in layout.select(|n| {
             layout.stage(n, ZooKeeper) != Stage::Plain && layout.machines[n].installed.is_some()
@@ -203,13 +211,15 @@ impl Rollout<'_> {
             let server = self.server(n, service);
             let mut wanted = server.settings.clone();
             change(service, &mut wanted);
+
             if wanted != server.settings {
                 let former = std::mem::replace(&mut server.settings, wanted);
                 let is_new = !server.has_file && server.data.is_none();
                 edit.new_files.extend(is_new.then_some(service));
                 let former = if is_new { Settings::default() } else { former };
                 edit.files.push((service, former.changes_to(&server.settings)));
-                (server.has_file, server.is_stale) = (true, true);
+                server.has_file = true;
+                server.is_stale = true;
             }
         }
         edit
@@ -217,10 +227,12 @@ impl Rollout<'_> {
 
     /// Writes the files of new servers, and the current list of members if the machine needs it.
     fn edit_identity(&mut self, n: usize, sets_members: bool) -> Edit {
-        let (layout, list) = (self.layout, self.members.clone());
+        let layout = self.layout;
+        let list = self.members.clone();
         let is_first =
             !std::mem::replace(&mut self.is_set_up[n], true) && layout.part(n) != Part::Leaves;
         let id = layout.server_ids[n];
+
         // Only the znodes show which id the broker of a lost disk had. The second plan has read them.
         let knows_ids = layout.first_member.is_none()
             || layout.cluster.is_some()
@@ -249,7 +261,9 @@ impl Rollout<'_> {
 
     fn mark_started(&mut self, n: usize, service: Service) {
         let server = self.server(n, service);
-        (server.runs, server.is_stale, server.is_edited) = (Some(Runs::Unit), false, false);
+        server.runs = Some(Runs::Unit);
+        server.is_stale = false;
+        server.is_edited = false;
     }
 
     fn start(&mut self, n: usize, service: Service) {
@@ -272,7 +286,8 @@ impl Rollout<'_> {
 
     /// True if a restart would give the server another file, program or certificate.
     fn restart_would_help(&self, n: usize, service: Service) -> bool {
-        let (machine, server) = (&self.layout.machines[n], self.layout.server(n, service));
+        let machine = &self.layout.machines[n];
+        let server = self.layout.server(n, service);
         let is_renewed =
             self.layout.options.is_secure && self.layout.stage(n, service) != Stage::Plain;
         server.runs == Some(Runs::Unit)
@@ -284,7 +299,8 @@ impl Rollout<'_> {
 
     /// Brings the ensemble to a quorum with all of its members.
     fn start_zookeeper(&mut self) {
-        let (layout, present) = (self.layout, self.present());
+        let layout = self.layout;
+        let present = self.present();
         for &n in &present {
             // A server that still runs alone would begin a history of its own.
             for service in [Kafka, ZooKeeper] {
@@ -305,6 +321,8 @@ impl Rollout<'_> {
             }
             self.configure(n, edit);
         }
+
+        // The servers with znodes form a quorum first, so that an empty one cannot decide the election.
         let is_behind =
             |n: usize| layout.lists[n].as_ref().is_some_and(|list| *list != layout.members);
         let (empty, mut intact): (Vec<usize>, Vec<usize>) =
@@ -339,6 +357,7 @@ impl Rollout<'_> {
                 Some((cluster, id)) => cluster.partitions_on(id).next().is_some(),
                 None => layout.server(n, Kafka).data.is_some(),
             };
+
             // A broker that joins starts when the others know it. One that leaves only has to hand over its replicas.
             let is_needed = match layout.part(n) {
                 Part::Stays => true,
@@ -373,6 +392,8 @@ impl Rollout<'_> {
         let settings = self.layout.settings(n, Kafka);
         let own = cluster.partitions_on(id);
         let mut shared = own.clone().filter(|one| one.replicas.len() > 1).peekable();
+
+        // A changed file can repair a broker that is in sync nowhere, has registered a wrong address, or may start lost logs empty.
         let is_useless =
             shared.peek().is_some() && shared.clone().all(|one| !cluster.is_in_sync(one, id));
         let is_cut_off = shared.any(|one| !cluster.is_in_sync(one, id) || one.in_sync == [id]);
@@ -402,9 +423,11 @@ impl Rollout<'_> {
                 self.configure(n, edit);
                 continue;
             }
+
             self.settle();
             self.install(n);
             self.configure(n, edit);
+
             // Another server may have stopped in the meantime.
             self.settle();
             self.restart(n, stale);
@@ -442,15 +465,18 @@ impl Rollout<'_> {
         });
         self.begin(&format!("ZooKeeper's server {id} {role}"));
         self.settle();
+
         let is_subject = |n: &usize| layout.server_ids[*n] == Some(id);
-        if let Some(n) =
-            self.present().into_iter().find(is_subject).filter(|_| !list.contains_key(&id))
-        {
-            self.stop(n, ZooKeeper);
+        if !list.contains_key(&id) {
+            if let Some(n) = self.present().into_iter().find(is_subject) {
+                self.stop(n, ZooKeeper);
+            }
         }
+
         self.members = list;
         let mut order = self.present();
         order.sort_by_key(|n| !is_subject(n));
+
         for n in order {
             for service in [Kafka, ZooKeeper] {
                 if !self.is_set_up[n] && self.runs(n, service) {
@@ -470,6 +496,7 @@ impl Rollout<'_> {
         while let Some((id, list)) = path.next_if(|(id, list)| list.contains_key(id)) {
             self.change_member(id, list);
         }
+
         let leaving = layout.all().find(|n| layout.part(*n) == Part::Leaves);
         if !joining.is_empty() {
             self.roll_brokers("Introducing the new machines to the brokers", |settings| {
@@ -477,6 +504,7 @@ impl Rollout<'_> {
             });
             joining.iter().for_each(|n| self.start(*n, Kafka));
         }
+
         if let Some(n) = leaving {
             self.retire_broker(n);
             path.for_each(|(id, list)| self.change_member(id, list));
@@ -493,10 +521,12 @@ impl Rollout<'_> {
                 },
             );
         }
+
         // Two machines stay if a growth from one was interrupted.
         if layout.machines.len() - joining.len() < 3 {
             self.replicate();
         }
+
         if !joining.is_empty() {
             self.begin("Spreading the replicas");
             self.settle();
@@ -509,18 +539,24 @@ impl Rollout<'_> {
         // A machine that was removed while it was dead may have booted again.
         let has_returned =
             !is_member && !self.layout.is_new(n, Kafka) && self.machines[n].installed.is_some();
-        let Some(id) = self.layout.broker_ids[n].filter(|_| is_member || has_returned) else {
+        if !is_member && !has_returned {
+            return;
+        }
+        let Some(id) = self.layout.broker_ids[n] else {
             return;
         };
+
         self.begin(&format!("Emptying broker {id}"));
         if has_returned {
             self.stop(n, ZooKeeper);
         }
+
         self.settle();
         self.push(0, Step::Drain(id));
         if !self.layout.is_new(n, Kafka) {
             self.stop(n, Kafka);
         }
+
         // A topic may have been created since the last move. The next run then starts the broker again.
         self.wait(Timeout::Short, vec![(0, Condition::Drained(id))]);
     }
@@ -529,6 +565,7 @@ impl Rollout<'_> {
     fn replicate(&mut self) {
         self.begin("Copying all topics to three machines");
         self.settle();
+
         // With min.insync.replicas=2 a topic of one replica would refuse records.
         self.push(0, Step::Replicate);
         self.roll_brokers("Giving new topics three replicas", |settings| {
@@ -553,6 +590,7 @@ impl Rollout<'_> {
             (Keys::Certificate, "Using the new certificates", drops),
             (Keys::All, "Trusting only the new authority", drops),
         ];
+
         for (keys, heading, _) in phases.into_iter().filter(|(.., is_due)| *is_due) {
             self.begin(heading);
             for n in self.present() {
@@ -592,6 +630,7 @@ impl Rollout<'_> {
         let is_complete = |n: &usize| SERVICES.iter().all(|service| self.runs(*n, *service));
         let (complete, stopped): (Vec<usize>, Vec<usize>) =
             self.present().into_iter().partition(is_complete);
+
         // Stopped servers start first, with the programs that their machine has.
         for service in SERVICES {
             for &n in &stopped {
@@ -603,6 +642,7 @@ impl Rollout<'_> {
             }
             self.wait_for_quorum(&self.present());
         }
+
         for n in stopped
             .into_iter()
             .chain(complete)

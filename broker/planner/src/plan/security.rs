@@ -45,6 +45,7 @@ pub(super) fn read_stage(service: Service, settings: &Settings) -> Result<Stage,
         let own = settings.0.iter().find(|(key, value)| is_own_setup(service, key, value));
         return own.map_or(Ok(Stage::Plain), |(key, _)| Err(key));
     }
+
     if service == ZooKeeper {
         return Ok(
             match (settings.has("sslQuorum", "true"), settings.has("portUnification", "true")) {
@@ -54,6 +55,7 @@ pub(super) fn read_stage(service: Service, settings: &Settings) -> Result<Stage,
             },
         );
     }
+
     let uses_tls = settings.has("security.inter.broker.protocol", "SSL");
     match (
         settings.plain_listener().is_some(),
@@ -104,10 +106,12 @@ fn secure_zookeeper(stage: Stage, settings: &mut Settings) {
         settings.set(&format!("{prefix}.keyStore.location"), ZooKeeper.tls_file("server.pem"));
         settings.set(&format!("{prefix}.trustStore.location"), ZooKeeper.tls_file("authority.pem"));
     }
+
     settings.set("portUnification", "true");
     if stage >= Stage::Uses {
         settings.set("sslQuorum", "true");
     }
+
     if stage == Stage::Closed {
         settings.remove("portUnification");
         settings.set("clientPortAddress", "127.0.0.1");
@@ -157,7 +161,8 @@ impl Layout<'_> {
     }
 
     fn trust(&self, n: usize, service: Service) -> Trust {
-        let (trusts, authority) = (&self.server(n, service).trusts, &self.options.authority);
+        let trusts = &self.server(n, service).trusts;
+        let authority = &self.options.authority;
         match trusts.strip_prefix(authority) {
             _ if self.stage(n, service) == Stage::Plain => Trust::Sole,
             _ if authority.is_empty() || !trusts.contains(authority) => Trust::Missing,
@@ -197,6 +202,7 @@ impl Layout<'_> {
         if service == ZooKeeper {
             return secure_zookeeper(stage, settings);
         }
+
         let (host, port) = former.plain_listener().unwrap_or(("", "9092"));
         let tls = join_address(former.tls_address(self.name(n)));
         if stage == Stage::Closed {
@@ -215,6 +221,7 @@ impl Layout<'_> {
                 .set_listeners("advertised.listeners", format!("PLAINTEXT://{plain},SSL://{tls}"));
             settings.set("authorizer.dry.run", "true");
         }
+
         if reached == Stage::Plain {
             set_stores("ssl", settings);
             settings.set("ssl.client.auth", "required");
@@ -222,6 +229,7 @@ impl Layout<'_> {
             settings.set("super.users", principal("client"));
             self.add_super_users(settings);
         }
+
         if stage >= Stage::Uses {
             set_stores("zookeeper.ssl", settings);
             settings.set("security.inter.broker.protocol", "SSL");
@@ -234,12 +242,16 @@ impl Layout<'_> {
 
     /// The last stage keeps the listeners that the user has added. One without TLS would stay open.
     fn check_open_listeners(&mut self, n: usize) {
+        if self.stage(n, Kafka) == Stage::Plain {
+            return;
+        }
+
         let settings = self.settings(n, Kafka);
         let map = settings.get("listener.security.protocol.map");
         let open = settings.added_listeners("listeners").into_iter().find(|(name, host, _)| {
             !is_loopback(host) && !protocol_of(name, map).to_ascii_uppercase().ends_with("SSL")
         });
-        if let Some((name, ..)) = open.filter(|_| self.stage(n, Kafka) != Stage::Plain) {
+        if let Some((name, ..)) = open {
             let problem = format!(
                 "the listener {name} has no TLS, and --secure does not close it. Remove it, or give it TLS"
             );
@@ -265,6 +277,7 @@ impl Layout<'_> {
             _ if self.uses_keys() => self.remaining().into_iter().for_each(|n| self.check_keys(n)),
             _ => {}
         }
+
         if self.options.is_secure && self.first_stage() != Stage::Closed {
             self.remaining().into_iter().for_each(|n| self.check_open_listeners(n));
             let mut ids = self.cluster.into_iter().flat_map(|cluster| cluster.brokers.keys());
@@ -272,6 +285,7 @@ impl Layout<'_> {
                 self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/reference/tls.md"));
             }
         }
+
         let is_stuck = |n: usize| {
             self.server(n, ZooKeeper).runs.is_some() && !self.machines[n].facts.is_serving
         };
@@ -289,7 +303,9 @@ impl Layout<'_> {
 
     /// Another authority, or a certificate for another name, would lock the machine out.
     fn check_keys(&mut self, n: usize) {
-        let (name, options, keys) = (self.name(n), self.options, &self.options.keys);
+        let name = self.name(n);
+        let options = self.options;
+        let keys = &self.options.keys;
         let broker = self.settings(n, Kafka);
         let problem = match self.trust(n, ZooKeeper).min(self.trust(n, Kafka)) {
             _ if name == "client" || name == "users" => {
@@ -322,16 +338,18 @@ impl Layout<'_> {
                  and use --new-authority together with --drop-old-authority".into(),
             );
         }
-        self.notes.push(String::from(match self.options.drops_authority {
-            true => "Each client needs files that add-client.sh has made with the new authority. All other clients are cut off.",
-            false => "Next, run add-client.sh for each client, and give it the new files. Then run this with --secure --drop-old-authority.",
-        }));
+        self.notes.push(String::from(if self.options.drops_authority {
+"Each client needs files that add-client.sh has made with the new authority. All other clients are cut off."
+} else {
+"Next, run add-client.sh for each client, and give it the new files. Then run this with --secure --drop-old-authority."
+}));
     }
 
     fn check_removed_client(&mut self, user: &str) {
         if self.first_member.is_none() || self.first_stage() != Stage::Closed {
             self.problems.push("this cluster still admits clients without a certificate. First run this with --secure".into());
         }
+
         for n in self.all() {
             let settings = self.settings(n, Kafka);
             if settings.super_users().any(|known| known == user) {

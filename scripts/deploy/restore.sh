@@ -44,7 +44,7 @@ compare_topics() {
   done < <(list_topic_ids "$staging" | comm -13 - "$last_run/topics" | cut -d' ' -f1 | sort | comm -12 - <(list_topics_of "$last_run"))
 
   say "Note: A later backup has added records. Topics, settings and ACLs are those of $(< "$last_run/time")."
-  unknown=$(comm -23 <(find "$staging" -mindepth 1 -type d -printf '%f\n' | sort) <(cut -d' ' -f2 "$last_run/replicas" | sort) |
+  unknown=$(comm -23 <(awk -F/ 'NF == 3 { print $2 }' "$work/records" | sort -u) <(cut -d' ' -f2 "$last_run/replicas" | sort) |
     sed 's/-[0-9]*$//' | sort -u)
   [ -z "$unknown" ] || say "Note: Newer partitions of ${unknown//$'\n'/ } are left out. kafka-backup.sh --restore brings such a topic back."
 }

@@ -97,7 +97,8 @@ impl Answered {
     }
 }
 
-/// Everything outside of a partition that its answer depends on. A session reads all partitions again when it changes.
+/// Everything outside of a partition that its answer depends on. A session reads all partitions again when it changes. New
+/// metadata alone concerns only the topics that it changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadConditions {
     version: i16,
@@ -214,6 +215,15 @@ impl Session {
         Some(slot)
     }
 
+    fn activate_changed_topics(&mut self, image: &ClusterImage, seen_generation: u64) {
+        for (slot, cached) in &self.slots {
+            let topic = cached.wanted.topic.as_deref().unwrap_or_default();
+            if !image.is_unchanged_since(topic, seen_generation) {
+                self.active.insert(slot);
+            }
+        }
+    }
+
     /// Begins the round of a request, and adds the partitions that are to be read to `to_read`.
     fn begin_round(
         &mut self,
@@ -222,8 +232,12 @@ impl Session {
         image: &ClusterImage,
         to_read: &mut Vec<Wanted>,
     ) -> Round {
+        let seen_generation = self.conditions.metadata_generation;
+        self.conditions.metadata_generation = conditions.metadata_generation;
         if self.is_unanswered || self.conditions != conditions {
             self.active = self.slots.iter().map(|(slot, _)| slot).collect();
+        } else if seen_generation != conditions.metadata_generation {
+            self.activate_changed_topics(image, seen_generation);
         }
 
         self.is_unanswered = true;

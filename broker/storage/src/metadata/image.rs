@@ -61,6 +61,8 @@ pub struct TopicImage {
     /// zero where a controller without topic ids wrote
     pub id: Uuid,
     pub partitions: BTreeMap<i32, Arc<PartitionImage>>,
+    /// of the last image that has changed this topic
+    generation: u64,
 }
 
 /// The cluster, as UpdateMetadata requests describe it.
@@ -68,6 +70,8 @@ pub struct TopicImage {
 pub struct ClusterImage {
     /// counts the updates
     pub generation: u64,
+    /// of the last image that has changed the controller or the live brokers
+    brokers_generation: u64,
     pub controller_id: Option<i32>,
     pub controller_epoch: i32,
     pub nodes: BTreeMap<i32, Arc<Node>>,
@@ -99,6 +103,12 @@ impl ClusterImage {
 
     pub fn topic_name(&self, id: &Uuid) -> Option<&Str> {
         self.names.get(id)
+    }
+
+    /// Whether a topic exists, and it and the brokers are as in the image of an earlier `generation`.
+    pub fn is_unchanged_since(&self, topic: &str, generation: u64) -> bool {
+        (self.brokers_generation..=self.generation).contains(&generation)
+            && self.topic(topic).is_some_and(|topic| topic.generation <= generation)
     }
 
     /// Whether each topic has an id of its own.
@@ -140,6 +150,9 @@ impl ClusterImage {
         next.controller_epoch = request.controller_epoch;
         next.nodes =
             request.live_brokers.iter().map(to_node).map(|n| (n.id, Arc::new(n))).collect();
+        if next.nodes != self.nodes || next.controller_epoch != self.controller_epoch {
+            next.brokers_generation = next.generation;
+        }
 
         // Old controllers list partitions in any order. Each topic is copied only once.
         let mut ungrouped: BTreeMap<&Str, Vec<UpdateMetadataPartitionState>> = BTreeMap::new();
@@ -172,8 +185,11 @@ impl ClusterImage {
                 shared_name: name.as_str().into(),
                 id: Uuid::ZERO,
                 partitions: BTreeMap::new(),
+                generation: 0,
             },
         };
+        topic.generation = self.generation;
+
         if let Some(id) = id {
             if id != topic.id {
                 self.names.remove_mut(&topic.id);

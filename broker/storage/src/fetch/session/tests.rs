@@ -1,6 +1,10 @@
 //! Fetch sessions: their cache, and the partitions that a request reads.
 
 use proto::kafka::messages::fetch::FetchTopic;
+use proto::kafka::messages::update_metadata::{
+    UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
+    UpdateMetadataTopicState,
+};
 
 use super::super::session_cache::EVICTION_MS;
 use super::*;
@@ -64,6 +68,45 @@ fn idle_partitions_are_read_again_only_when_something_is_uncertain() {
     assert_ne!(sessions.finish(0, throttled, Vec::new()).session_id, 0);
     assert_eq!(read(next(1)), 100, "the previous request was throttled");
     assert_eq!(read(next(1)), 0);
+}
+
+#[test]
+fn new_metadata_concerns_only_the_topics_that_it_changes() {
+    const DELETED: i32 = -2;
+
+    let sessions = sessions(1);
+    let mut image = ClusterImage::default();
+    let mut request = FetchRequest {
+        session_id: open(&sessions, 0, 100, false),
+        session_epoch: 0,
+        ..FetchRequest::default()
+    };
+    let mut read_after_update = |topic: &str, leader: i32, live_broker: i32| {
+        let state = UpdateMetadataPartitionState { leader, ..Default::default() };
+        let update = UpdateMetadataRequest {
+            topic_states: vec![UpdateMetadataTopicState {
+                topic_name: topic.into(),
+                partition_states: vec![state],
+                ..Default::default()
+            }],
+            live_brokers: vec![UpdateMetadataBroker { id: live_broker, ..Default::default() }],
+            ..Default::default()
+        };
+        image = image.with_update(&update).0;
+
+        request.session_epoch += 1;
+        let fetch = sessions.begin(0, ReadConditions::new(12, &request, &image), &request, &image);
+        let count = fetch.wanted.len();
+        finish(&sessions, 0, fetch, true);
+        count
+    };
+
+    assert_eq!(read_after_update("t", 1, 1), 100);
+    assert_eq!(read_after_update("other", 1, 1), 0);
+    assert_eq!(read_after_update("t", 2, 1), 100, "another leader");
+    assert_eq!(read_after_update("other", 1, 2), 100, "other live brokers");
+    assert_eq!(read_after_update("other", DELETED, 2), 0);
+    assert_eq!(read_after_update("t", DELETED, 2), 100);
 }
 
 fn sessions(slots: usize) -> FetchSessions {

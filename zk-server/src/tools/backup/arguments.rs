@@ -221,6 +221,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
     }
 
     let value = |id| first_value(&matches, id);
+    // The script passes the folder of --config in --zoo-cfg. A misleading name, such as `~/conf` or `HOST:PATH`, is refused.
     if let Some((dir, _)) = value("zoo-cfg").and_then(|file| file.rsplit_once('/')) {
         parse_option("--config", if dir.is_empty() { "." } else { dir })?;
     }

@@ -1,7 +1,7 @@
 //! From DIFF, TRUNC or SNAP to UPTODATE (Java: `Learner.syncWithLeader` of 3.9.5).
 //!
 //! A leader of 3.6 or 3.9 keeps committing while it takes its snapshot, so proposals and commits that are in the snapshot
-//! may follow it. They are passed over; a hole never is.
+//! may follow it. They are passed over; a hole within the current epoch never is.
 
 use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
@@ -164,15 +164,17 @@ impl Learner {
         }
     }
 
-    /// Checks that a proposal leaves no hole and can be parsed. Otherwise ends the role and returns `None`. The inner value is
-    /// the new configuration of a reconfiguration.
+    /// Checks that a proposal is the next one or of a later epoch, and can be parsed. Otherwise ends the role and returns
+    /// `None`. The inner value is the new configuration of a reconfiguration.
     pub(super) fn check_proposal(
         &mut self,
         zxid: Zxid,
         record: &[u8],
         out: &mut Vec<Effect>,
     ) -> Option<Option<View>> {
-        if !zxid.is_successor_of(self.last) && zxid.epoch() <= self.last.epoch() {
+        // A proposal of a later epoch is accepted with any counter.
+        let is_later_epoch = zxid.epoch() > self.last.epoch();
+        if !zxid.is_successor_of(self.last) && !is_later_epoch {
             let last = self.last;
             let next = self.last.next();
             let reason = format!(

@@ -29,6 +29,8 @@ pub(super) struct AbortedTxns {
 }
 
 impl AbortedTxns {
+    /// Starts with `former`, the entries of the replaced segments. The open transactions are read at the first transactional
+    /// batch. Producer epochs are collected so that the repair can write lost abort markers again.
     pub(super) fn new(
         dir: &Path,
         earlier_segments: Vec<i64>,

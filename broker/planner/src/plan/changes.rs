@@ -237,6 +237,6 @@ fn find_misspelling(key: &str) -> Option<String> {
 
     let nearest = nearest_key(key, keys::broker_keys().map(|known| known.name))?;
     Some(format!(
-        "{key} is not a key of Kafka: did you mean {nearest}? For a key of ZooKeeper, write zookeeper:{key}"
+        "{key} is not a key of Kafka: did you mean {nearest}? If it is a key of ZooKeeper, write zookeeper: before it"
     ))
 }

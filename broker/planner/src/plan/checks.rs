@@ -168,7 +168,7 @@ impl Layout<'_> {
                         self.refuse(m, format!("{name} has the address {address} there. {remedy}"));
                     } else if self.machines.len() > 1 {
                         self.notes.push(format!(
-                            "{name}: its own name is {address} there, so its servers listen on all addresses."
+                            "{name}: its own name is {address} there, so its servers listen on all addresses. You need not change that."
                         ));
                     }
                 }

@@ -40,7 +40,9 @@ pub(crate) fn runs_apache(machine: &Machine) -> bool {
 /// Returns `None` for a step that is not about its machine.
 pub(crate) fn name_action(step: &Step, machine: &Machine) -> Option<String> {
     Some(match step {
-        Step::Install => format!("install {}", machine.offered.as_deref().unwrap_or_default()),
+        Step::Install => {
+            format!("install version {}", machine.offered.as_deref().unwrap_or_default())
+        }
         Step::CopyKeys(_) => "copy the certificates".into(),
         Step::Configure(_) => "write the settings".into(),
         Step::SetMembers(_) => "change ZooKeeper's members".into(),

@@ -1,9 +1,8 @@
 """Members of a share group and of a group of the new consumer protocol. The arguments are the brokers and the topics."""
 
-import logging
+import os
 import sys
 import threading
-import time
 
 from confluent_kafka import Consumer, KafkaException, ShareConsumer
 
@@ -40,17 +39,27 @@ def serve(name, group, poll, commit):
             report_error(name, error.args[0])
 
 
-class StallDetector(logging.Logger):
-    """librdkafka keeps the leader epochs of a deleted topic, and then ignores the leaders of a new topic with that name."""
+class StallDetector:
+    """librdkafka keeps the leader epochs of a deleted topic, and then ignores the leaders of a new topic with that name.
 
-    has_new_topic = is_stalled = False
+    The detector reads the file that has this program's standard error. With a Python logger, librdkafka deadlocks: it logs the end of a
+    deleted partition into the queue whose lock it holds.
+    """
 
-    def log(self, _level, template, *arguments):
-        line = template % arguments
-        self.has_new_topic |= "changed id from" in line and "from AAAAAAAA" not in line
-        self.is_stalled |= self.has_new_topic and "jobs [" in line and "ignoring outdated metadata" in line
-        if "jobs" in line:
-            print(time.strftime("%T"), line, file=sys.stderr)
+    def __init__(self, name):
+        self.name = name
+        self.has_new_topic = False
+        self.log = open("/proc/self/fd/2", errors="replace")
+        self.log.seek(0, os.SEEK_END)
+
+    def is_stalled(self):
+        for line in self.log.readlines():
+            if f"|{self.name}#" not in line:
+                continue
+            self.has_new_topic |= "changed id from" in line and "from AAAAAAAA" not in line
+            if self.has_new_topic and "jobs [" in line and "ignoring outdated metadata" in line:
+                return True
+        return False
 
 
 def consume(name, group):
@@ -59,12 +68,12 @@ def consume(name, group):
 
     def poll():
         nonlocal consumer, detector
-        if consumer is None or detector.is_stalled:
+        if consumer is None or detector.is_stalled():
             # The manual asks for this restart. The consumer leaves its group, but its close may not return.
             if consumer is not None:
                 threading.Thread(target=consumer.close, daemon=True).start()
             detector = StallDetector(name)
-            consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group, "logger": detector})
+            consumer = Consumer(SETTINGS | own | {"client.id": name, "group.id": group})
             consumer.subscribe(TOPICS)
         message = consumer.poll(POLL_S)
         while message is not None:

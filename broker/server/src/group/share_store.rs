@@ -126,10 +126,17 @@ impl Group {
             return;
         };
 
+        // A coordinator that has just loaded the group has no earlier metadata. The stored targets show which topics the
+        // former coordinator knew.
+        let targeted = if before.generation == 0 { members.targeted_topic_ids() } else { None };
         let is_created = |name: &&Arc<str>| {
-            before.generation > 0
-                && before.topic(name).is_none()
-                && ctx.topics.topic(name).is_some()
+            let Some(topic) = ctx.topics.topic(name) else {
+                return false;
+            };
+            match &targeted {
+                Some(ids) => !ids.contains(&topic.id),
+                None => before.generation > 0 && before.topic(name).is_none(),
+            }
         };
         let created: BTreeSet<_> = members.subscribed_names().filter(is_created).collect();
         let size =

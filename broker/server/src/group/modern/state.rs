@@ -7,9 +7,9 @@ use broker_common::config::group::Assignor;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::mutants::{self, Mutant};
-use proto::kafka::ErrorCode;
 use proto::kafka::extensions::SHARE_PROTOCOL_TYPE;
 use proto::kafka::internal::consumer_protocol::PROTOCOL_TYPE;
+use proto::kafka::{ErrorCode, Uuid};
 use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
@@ -117,6 +117,17 @@ impl ModernGroup {
         let different =
             self.members.values().filter(move |one| seen.insert(one.subscription_key()));
         different.flat_map(Member::topics)
+    }
+
+    /// Returns the topics in the members' targets, or `None` if the targets may be those of an earlier epoch.
+    pub(crate) fn targeted_topic_ids(&self) -> Option<HashSet<Uuid>> {
+        // The log does not have the epoch of the targets, but a member reaches an epoch only after they were computed.
+        if self.members.values().all(|one| one.epoch != self.epoch) {
+            return None;
+        }
+
+        let targets = self.members.values().flat_map(|one| &one.target);
+        Some(targets.map(|partition| partition.topic).collect())
     }
 
     pub(crate) fn held_bytes(&self) -> usize {

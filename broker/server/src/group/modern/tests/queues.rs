@@ -64,6 +64,17 @@ fn topic_that_is_created_after_the_subscription_starts_at_zero() {
 }
 
 #[test]
+fn topic_that_is_created_while_the_coordinator_moves_starts_at_zero() {
+    let mut w = World::with_worker();
+    w.set_topic("later", Uuid([8; 16]), 2);
+    // The append for the new topic is lost.
+    w.move_coordinator();
+
+    assert_eq!(w.read_start("later", 1), 0);
+    assert_eq!(w.read_start("t", 0), UNCHOSEN);
+}
+
+#[test]
 fn failed_first_read_does_not_make_partitions_look_added() {
     let mut w = World::with_worker();
     w.holds_appends = true;

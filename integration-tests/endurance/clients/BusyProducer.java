@@ -23,19 +23,31 @@ public class BusyProducer {
     static final String NAME = "java-busy";
     static final int RECORD_INTERVAL_MS = 2;
     static final int MOVE_INTERVAL_MS = 500;
+    static final int POLL_INTERVAL_MS = 50;
     // A busy host makes the run longer, and not weaker.
     static final int MIN_MOVES = 20;
     // A move takes about a second. A stalled partition takes no record until its oldest one expires.
     static final int STALL_MS = 30_000;
 
     static volatile boolean isStopping;
+    static final AtomicInteger sent = new AtomicInteger();
+    static final AtomicInteger answered = new AtomicInteger();
 
     static void emitError(String event, Object error) {
         JavaClients.emit(event, NAME, JavaClients.field("error", error));
     }
 
+    // Waits until a record that is sent from now on has an answer or has expired.
+    static void awaitAnswer() throws InterruptedException {
+        int earlier = sent.get();
+        while (answered.get() <= earlier) Thread.sleep(POLL_INTERVAL_MS);
+    }
+
     // Returns the number of moves.
     static int moveLeader(Admin admin, TopicPartition partition, List<Integer> replicas, int seconds) throws InterruptedException {
+        // As Apache's, a leader that does not know the producer accepts any sequence number. So the first batch must precede all moves.
+        awaitAnswer();
+
         int moves = 0;
         long end = System.nanoTime() + seconds * 1_000_000_000L;
         while (System.nanoTime() < end || moves < MIN_MOVES) {
@@ -45,6 +57,8 @@ public class BusyProducer {
                 admin.alterPartitionReassignments(Map.of(partition, Optional.of(new NewPartitionReassignment(replicas)))).all().get();
                 admin.electLeaders(ElectionType.PREFERRED, Set.of(partition)).all().get();
                 moves++;
+                // No broker commits a record if the leader always moves again before the slow follower has fetched.
+                awaitAnswer();
             } catch (ExecutionException error) {
                 System.err.println("the leader has not moved: " + error);
             }
@@ -66,7 +80,9 @@ public class BusyProducer {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             while (!isStopping) {
                 Thread.sleep(RECORD_INTERVAL_MS);
+                sent.incrementAndGet();
                 producer.send(new ProducerRecord<>(partition.topic(), partition.partition(), null, NAME), (metadata, error) -> {
+                    answered.incrementAndGet();
                     if (error == null) {
                         acknowledged.incrementAndGet();
                     } else if (failures.getAndIncrement() == 0) {

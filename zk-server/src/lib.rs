@@ -1,4 +1,5 @@
 //! A ZooKeeper server: client protocol, files and operations of Apache ZooKeeper 3.4 to 3.10.
+#![warn(clippy::match_bool)]
 
 pub mod admin;
 pub mod auth;

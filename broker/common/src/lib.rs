@@ -1,5 +1,6 @@
 //! Parts of Kafka that the broker and the tools share: configuration, names, access control lists, the znodes that both
 //! read and write, and command lines.
+#![warn(clippy::match_bool)]
 
 pub mod arguments;
 pub mod assign;

@@ -1,6 +1,7 @@
 //! The part of `scripts/deploy.sh` that reads and decides. The script takes it from the package, and runs it on the machines.
 //!
 //! `machine` gathers the facts, `plan` turns facts and options into steps, and the script carries the steps out.
+#![warn(clippy::match_bool)]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
 mod facts;

@@ -1,4 +1,5 @@
 //! A Kafka broker in ZooKeeper mode.
+#![warn(clippy::match_bool)]
 
 mod addresses;
 pub mod controller;

@@ -1,4 +1,5 @@
 //! The broker's partitions: their logs on disk, the threads that own them, and fetch sessions.
+#![warn(clippy::match_bool)]
 
 pub mod fetch;
 pub mod log;

@@ -1,5 +1,6 @@
 //! Kafka's command line tools, in one program: `kafka-tools NAME ARGUMENTS`; the scripts give each
 //! its own name. Flags are the union of those of 0.8.2, 2.7, 3.9 and 4.2.
+#![warn(clippy::match_bool)]
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,

@@ -1,4 +1,5 @@
 //! Clients of ZooKeeper and Kafka, for the tools and for the servers among themselves.
+#![warn(clippy::match_bool)]
 
 pub mod four_letter;
 pub mod kafka_client;

@@ -2,6 +2,7 @@
 //!
 //! A service maps [`Variables`] to a [`Plan`] with a pure function, which sees the container only through [`Host`].
 //! [`driver`] carries the plan out.
+#![warn(clippy::match_bool)]
 
 pub mod claim;
 pub mod driver;

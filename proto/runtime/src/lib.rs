@@ -1,4 +1,5 @@
 //! The parts of a program that know no protocol: process, sockets, logging, metrics and formatting.
+#![warn(clippy::match_bool)]
 
 pub mod format;
 pub mod join_bounded;

@@ -1,4 +1,5 @@
 //! TLS, Kerberos, OAuth and secrets, for both services and their clients.
+#![warn(clippy::match_bool)]
 
 pub mod java_security;
 pub mod kafka;

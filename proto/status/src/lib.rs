@@ -1,4 +1,5 @@
 //! The state of a service as operators see it: the HTTP server, the status page, the history of events, the doctor and why.
+#![warn(clippy::match_bool)]
 
 pub mod check;
 pub mod control;

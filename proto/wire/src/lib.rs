@@ -2,6 +2,7 @@
 //!
 //! Nothing here opens a socket or a file, reads a clock, or knows tokio. Each length that comes
 //! from the wire is checked against the bytes that are left before anything is allocated.
+#![warn(clippy::match_bool)]
 
 pub mod buf;
 pub mod checksum;

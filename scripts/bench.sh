@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 20 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 25 minutes, and
 # writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. Nothing else
 # should run on the machine.
 #
@@ -13,10 +13,14 @@
 # With one of these options the pages stay as they are:
 #
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
-#                    security, disk, groups, scrub (each of the last two alone writes its own table)
+#                    security, disk, groups, scrub, tails, scale (each of the last four alone writes its own results)
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
+#   --apache-only    only Apache's servers
+#   --shrink N       divides the sizes of the group scale by N, to try it out
 #   --binaries DIR   measures the programs of another build in place of this one
+#
+# The group scale also writes its results with --only, --ours-only or --apache-only, and keeps the recorded results of the rest.
 #
 # Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. Only root can measure the wear of
 # a disk. If a load fails, the pages get the results of the others, and the exit status is 1.

@@ -147,7 +147,16 @@ impl<'a> Installation<'a> {
 
     /// Starts it, and waits until it is `ready`.
     pub(crate) fn start_until(&self, ready: impl Fn(SocketAddr) -> bool) -> Result<Side> {
-        let (addr, id) = (free_addr()?, self.id);
+        self.start_at(free_addr()?, ready)
+    }
+
+    /// Starts it with a listener at `addr`, and waits until it is `ready`.
+    pub(crate) fn start_at(
+        &self,
+        addr: SocketAddr,
+        ready: impl Fn(SocketAddr) -> bool,
+    ) -> Result<Side> {
+        let id = self.id;
         let tls = self.tls.map(|tls| format!(",SSL://{tls}"));
         let cluster = match (self.program, &self.coordinators[..]) {
             (Program::Kraft, [controller]) => kraft_lines("broker", id, *controller),

@@ -25,12 +25,14 @@ pub mod plan;
 pub mod program;
 pub mod relay;
 pub mod report;
+mod scale;
 mod scrub;
 mod security;
 mod side;
 mod steady;
 mod summary;
 mod system_calls;
+mod tails;
 mod warm_up;
 mod watch_fanout;
 mod wear;
@@ -44,7 +46,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 20] = [
+const RUNS: [(&str, Run); 22] = [
     ("three brokers at a steady rate", steady::three),
     ("allocations", steady::allocations),
     ("one zk-server", zookeeper::on_disk),
@@ -52,6 +54,7 @@ const RUNS: [(&str, Run); 20] = [
     ("an ensemble", ensemble::under_load),
     ("a million znodes", ensemble::znodes),
     ("one broker", kafka::run),
+    ("long rounds of large produces", tails::run),
     ("consumer groups and queues", groups::run),
     ("restarts with many partitions", logs::restarts),
     ("syncs before acknowledgements", logs::flush),
@@ -65,6 +68,7 @@ const RUNS: [(&str, Run); 20] = [
     ("bytes written", disk::run),
     ("the wear of one sensor", wear::run),
     ("the scrub", scrub::run),
+    ("large installations", scale::run),
 ];
 
 /// Runs the loads of a plan in a folder. One that fails leaves the rows of the others. Returns those that failed.

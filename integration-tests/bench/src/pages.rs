@@ -12,14 +12,15 @@ use anyhow::{Context, Result};
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::process::clock::now_ms;
 
-use crate::chart;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::Report;
 use crate::summary::{Bound, GOALS, GROUP_GOALS, Goal, HEADLINES, SCRUB_GOALS};
+use crate::{chart, scale, tails};
 
 /// Paths in the repository.
 pub const CSV: &str = "docs/reference/performance.csv";
+pub const SCALE_CSV: &str = "integration-tests/scale.csv";
 const CHART: &str = "docs/reference/performance.svg";
 const MANUAL: &str = "docs/reference/performance.md";
 const METHOD: &str = "integration-tests/benchmarks.md";
@@ -37,10 +38,18 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
     ])
 }
 
+/// Returns the path and the content of each file that follows from a report of `--loads scale`.
+pub fn render_scale(root: &Path, report: &Report) -> Result<[(&'static str, String); 3]> {
+    Ok([
+        (SCALE_CSV, report.to_csv()),
+        (MANUAL, with_section(root, MANUAL, "scale", &scale::tables::costs(report))?),
+        (METHOD, with_section(root, METHOD, "scale", &scale::tables::goals(report))?),
+    ])
+}
+
 pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    for (path, text) in render(root, report)? {
-        fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))?;
-    }
+    write_files(root, &render(root, report)?)?;
+    write_section(root, MANUAL, "tails", &describe_run(&tails::with_long_rounds(plan)))?;
     write_section(root, MANUAL, "run", &describe_run(plan))?;
     write_section(root, METHOD, "build", &describe_build(plan))
 }
@@ -67,6 +76,47 @@ pub fn write_scrub(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
     write_section(root, METHOD, "scrub", &format!("{}\n{run}", scrub_goals(report)))
 }
 
+/// Replaces the rows of the long rounds, and keeps the other recorded rows.
+pub fn write_tails(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    let report = merge_with_recorded(root, CSV, report)?;
+    write_files(root, &render(root, &report)?)?;
+    write_section(root, MANUAL, "tails", &describe_run(&tails::with_long_rounds(plan)))
+}
+
+/// Replaces the results of the programs and jobs that have run, and keeps the other recorded ones.
+pub fn write_scale(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    let report = merge_with_recorded(root, SCALE_CSV, report)?;
+    write_files(root, &render_scale(root, &report)?)?;
+
+    let run = format!("were measured on {}.\n{}", today(), describe_machine());
+    if !plan.apache_only {
+        let text = format!("Our servers {run}{}", describe_build(plan));
+        write_section(root, METHOD, "scale, ours", &text)?;
+    }
+    if !plan.ours_only {
+        write_section(root, METHOD, "scale, Apache's", &format!("Apache's servers {run}"))?;
+    }
+    Ok(())
+}
+
+fn merge_with_recorded(root: &Path, path: &str, report: &Report) -> Result<Report> {
+    let text =
+        fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"))?;
+
+    let mut merged = Report::from_csv(&text)?;
+    for row in &report.rows {
+        merged.put(&row.load, &row.metric, &row.samples);
+    }
+    Ok(merged)
+}
+
+fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
+    for (path, text) in files {
+        fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))?;
+    }
+    Ok(())
+}
+
 fn headlines(report: &Report) -> String {
     let programs = [Program::Ours, Program::Apache, Program::Kraft];
     let titles = programs.map(Program::title).join(" | ");
@@ -88,6 +138,11 @@ pub fn goals(report: &Report) -> String {
 /// The table of the goals of `--loads scrub`.
 pub fn scrub_goals(report: &Report) -> String {
     goal_table(report, &SCRUB_GOALS)
+}
+
+/// The tables of `--loads scale`.
+pub fn scale_tables(report: &Report) -> String {
+    format!("{}\n{}", scale::tables::costs(report), scale::tables::goals(report))
 }
 
 fn goal_table(report: &Report, goals: &[Goal]) -> String {
@@ -120,7 +175,7 @@ fn goal_line(
 
 fn write_section(root: &Path, path: &str, name: &str, content: &str) -> Result<()> {
     let text = with_section(root, path, name, content)?;
-    fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))
+    write_files(root, &[(path, text)])
 }
 
 fn with_section(root: &Path, path: &str, name: &str, content: &str) -> Result<String> {
@@ -146,6 +201,16 @@ fn describe_build(plan: &Plan) -> String {
 
 /// Describes when and where the figures were measured.
 fn describe_run(plan: &Plan) -> String {
+    let Plan { rounds, time, .. } = plan;
+    format!("Measured on {}, in {rounds} rounds of {time:?}.\n{}", today(), describe_machine())
+}
+
+fn today() -> String {
+    let now = LocalTime::from_millis(now_ms());
+    format!("{}-{:02}-{:02}", now.year, now.month, now.day)
+}
+
+fn describe_machine() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cpu = read("/proc/cpuinfo");
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name"));
@@ -154,11 +219,7 @@ fn describe_run(plan: &Plan) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = read("/proc/sys/kernel/osrelease");
     let kernel = kernel.trim().split('-').next().unwrap_or_default();
-    let now = LocalTime::from_millis(now_ms());
-    format!(
-        "Measured on {}-{:02}-{:02}, in {} rounds of {:?}.\nServers and load share {cores} cores of {model}, with Linux {kernel}.\n",
-        now.year, now.month, now.day, plan.rounds, plan.time,
-    )
+    format!("Servers and load share {cores} cores of {model}, with Linux {kernel}.\n",)
 }
 
 #[cfg(test)]
@@ -173,6 +234,9 @@ mod tests {
             (METHOD, "build"),
             (METHOD, "groups"),
             (METHOD, "scrub"),
+            (MANUAL, "tails"),
+            (METHOD, "scale, ours"),
+            (METHOD, "scale, Apache's"),
         ] {
             with_section(harness::proc::repo_root(), path, name, "").unwrap();
         }

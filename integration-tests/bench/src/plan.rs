@@ -1,5 +1,6 @@
 //! Options of a run, and its choice of loads.
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ pub enum Group {
     Security,
     Disk,
     Scrub,
+    Tails,
+    Scale,
 }
 
 #[derive(Debug, Clone)]
@@ -38,6 +41,10 @@ pub struct Plan {
     pub only: Vec<String>,
     /// whether Apache's servers are left out
     pub ours_only: bool,
+    /// whether our servers are left out
+    pub apache_only: bool,
+    /// divides the sizes of the group `scale`
+    pub shrink: NonZeroUsize,
 }
 
 impl Plan {
@@ -64,7 +71,7 @@ impl Plan {
         let takes_part = |program: &Program| match program {
             Program::Apache | Program::Kraft => !self.ours_only,
             Program::Baseline => self.baseline.is_some(),
-            Program::Ours | Program::Bare => true,
+            Program::Ours | Program::Bare => !self.apache_only,
         };
         possible.iter().copied().filter(takes_part).collect()
     }

@@ -14,8 +14,16 @@ const CSV_HEADER: &str = "load,metric,program,round,value,behind";
 pub struct Sample {
     pub program: Program,
     pub value: f64,
-    /// the program did not keep up with the load's rate
+    /// the program did not keep up with the load's rate, or did not end a job within its time limit
     pub is_behind: bool,
+}
+
+impl Sample {
+    pub(crate) fn new(program: Program, value: f64, is_behind: bool) -> Self {
+        // As many digits as the file has, so that it gives the same pages.
+        let value = format!("{value:.4e}").parse().unwrap_or(value);
+        Self { program, value, is_behind }
+    }
 }
 
 /// One metric of one load.
@@ -115,6 +123,21 @@ impl Report {
         rows.find(|row| row.load == load && row.metric == metric)
     }
 
+    /// Replaces the samples of some programs in a row, and keeps those of the others.
+    pub(crate) fn put(&mut self, load: &str, metric: &str, samples: &[Sample]) {
+        match self.rows.iter_mut().find(|row| row.load == load && row.metric == metric) {
+            Some(row) => {
+                row.samples.retain(|old| samples.iter().all(|new| new.program != old.program));
+                row.samples.extend(samples);
+            }
+            None => self.rows.push(Row {
+                load: load.to_owned(),
+                metric: metric.to_owned(),
+                samples: samples.to_vec(),
+            }),
+        }
+    }
+
     /// Adds a row of values that no rate can spoil.
     pub(crate) fn add_values<T>(
         &mut self,
@@ -154,12 +177,7 @@ impl Report {
     ) {
         let samples = rounds.iter().flat_map(Each::iter).map(|(program, round)| {
             let (value, is_behind) = of(round);
-            Sample {
-                program,
-                // As many digits as the file has, so that it gives the same pages.
-                value: format!("{value:.4e}").parse().unwrap_or(value),
-                is_behind,
-            }
+            Sample::new(program, value, is_behind)
         });
         let row = Row {
             load: load.to_owned(),
@@ -252,6 +270,15 @@ mod tests {
     #[test]
     fn csv_file_has_the_whole_report() {
         assert_eq!(Report::from_csv(&report().to_csv()).unwrap(), report());
+    }
+
+    #[test]
+    fn new_samples_replace_only_those_of_their_program() {
+        let mut report = report();
+        report.put("a load, paced", "count", &[Sample::new(Program::Ours, 7.0, false)]);
+
+        assert_eq!(report.rows[0].cell(Program::Ours, "s"), "7.0 s");
+        assert_eq!(report.rows[0].cell(Program::Apache, "s"), "fell behind in 1 of 3 rounds");
     }
 
     #[test]

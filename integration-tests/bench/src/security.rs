@@ -1,6 +1,6 @@
 //! Cost of TLS in both services, and of ACLs in the broker.
 
-mod acls;
+pub(crate) mod acls;
 mod broker;
 mod many_acls;
 mod tls;

@@ -68,10 +68,14 @@ impl Side {
 
     /// Ends it as an operator does.
     pub(crate) fn stop(&mut self) -> Result<()> {
+        self.stop_within(START_TIMEOUT)
+    }
+
+    pub(crate) fn stop_within(&mut self, timeout: Duration) -> Result<()> {
         signal::kill(Pid::from_raw(self.pid() as i32), Signal::SIGTERM)?;
         let begun = Instant::now();
         while self.child.try_wait()?.is_none() {
-            ensure!(begun.elapsed() < START_TIMEOUT, "it has not stopped in time");
+            ensure!(begun.elapsed() < timeout, "it has not stopped in time");
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(())

@@ -3,7 +3,7 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, RESIDENT};
-use crate::{groups, scrub, steady, wear, zookeeper};
+use crate::{groups, scrub, steady, tails, wear, zookeeper};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -30,7 +30,7 @@ pub(crate) const HEADLINES: [Headline; 14] = [
     headline(kafka::START, RESIDENT, "broker, idle: memory", "MiB"),
     headline(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, "produce 1 KB, 16 in flight: CPU time of each", "us"),
     headline(kafka::LARGE_PRODUCE, CPU_PER_GB, "produce 64 KB: CPU time of a GB", "s"),
-    headline(kafka::LARGE_PRODUCE, P99, "produce 64 KB at full speed: p99", "ms"),
+    headline(tails::LOAD, P99, "produce 64 KB at full speed for 30 s: p99", "ms"),
     headline(kafka::FETCH, CPU_PER_GB, "fetch 1 MB: CPU time of a GB", "s"),
     headline(transactions::LOAD, transactions::CPU, "transaction of 100 records: CPU time", "us"),
     headline(cleaning::LOAD, CPU_PER_GB, "compaction: CPU time of a GB", "s"),
@@ -60,11 +60,12 @@ const fn goal(
 const APACHE: Option<Program> = Some(Program::Apache);
 const BARE: Option<Program> = Some(Program::Bare);
 
-pub(crate) const GOALS: [Goal; 11] = [
+pub(crate) const GOALS: [Goal; 12] = [
     goal(steady::RATE, CPU_PER_REQUEST, BARE, 1.8),
     goal(steady::REPLICATED, steady::ALLOCATIONS, None, 25.0),
     goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
     goal(kafka::LARGE_PRODUCE, CPU_PER_GB, BARE, 1.15),
+    goal(tails::LOAD, P99, APACHE, 1.0),
     goal(kafka::FETCH, CPU_PER_GB, BARE, 1.15),
     goal(transactions::LOAD, transactions::CPU, APACHE, 0.25),
     goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),

@@ -5,7 +5,8 @@
     reason = "a benchmark program, which makes the folder of its servers"
 )]
 
-use std::path::PathBuf;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -34,6 +35,10 @@ struct Args {
     only: Vec<String>,
     #[arg(long)]
     ours_only: bool,
+    #[arg(long, conflicts_with = "ours_only")]
+    apache_only: bool,
+    #[arg(long, default_value = "1")]
+    shrink: NonZeroUsize,
     #[arg(long)]
     dir: Option<PathBuf>,
     /// the repository whose pages a whole run writes
@@ -61,26 +66,45 @@ fn main() -> Result<()> {
         groups: args.loads,
         only: args.only,
         ours_only: args.ours_only,
+        apache_only: args.apache_only,
+        shrink: args.shrink,
     };
     println!("{}", table_header());
     let mut report = Report::default();
     let failed = bench::run(&plan, dir.path(), &mut report);
-    if plan.groups != [Group::Scrub] {
+    if !matches!(plan.groups[..], [Group::Scrub | Group::Scale]) {
         println!("\n{}", pages::goals(&report));
     }
     if plan.groups.contains(&Group::Scrub) {
         println!("\n{}", pages::scrub_goals(&report));
     }
+    if plan.groups.contains(&Group::Scale) {
+        println!("\n{}", pages::scale_tables(&report));
+    }
 
-    let is_whole = plan.only.is_empty() && !plan.ours_only && plan.rounds >= MIN_RECORDED_ROUNDS;
     // A load that has failed does not cost the results of the others.
-    match (args.record.filter(|_| is_whole && !report.rows.is_empty()), &plan.groups[..]) {
-        (Some(root), []) => pages::write(&root, &plan, &report)?,
-        (Some(root), [Group::Groups]) => pages::write_groups(&root, &plan, &report)?,
-        (Some(root), [Group::Scrub]) => pages::write_scrub(&root, &plan, &report)?,
-        _ => {}
+    if let Some(root) = args.record {
+        record(&root, &plan, &report)?;
     }
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     ensure!(!report.rows.is_empty(), "no load has such a name");
     Ok(())
+}
+
+/// Writes the pages, if the plan is one whose results they show.
+fn record(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    if report.rows.is_empty() || plan.shrink.get() > 1 {
+        return Ok(());
+    }
+
+    let has_both_sides = !plan.ours_only && !plan.apache_only;
+    let is_whole = plan.only.is_empty() && has_both_sides && plan.rounds >= MIN_RECORDED_ROUNDS;
+    match plan.groups[..] {
+        [] if is_whole => pages::write(root, plan, report),
+        [Group::Groups] if is_whole => pages::write_groups(root, plan, report),
+        [Group::Scrub] if is_whole => pages::write_scrub(root, plan, report),
+        [Group::Tails] if is_whole => pages::write_tails(root, plan, report),
+        [Group::Scale] => pages::write_scale(root, plan, report),
+        _ => Ok(()),
+    }
 }

@@ -22,8 +22,8 @@ pub(super) const AUTHORIZER: &str = "authorizer.class.name=kafka.security.author
     allow.everyone.if.no.acl.found=true";
 
 /// Numbers in requests.
-const RESOURCE_TOPIC: i8 = 2;
-pub(super) const LITERAL: i8 = 3;
+pub(crate) const RESOURCE_TOPIC: i8 = 2;
+pub(crate) const LITERAL: i8 = 3;
 pub(super) const PREFIXED: i8 = 4;
 const WRITE: i8 = 4;
 const ALLOW: i8 = 3;
@@ -53,7 +53,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
 }
 
 /// An ACL that lets a user write to topics.
-pub(super) fn allow(name: &str, pattern: i8, user: &str) -> AclCreation {
+pub(crate) fn allow(name: &str, pattern: i8, user: &str) -> AclCreation {
     AclCreation {
         resource_type: RESOURCE_TOPIC,
         resource_name: name.into(),
@@ -67,7 +67,7 @@ pub(super) fn allow(name: &str, pattern: i8, user: &str) -> AclCreation {
 }
 
 /// Creates ACLs with one request.
-pub(super) fn create(
+pub(crate) fn create(
     load: &mut KafkaLoad,
     acls: impl IntoIterator<Item = AclCreation>,
 ) -> Result<()> {

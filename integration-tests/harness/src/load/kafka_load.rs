@@ -155,7 +155,8 @@ impl KafkaLoad {
         Ok(frame::read_response::<R>(&frame, version)?.1)
     }
 
-    fn offsets(&mut self) -> Result<(i64, i64)> {
+    /// Returns the start and the end of the first partition's log.
+    pub fn offsets(&mut self) -> Result<(i64, i64)> {
         let mut at = [0; 2];
         for (offset, timestamp) in at.iter_mut().zip([-2, -1]) {
             let request = ListOffsetsRequest {

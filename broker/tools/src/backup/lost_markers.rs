@@ -188,7 +188,7 @@ mod tests {
         let batches = FetchedBatches::new(&known, headers.into_iter(), end);
         let removed = known.open_offsets.keys().copied().filter(|id| batches.may_miss_marker(*id));
         let markers = batches.place_markers(&known, removed.collect(), 0).ok()?;
-        Some(markers.iter().map(|(at, one)| (*at, char::from(one.producer.0 as u8))).collect())
+        Some(markers.iter().map(|(at, one)| (*at, char::from(one.producer.id as u8))).collect())
     }
 
     #[test]

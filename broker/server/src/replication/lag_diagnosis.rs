@@ -16,7 +16,7 @@ pub(super) struct LagSummary {
     pub(super) worst_partition: TopicPartition,
     /// The lag of `worst_partition`, in records.
     pub(super) max_lag: i64,
-    /// This broker's replication quota delays at least one of the partitions.
+    /// The broker's own replication quota delays at least one of the partitions.
     pub(super) is_held_back: bool,
 }
 

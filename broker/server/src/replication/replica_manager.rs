@@ -572,7 +572,7 @@ impl ReplicaManager {
 /// Result of [`apply_role`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TakenRole {
-    /// This broker was the leader before. If it still is, no other broker can have led in between.
+    /// The local broker was the leader before. If it still is, no other broker can have led in between.
     pub has_led: bool,
     /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
     /// leading would erase that sign of an older ZooKeeper. `log_recovery` raises the epoch.

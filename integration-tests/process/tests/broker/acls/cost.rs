@@ -48,7 +48,7 @@ fn costs(count: usize) -> [(&'static str, Duration); 4] {
             HOST,
             Operation::Read,
             TOPIC,
-            &*format!("t{n}"),
+            &format!("t{n}"),
             Bootstrap { address: "b:1", needs_config: false },
         ));
     });

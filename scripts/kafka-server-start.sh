@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Starts the broker: kafka-server-start.sh [-daemon] server.properties [--override property=value]*
 # With --check in the place of -daemon it reads the file as a start does, and starts nothing.
+# With --temporary in the place of the file it starts a node for tests.
 if [ $# -lt 1 ]; then
   echo "USAGE: $0 [-daemon] server.properties [--override property=value]*"
   echo "       $0 --check server.properties: reads the file as a start does, and starts nothing"
+  echo "       $0 --temporary: starts a node for tests, prints its address, and ends with standard input"
   exit 1
 fi
 . "$(dirname "$(readlink -f "$0")")/kafka-env.sh"
@@ -16,5 +18,5 @@ if [ "$1" = -daemon ]; then
   # On a machine of deploy.sh a unit runs the broker.
   if [ $# = 1 ] && "$program" --control start-unit "$kafka_home" "$1"; then exit 0; fi
 fi
-[ "$1" != --check ] || exec "$program" "$@"
+case " $* " in " --check "* | *" --temporary "*) exec "$program" "$@" ;; esac
 run_server "${output_name:-kafkaServer}" "$program" --as-java "$kafka_class" "$@"

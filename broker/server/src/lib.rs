@@ -13,6 +13,7 @@ pub mod loggers;
 pub mod membership;
 mod monitor;
 pub mod net;
+pub mod node;
 pub mod quota;
 pub mod replication;
 pub mod service;

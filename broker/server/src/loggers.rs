@@ -15,6 +15,7 @@ pub const ROOT: &str = "root";
 const CLASSES: &[(&str, &str)] = &[
     (proto_runtime::logging::STARTUP, "kafka.server.KafkaServer"),
     ("broker::start", "kafka.server.KafkaServer"),
+    ("broker::node", "kafka.server.KafkaRaftServer"),
     ("broker::config", "kafka.server.KafkaConfig"),
     ("broker::net", "kafka.network.SocketServer"),
     ("broker::handlers", "kafka.server.KafkaApis"),

@@ -6,6 +6,9 @@
 pub mod arguments;
 mod check;
 mod config_file;
+mod identity;
+mod roles;
+mod stop;
 mod stored;
 mod unserved;
 
@@ -16,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use broker_common::config::{EndPoint, KafkaConfig, TopicOverrides, jvm};
 use broker_common::ids::BrokerId;
-use broker_common::zk::json::{self, BrokerInfo};
+use broker_common::meta_properties::Owner;
 use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
 use broker_common::zk::{access, paths, quotas};
@@ -24,13 +27,12 @@ use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::metrics::BrokerState;
 use broker_storage::shard::{
-    BootNotes, ClockNote, DirFacts, IdNotes, Inventory, LogDirs, LogManager, LogManagerSettings,
+    BootNotes, ClockNote, DirFacts, Inventory, LogDirs, LogManager, LogManagerSettings,
 };
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders::is_tmpfs;
-use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_status::check::{Problem, ProblemKind, Scope};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -42,7 +44,7 @@ use crate::addresses::{
 };
 use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
-use crate::membership::{acls, clock_check, configs, former_id, tokens, users};
+use crate::membership::{acls, clock_check, configs, tokens, users};
 use crate::monitor;
 use crate::net::Net;
 use crate::replication::fetchers::Fetchers;
@@ -56,12 +58,18 @@ use crate::txn::{ProducerIds, ZkBlocks};
 
 pub use check::{check, is_known_key};
 pub use config_file::read_config;
+use identity::{Identity, resolve_identity};
+pub use stop::Lifetime;
+use stop::StopEvents;
 
 /// The warnings with which a start begins.
-fn warn_of(config: &KafkaConfig) {
+fn warn_of(config: &KafkaConfig, lifetime: Lifetime) {
     let [others, of_folders] = warnings(config);
     for warning in others {
         warn!("{}", config.settings.hide_secrets(&warning.message));
+    }
+    if lifetime == Lifetime::Temporary {
+        return;
     }
     for warning in of_folders {
         let warning = config.settings.hide_secrets(&warning.message);
@@ -83,6 +91,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
     let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
     others.extend(ignored.into_iter().map(of_machine));
     let volatile = config.log_dirs.iter().filter_map(|dir| volatile_warning(dir, config));
+    let volatile = volatile.chain(volatile_quorum_warning(config));
     [others, volatile.chain(old_log_dir_warnings(config).into_iter().map(of_machine)).collect()]
 }
 
@@ -128,16 +137,35 @@ fn old_log_dir_warnings(config: &KafkaConfig) -> Vec<String> {
     found.collect()
 }
 
+/// Returns the reason why a folder does not last, if there is one.
+fn find_volatility(dir: &Path) -> Option<(Scope, &'static str)> {
+    if is_tmpfs(dir) {
+        return Some((Scope::Machine, "is in memory (tmpfs) and lost when the machine stops"));
+    }
+    let is_temporary = ["/tmp", "/var/tmp"].iter().any(|tmp| dir.starts_with(tmp));
+    let why = "is in a folder that the system empties, at the next boot at the latest";
+    is_temporary.then_some((Scope::File, why))
+}
+
+/// A warning about a `metadata.log.dir` that does not last.
+fn volatile_quorum_warning(config: &KafkaConfig) -> Option<Problem> {
+    let dir = &config.node.as_ref()?.metadata_dir;
+    if config.log_dirs.iter().any(|log_dir| Path::new(log_dir) == dir) {
+        return None;
+    }
+
+    let (scope, why) = find_volatility(dir)?;
+    let place = config.settings.location_of("metadata.log.dir");
+    let dir = dir.display();
+    let message = format!(
+        "{place}: metadata.log.dir={dir} {why}, and all topics with it: name a folder that lasts"
+    );
+    Some(ProblemKind::Volatile.in_scope(scope, message))
+}
+
 /// A warning about a log directory that does not last.
 fn volatile_warning(dir: &str, config: &KafkaConfig) -> Option<Problem> {
-    let (scope, why) = if is_tmpfs(Path::new(dir)) {
-        (Scope::Machine, "is in memory (tmpfs) and lost when the machine stops")
-    } else if ["/tmp", "/var/tmp"].iter().any(|tmp| Path::new(dir).starts_with(tmp)) {
-        (Scope::File, "is in a folder that the system empties, at the next boot at the latest")
-    } else {
-        return None;
-    };
-
+    let (scope, why) = find_volatility(Path::new(dir))?;
     let place = config.place_of_log_dirs();
     let message = match config.key_of_log_dirs() {
         Some(key) => {
@@ -158,7 +186,7 @@ fn error_at(place: String) -> impl Fn(broker_storage::shard::StartError) -> Star
 
 /// Runs a broker on threads of its own until a signal stops it. The program calls nothing else: each task that it ran itself
 /// would be compiled with it once more.
-pub fn serve(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
+pub fn serve(config: KafkaConfig, lifetime: Lifetime, dump: &ThreadDump) -> Result<(), StartError> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = usize::try_from(config.background_threads).unwrap_or(1);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -167,20 +195,31 @@ pub fn serve(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         .enable_all()
         .build()
         .map_err(to_start_error)?;
-    let done = runtime.block_on(run(config, dump));
+    let done = runtime.block_on(run(config, lifetime, dump));
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
 }
 
-/// Runs a broker until a signal stops it, which may be before it serves.
-async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
-    let mut signals = StopSignals::listen().map_err(to_start_error)?;
+async fn run(config: KafkaConfig, lifetime: Lifetime, dump: &ThreadDump) -> Result<(), StartError> {
+    if let Some(node) = &config.node {
+        return roles::run_node(&config, node, lifetime, dump).await;
+    }
+
+    let mut stop_events = StopEvents::listen(lifetime)?;
+    warn_of(&config, lifetime);
+    run_broker(config, lifetime, &mut stop_events, dump).await
+}
+
+/// Runs a broker until an event stops it, which may be before it serves.
+async fn run_broker(
+    config: KafkaConfig,
+    lifetime: Lifetime,
+    stop_events: &mut StopEvents,
+    dump: &ThreadDump,
+) -> Result<(), StartError> {
     let prepared = tokio::select! {
         prepared = prepare(config) => prepared?,
-        signal = signals.wait() => {
-            info!("Terminating process due to signal {signal}");
-            return Ok(());
-        }
+        stop = stop_events.wait() => return stop,
     };
 
     let PreparedBroker { broker, net, membership, events, stop, is_started, failures, doubtful } =
@@ -199,22 +238,21 @@ async fn run(config: KafkaConfig, dump: &ThreadDump) -> Result<(), StartError> {
         started = wait_until_started(&broker, is_started) => {
             started?;
             let config = Arc::clone(&broker.config());
+            if config.node.is_some() {
+                tokio::spawn(roles::announce(broker.clone(), lifetime));
+            }
             tokio::spawn(dial_advertised(config, broker.cluster_id.clone(), doubtful));
             tokio::select! {
-                signal = signals.wait() => Ok(signal),
+                stop = stop_events.wait() => stop,
                 why = watch_dir_failures(&broker, failures) => Err(why),
             }
         }
-        signal = signals.wait() => Ok(signal),
+        stop = stop_events.wait() => stop,
     };
-
-    if let Ok(signal) = &end {
-        info!("Terminating process due to signal {signal}");
-    }
 
     shut_down(&broker, &stop, &net_stop, membership).await;
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
-    end.map(drop)
+    end
 }
 
 /// Reports each log directory that fails to the controller; returns when none is left
@@ -278,10 +316,11 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
     let paths: Vec<PathBuf> = config.log_dirs.iter().map(PathBuf::from).collect();
+    let owner = if config.node.is_some() { Owner::Node } else { Owner::Broker };
     let begun = Instant::now();
     let mut warned = false;
     loop {
-        let error = match LogDirs::open(&paths) {
+        let error = match LogDirs::open_for(owner, &paths) {
             Ok(dirs) => return Ok(dirs),
             Err(error) => error,
         };
@@ -307,7 +346,6 @@ async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<b
 }
 
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
-    warn_of(&config);
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;
     let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
@@ -328,7 +366,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         why = stored::mistake_in_file(&config) => return Err(why),
     };
     let mut info = broker_info(&config, &net)?;
-    let Identity { cluster_id, id, ids } =
+    let Identity { cluster, id, ids } =
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
     let (config, unknown_settings) = stored::load(&of_file, &client, id).await?;
@@ -352,7 +390,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
     let former_run = inventory.run();
-    inventory.join_cluster(&cluster_id);
+    inventory.join_cluster(cluster.unique());
 
     // The registration ends the difference between the disks and ZooKeeper, so this comes first.
     if inventory.run() < former_run || may_logs_be_ahead(&client, &inventory).await? {
@@ -366,8 +404,14 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     boot.set_failed_dirs(failures.clone());
 
     let (sender, commands) = mpsc::channel(16);
-    let broker =
-        Arc::new(Broker::new(id, cluster_id, config, logs.shards().clone(), Some(logs), sender));
+    let broker = Arc::new(Broker::new(
+        id,
+        cluster.id.clone(),
+        config,
+        logs.shards().clone(),
+        Some(logs),
+        sender,
+    ));
     let shards = broker.shards().threads().runtime_metrics();
     broker.metrics.handlers.set_runtimes(shards);
 
@@ -409,6 +453,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         broker: broker.clone(),
         client,
         client_config,
+        cluster,
         info,
         log_dir: first_dir,
         boot: Some(boot),
@@ -504,100 +549,6 @@ async fn join_cluster(
 
     connect::close_old(client_config, first_dir, left()).await.map_err(unreachable)?;
     connect::connect(client_config, left()).await.map_err(unreachable)
-}
-
-/// Identity of this broker.
-struct Identity {
-    cluster_id: String,
-    id: i32,
-    /// to be written once the broker has registered
-    ids: IdNotes,
-}
-
-/// Cluster and broker id, checked against what the log directories remember.
-async fn resolve_identity(
-    config: &KafkaConfig,
-    client: &ZkClient,
-    log_dirs: &mut LogDirs,
-    info: &BrokerInfo,
-) -> Result<Identity, StartError> {
-    let own = match log_dirs.check_broker_id(config.broker_id, config.broker_id_former) {
-        Err(error) => {
-            let place = config.settings.location_of("broker.id");
-            let why = former_id::explain_id_mismatch(client, error, info).await;
-            return Err(StartError(format!("{place}: {why}")));
-        }
-        Ok(own) => own,
-    };
-
-    let new = crate::replication::topic_ids::new_topic_id().to_string();
-    let known = log_dirs.cluster_id().map_err(to_start_error)?;
-    let had = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
-    let is_new = known.is_none();
-    if let (None, Some(known)) = (had, known) {
-        // Java makes a new id, and then refuses because it differs
-        return Err(StartError(format!(
-            "{}: zookeeper.connect={}: there is no cluster at all (no /cluster/id), but log.dirs hold \
-             {} partitions of cluster {known}. The new side is ZooKeeper: was its data folder emptied, \
-             or does zookeeper.connect name another ensemble or chroot? Bring ZooKeeper's data back: correct \
-             zookeeper.connect, mount its disk, or restore its backup. (If new members of the ensemble elected one of \
-             themselves, dropped.* in the old one's dataDir has what was there.) Only if that data is lost for good, rename \
-             meta.properties to meta.properties.old in each of log.dirs, and change nothing else. The broker then joins a \
-             new cluster and keeps the old logs. When you create a topic again, its log says how to get the records back",
-            config.settings.location_of("zookeeper.connect"),
-            config.zookeeper_connect,
-            log_dirs.partition_count(),
-        )));
-    }
-
-    access::create_all(client, paths::CLUSTER_ID, Some(&json::encode_cluster_id(&new)))
-        .await
-        .map_err(to_start_error)?;
-    let node = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
-    let (data, stat) =
-        node.ok_or_else(|| StartError("/cluster/id is gone right after it was made".into()))?;
-    let cluster_id = json::decode_cluster_id(&data).map_err(to_start_error)?;
-    info!("Cluster ID = {cluster_id}");
-    log_dirs
-        .check_cluster_id(&cluster_id, stat.ctime)
-        .map_err(error_at(config.settings.location_of("zookeeper.connect")))?;
-
-    let former = config.broker_id_former;
-    let heir = own.filter(|id| *id != former && log_dirs.has_partitions_of(former));
-    if let Some(id) = heir {
-        let taken = former_id::take_over_replicas(client, former, id, log_dirs, info).await;
-        taken.map_err(|why| {
-            let place = config.settings.location_of("broker.id.former");
-            StartError(format!("{place}: broker.id.former={former}: {why}"))
-        })?;
-    } else if former >= 0 && is_new {
-        warn!(
-            target: proto_runtime::logging::STARTUP,
-            "{}: broker.id.former={former} has no effect: log.dirs hold nothing of broker {former}. To keep what it has, \
-             stop this broker, and name the folders of that one",
-            config.settings.location_of("broker.id.former")
-        );
-    }
-
-    let id = match own {
-        Some(id) => id,
-        None if config.broker_id_generation_enable => generate_broker_id(config, client).await?,
-        None => {
-            return Err(StartError(
-                "broker.id is missing: give each broker a number of its own".into(),
-            ));
-        }
-    };
-    let ids = log_dirs.ids_to_store(&cluster_id, id);
-    Ok(Identity { cluster_id, id, ids })
-}
-
-/// The version of /brokers/seqid counts (KafkaZkClient.generateBrokerSequenceId).
-async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i32, StartError> {
-    access::create_all(client, paths::BROKER_SEQUENCE, None).await.map_err(to_start_error)?;
-    let stat =
-        client.set_data(paths::BROKER_SEQUENCE, Some(b""), -1).await.map_err(to_start_error)?;
-    Ok(config.reserved_broker_max_id.saturating_add(stat.version))
 }
 
 /// Reads which partitions each log directory has had. `former` is `broker.id.former`.

@@ -11,6 +11,7 @@ mod cluster;
 mod committer;
 mod load;
 mod member;
+pub mod node;
 mod writer;
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Keys of the authorizer. Two class names are known: those of Kafka's authorizers with ACLs in ZooKeeper. Mirrors
+//! Keys of the authorizer. The known class names are those of Kafka's own authorizers. Mirrors
 //! kafka.security.authorizer.AclAuthorizer.configure.
 
 use std::collections::HashSet;
@@ -15,6 +15,9 @@ use crate::security::{Principal, super_user_warning, super_users};
 /// Both read the same znodes. The second one is the name until Kafka 2.4.
 const CLASSES: [&str; 2] =
     ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
+
+/// The authorizer of KRaft mode, which has the same rules.
+const STANDARD_CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 const SUPER_USERS: &str = "super.users";
@@ -46,7 +49,8 @@ impl AccessRules {
             return Ok(None);
         }
 
-        if !CLASSES.contains(&class) {
+        let is_standard = class == STANDARD_CLASS && super::node::is_node(settings);
+        if !CLASSES.contains(&class) && !is_standard {
             let why = format!(
                 "this Java class cannot be loaded, and running without it would let through what it should stop: \
                  remove the line, or name {}, which has its ACLs in ZooKeeper",

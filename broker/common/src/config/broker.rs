@@ -11,6 +11,7 @@ use super::def::{Key, Value, VersionSpan};
 use super::keys;
 use super::listeners::{EndPoint, Listeners};
 use super::locations::{log_dirs, zookeeper_connect};
+use super::node::Node;
 use super::settings::{ConfigError, Settings, Source, strip_listener_prefix};
 use super::stored::LISTENER_KEYS;
 use super::topic::{TopicConfig, TopicOverrides, safe_retention_value};
@@ -102,7 +103,9 @@ macro_rules! fields {
             pub peer_security: Security,
             /// log.dirs, or log.dir
             pub log_dirs: Vec<String>,
-            /// servers and chroot, blanks removed
+            /// `None` for a file without `process.roles`
+            pub node: Option<Node>,
+            /// servers and chroot, blanks removed; the addresses of a node's voters
             pub zookeeper_connect: String,
             /// what a topic without configuration of its own gets
             pub topic_defaults: TopicConfig,
@@ -120,6 +123,7 @@ macro_rules! fields {
                     inter_broker_listener: derived.listeners.inter_broker,
                     peer_security: Security::default(),
                     log_dirs: derived.log_dirs,
+                    node: derived.node,
                     zookeeper_connect: derived.zookeeper_connect,
                     topic_defaults: derived.topic_defaults,
                     access: derived.access,
@@ -158,6 +162,7 @@ fields! {
     group_min_session_timeout_ms: i32 = "group.min.session.timeout.ms",
     group_share_max_share_sessions: i32 = "group.share.max.share.sessions",
     group_share_max_size: i32 = "group.share.max.size",
+    initial_broker_registration_timeout_ms: i32 = "initial.broker.registration.timeout.ms",
     internal_topics_start_small: bool = "internal.topics.start.small",
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds",
     leader_imbalance_per_broker_percentage: i32 = "leader.imbalance.per.broker.percentage",
@@ -259,6 +264,7 @@ fields! {
 struct Derived {
     listeners: Listeners,
     log_dirs: Vec<String>,
+    node: Option<Node>,
     zookeeper_connect: String,
     topic_defaults: TopicConfig,
     access: Option<AccessRules>,
@@ -319,10 +325,16 @@ impl KafkaConfig {
         }
 
         unserved::check_broker(&settings)?;
+        let log_dirs = log_dirs(&settings)?;
+        let node = Node::read(&settings, &log_dirs[0])?;
         let derived = Derived {
             listeners: Listeners::read(&settings)?,
-            log_dirs: log_dirs(&settings)?,
-            zookeeper_connect: zookeeper_connect(&settings)?,
+            log_dirs,
+            zookeeper_connect: match &node {
+                Some(node) => node.connect_string(),
+                None => zookeeper_connect(&settings)?,
+            },
+            node,
             topic_defaults: TopicConfig::new(&settings, &TopicOverrides::new())?,
             access: AccessRules::read(&settings)?,
         };
@@ -519,7 +531,7 @@ impl KafkaConfig {
     fn check_ids(&self) -> Result<(), ConfigError> {
         let id = self.broker_id;
         let max = self.reserved_broker_max_id;
-        if self.broker_id_generation_enable {
+        if self.broker_id_generation_enable && self.node.is_none() {
             if id < -1 || id > max {
                 let problem = format!("it must be -1 to {max} (reserved.broker.max.id)");
                 return Err(self.settings.invalid_value_error("broker.id", problem));

@@ -79,6 +79,8 @@ pub enum Status {
     Protection,
     Tuning,
     JavaClass,
+    /// in force in a file with `process.roles`
+    Node,
     KRaft,
     TieredStorage,
     TicketRenewal,
@@ -99,6 +101,7 @@ impl Status {
             Self::Tuning => "tunes Java threads or queues that this broker does not have",
             Self::JavaClass => "names or tunes Java classes, which this broker cannot load",
             Self::KRaft => "belongs to KRaft mode; this broker keeps its metadata in ZooKeeper",
+            Self::Node => "counts only in a file with process.roles",
             Self::TieredStorage => "belongs to tiered storage, which this broker does not have",
             Self::TicketRenewal => {
                 "is not needed: a login gets a new ticket from the keytab when it needs one"

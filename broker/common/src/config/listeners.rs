@@ -7,11 +7,11 @@ use std::fmt;
 use std::net::IpAddr;
 
 use proto::java::text::trim;
-use proto::kafka::listener::split_listener;
+use proto::kafka::listener::{split_listener, split_listeners};
 
 use super::broker::KafkaConfig;
 use super::settings::{ConfigError, Settings};
-use super::{sasl, tls};
+use super::{node, sasl, tls};
 
 /// Security protocol of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,11 +133,11 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
     Ok(EndPoint { name, host: host.to_owned(), port, protocol })
 }
 
-fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
+pub(super) fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
     const KEY: &str = "listener.security.protocol.map";
 
     let Some((text, _)) = settings.text(KEY) else {
-        return Ok(default_protocol_map());
+        return Ok(implied_protocol_map(settings));
     };
 
     let mut map = ProtocolMap::new();
@@ -155,6 +155,65 @@ fn protocol_map(settings: &Settings) -> Result<ProtocolMap, ConfigError> {
         map.insert(trim(name).to_uppercase(), protocol);
     }
     Ok(map)
+}
+
+/// The controller's listeners are PLAINTEXT without a map, unless any listener is protected.
+fn implied_protocol_map(settings: &Settings) -> ProtocolMap {
+    let mut map = default_protocol_map();
+    let controller_names = node::listener_names(settings);
+    let listeners = settings.text("listeners").map_or("", |(text, _)| text);
+
+    let is_protected = |name: &str| {
+        SecurityProtocol::from_name(trim(name)).is_some_and(|it| it != SecurityProtocol::Plaintext)
+    };
+    let has_protection = split_listeners(listeners).any(|(name, ..)| is_protected(name))
+        || controller_names.iter().any(|name| is_protected(name));
+    if !has_protection {
+        map.extend(controller_names.into_iter().map(|name| (name, SecurityProtocol::Plaintext)));
+    }
+    map
+}
+
+/// Returns all listeners to bind, including the controller's.
+pub(super) fn read_bound(settings: &Settings) -> Result<Vec<EndPoint>, ConfigError> {
+    let (key, text) = listeners_or_legacy_keys(settings, ("listeners", "host.name", "port"));
+    let bound = parse_list(settings, key, &text, &protocol_map(settings)?)?;
+
+    let mut ports = HashSet::new();
+    for point in &bound {
+        if point.port != 0 && !ports.insert((point.port, is_v6(&point.host))) {
+            let problem = "Each listener must have a different port";
+            return Err(settings.invalid_value_error(key, problem));
+        }
+    }
+    Ok(bound)
+}
+
+/// Returns the entry of `advertised.listeners` with this name.
+pub(super) fn find_advertised(
+    settings: &Settings,
+    name: &str,
+) -> Result<Option<EndPoint>, ConfigError> {
+    const KEY: &str = "advertised.listeners";
+
+    let Some((text, _)) = settings.text(KEY) else { return Ok(None) };
+    let points = parse_list(settings, KEY, text, &protocol_map(settings)?)?;
+    Ok(points.into_iter().find(|point| point.name == name))
+}
+
+/// Leaves out the controller's listeners, which the broker neither binds nor publishes.
+fn of_broker(
+    settings: &Settings,
+    key: &str,
+    mut points: Vec<EndPoint>,
+) -> Result<Vec<EndPoint>, ConfigError> {
+    let controller_names = node::listener_names(settings);
+    points.retain(|point| !controller_names.contains(&point.name));
+    if points.is_empty() {
+        let problem = "the role broker needs a listener that is not in controller.listener.names";
+        return Err(settings.invalid_value_error(key, problem));
+    }
+    Ok(points)
 }
 
 fn parse_list(
@@ -182,7 +241,7 @@ fn parse_list(
 }
 
 /// The listeners of one broker, checked against each other.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Listeners {
     pub bound: Vec<EndPoint>,
     /// what is published; an empty host stands for this host's name, port 0 for the bound one
@@ -224,18 +283,12 @@ impl KafkaConfig {
 
 impl Listeners {
     pub(crate) fn read(settings: &Settings) -> Result<Self, ConfigError> {
-        let map = protocol_map(settings)?;
-        let (key, text) = listeners_or_legacy_keys(settings, ("listeners", "host.name", "port"));
-        let bound = parse_list(settings, key, &text, &map)?;
-        let mut ports = HashSet::new();
-        for point in &bound {
-            if point.port != 0 && !ports.insert((point.port, is_v6(&point.host))) {
-                return Err(
-                    settings.invalid_value_error(key, "Each listener must have a different port")
-                );
-            }
+        if node::is_node(settings) && !node::has_role(settings, "broker") {
+            return Ok(Self::default());
         }
 
+        let map = protocol_map(settings)?;
+        let bound = of_broker(settings, "listeners", read_bound(settings)?)?;
         let advertised = Self::read_advertised(settings, &map, &bound)?;
         let inter_broker = Self::read_inter_broker_name(settings, &advertised)?;
         Ok(Self { bound, advertised, inter_broker })
@@ -251,7 +304,8 @@ impl Listeners {
         let (key, points) = if set || old {
             let keys = ("advertised.listeners", "advertised.host.name", "advertised.port");
             let (key, text) = listeners_or_legacy_keys(settings, keys);
-            (if set { key } else { "advertised.host.name" }, parse_list(settings, key, &text, map)?)
+            let points = of_broker(settings, key, parse_list(settings, key, &text, map)?)?;
+            (if set { key } else { "advertised.host.name" }, points)
         } else {
             ("listeners", bound.to_vec())
         };

@@ -7,7 +7,8 @@
 //! the keys of TLS and SASL in ZooKeeper, `restrictions` the Java options that end a start, `zookeeper_properties` those
 //! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
 //! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once,
-//! `disk_limit` the limit for a log directory, `unserved` the settings that stop a start or a topic.
+//! `disk_limit` the limit for a log directory, `unserved` the settings that stop a start or a topic,
+//! `node` the keys of a file with `process.roles`.
 
 mod authorizer;
 mod broker;
@@ -21,6 +22,7 @@ pub mod jvm;
 pub mod keys;
 mod listeners;
 mod locations;
+pub mod node;
 pub mod providers;
 mod restrictions;
 mod sasl;

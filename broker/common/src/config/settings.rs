@@ -13,6 +13,7 @@ use proto_status::check::{Effective, Problem, ProblemKind};
 use super::authorizer;
 use super::def::{Key, Kind, Status, Value};
 use super::keys;
+use super::node::{self, InitialVoters};
 use super::providers::{self, Providers};
 use super::stored::LISTENER_KEYS;
 
@@ -63,6 +64,8 @@ pub struct Settings {
     dynamic_broker: BTreeMap<String, String>,
     /// keys of TLS, SASL and the authorizer that ZooKeeper had at the start, decrypted
     pub(super) stored: BTreeMap<String, String>,
+    /// from the format of a node's folders
+    pub(super) initial_voters: Option<InitialVoters>,
 }
 
 impl Settings {
@@ -104,6 +107,11 @@ impl Settings {
         broker: BTreeMap<String, String>,
     ) -> Self {
         Self { dynamic_default: default, dynamic_broker: broker, ..self.clone() }
+    }
+
+    #[must_use]
+    pub fn with_initial_voters(self, voters: InitialVoters) -> Self {
+        Self { initial_voters: Some(voters), ..self }
     }
 
     pub fn dynamic_default(&self) -> &BTreeMap<String, String> {
@@ -332,11 +340,18 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
-        if key.default != Some(text) {
+        if key.default != Some(text) && !self.is_in_force(key) {
             let note = key.status.no_effect_reason();
             found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
         }
         found
+    }
+
+    fn is_in_force(&self, key: &Key) -> bool {
+        match key.status {
+            Status::Node => node::is_node(self),
+            status => matches!(status, Status::Effective | Status::Protection),
+        }
     }
 
     fn has_authorizer(&self) -> bool {
@@ -397,8 +412,7 @@ impl Settings {
 
     /// The values that count and do something: those that are set, and defaults that operators ask for.
     pub fn effective_values(&self) -> Vec<Effective> {
-        let effective = keys::broker_keys()
-            .filter(|key| matches!(key.status, Status::Effective | Status::Protection));
+        let effective = keys::broker_keys().filter(|key| self.is_in_force(key));
         let shown = effective.filter_map(|key| {
             let name = key.name;
             match self.text(name) {

@@ -40,10 +40,6 @@ pub(super) fn check_broker(settings: &Settings) -> Result<(), ConfigError> {
     let text = |key: &str| settings.text(key).map_or("", |(text, _)| trim(text));
     let refuse = |key: &str, problem: &str| Err(settings.invalid_value_error(key, problem));
 
-    if !text("process.roles").is_empty() {
-        let problem = "KRaft mode is not served: remove the line to run with ZooKeeper";
-        return refuse("process.roles", problem);
-    }
     for (key, problem) in BROKER_SWITCHES {
         if is_word(text(key), "true") {
             return refuse(key, problem);
@@ -77,7 +73,6 @@ mod tests {
         "client.quota.callback.class",
         "create.topic.policy.class.name",
         "principal.builder.class",
-        "process.roles",
         "remote.log.storage.system.enable",
         "remote.storage.enable",
         "security.providers",
@@ -122,7 +117,7 @@ mod tests {
             | Status::FastLz4
             | Status::Windows => true,
             // Apache's broker reads these only if one of the stopping keys switches the feature on.
-            Status::KRaft | Status::TieredStorage => !STOPPING.contains(&key.name),
+            Status::Node | Status::KRaft | Status::TieredStorage => !STOPPING.contains(&key.name),
             Status::JavaClass | Status::Replication => HARMLESS.contains(&key.name),
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto::kafka::Uuid;
+use proto::kafka::extensions::znodes::CLUSTER_INSTANCE_ID;
 use proto::kafka::extensions::znodes::{partition_state, registration};
 use serde_json::{Map, Value, json};
 
@@ -432,6 +433,36 @@ pub fn decode_cluster_id(data: &[u8]) -> Result<String, JsonError> {
     const WHAT: &str = "the cluster id";
     let json = parse(WHAT, data)?;
     json.get("id").and_then(Value::as_str).map(str::to_owned).ok_or_else(|| json_error(WHAT, data))
+}
+
+/// /cluster/id with both of its ids.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterId {
+    pub id: String,
+    /// a random id, where a user has chosen the first one
+    pub instance_id: Option<String>,
+}
+
+impl ClusterId {
+    pub fn encode(&self) -> Vec<u8> {
+        match &self.instance_id {
+            Some(instance) => {
+                to_bytes(&json!({ "version": "1", "id": self.id, CLUSTER_INSTANCE_ID: instance }))
+            }
+            None => encode_cluster_id(&self.id),
+        }
+    }
+
+    pub fn decode(data: &[u8]) -> Result<Self, JsonError> {
+        let json = parse("the cluster id", data)?;
+        let instance_id = json[CLUSTER_INSTANCE_ID].as_str().map(str::to_owned);
+        Ok(Self { id: decode_cluster_id(data)?, instance_id })
+    }
+
+    /// Returns the id that no other cluster has had.
+    pub fn unique(&self) -> &str {
+        self.instance_id.as_ref().unwrap_or(&self.id)
+    }
 }
 
 /// /config/*/NAME.

@@ -102,6 +102,7 @@ pub(crate) struct ClusterMembership {
     /// The current session.
     pub(crate) client: ZkClient,
     pub(crate) client_config: ClientConfig,
+    pub(crate) cluster: json::ClusterId,
     pub(crate) info: BrokerInfo,
     pub(crate) log_dir: PathBuf,
     pub(crate) logs: Arc<BrokerLogs>,
@@ -297,9 +298,10 @@ impl ClusterMembership {
     /// Returns an obstacle if ZooKeeper has got another cluster's data since this broker's start. Java checks only at a start.
     async fn check_cluster_id(&self) -> Option<Seen> {
         let (data, _) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()??;
-        let found = json::decode_cluster_id(&data).ok()?;
-        let own = &self.broker.cluster_id;
-        (found != *own).then(|| {
+        let cluster = json::ClusterId::decode(&data).ok()?;
+        let found = cluster.unique();
+        let own = self.cluster.unique();
+        (found != own).then(|| {
             Seen::Refused(format!(
                 "ZooKeeper now has the cluster {found}, and this broker has started in {own}. Its next start says which side \
                  is new"

@@ -21,6 +21,9 @@ options! {
         ).named("override"),
         check: bool = flag("Read the file as a start does, print the effective settings and all warnings, and start nothing"),
         json: bool = flag("With --check: print the problems and the effective settings as JSON"),
+        temporary: bool = flag(
+            "In the place of a file: start a node for tests, print its address, and remove it when standard input ends",
+        ),
     }
 }
 
@@ -34,6 +37,8 @@ pub struct Arguments {
     /// whether the file is only checked
     pub check: bool,
     pub json: bool,
+    /// whether a node for tests starts without a file
+    pub temporary: bool,
 }
 
 /// Returns the definition for the manual page and the completions of the script `name`.
@@ -51,5 +56,11 @@ pub fn parse(mut args: Vec<String>) -> Result<Arguments, i32> {
     let (options, mut words) = parse_with_words::<Options>(&TOOL, args.clone())?;
     let file = (!words.is_empty()).then(|| words.remove(0));
     check_extra_words(&words, &args)?;
-    Ok(Arguments { file, overrides: options.overrides, check: options.check, json: options.json })
+    Ok(Arguments {
+        file,
+        overrides: options.overrides,
+        check: options.check,
+        json: options.json,
+        temporary: options.temporary,
+    })
 }

@@ -45,6 +45,10 @@ fn check_security(
     config: &KafkaConfig,
     warnings: &mut Vec<Problem>,
 ) -> Result<Vec<String>, Problem> {
+    if let Some(node) = &config.node {
+        broker_common::node::voter_config::check(config, node)?;
+    }
+
     let kind = ProblemKind::Security;
     let protection = check_protection(config).map_err(|why| stored::explain_check(config, why))?;
     config.check_java_restrictions().map_err(|why| kind.on_machine(why))?;

@@ -6,18 +6,16 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use broker_common::meta_properties::{FILE_NAME as META, MetaProperties, Owner};
 use broker_common::names::TopicPartition;
 use broker_common::names::{RESTORE_COPIED, RESTORE_COPYING};
+use broker_common::node::storage::INSTANCE_ID;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
-use proto::java::properties::Properties;
-use proto::java::text::trim;
 use proto_runtime::process::runner::{Runner, Service, is_needed_by_container};
 
 use crate::log::file;
 use crate::log::path_error::os_error_of;
-
-const META: &str = "meta.properties";
 
 /// Key of `meta.properties` in folders that were copied from a broker that has run since, with that broker's id. Copying
 /// them again takes it away.
@@ -74,54 +72,6 @@ pub(super) fn advice_for(error: &io::Error) -> String {
     advice.to_owned()
 }
 
-/// Content of a log directory's `meta.properties`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct MetaProperties {
-    pub cluster_id: Option<String>,
-    pub broker_id: Option<i32>,
-    /// keys that we have no use for are kept: `directory.id` and what a later version writes
-    pub other: Vec<(String, String)>,
-}
-
-impl MetaProperties {
-    fn parse(path: &Path, bytes: &[u8]) -> Result<Self, StartError> {
-        let name = path.display().to_string();
-        let properties =
-            Properties::parse(&name, bytes).map_err(|e| StartError::Meta(e.to_string()))?;
-        let mut meta = Self::default();
-        for property in properties.iter() {
-            let key = property.key.as_str();
-            let value = trim(&property.value);
-            match key {
-                "cluster.id" => meta.cluster_id = Some(value.to_owned()),
-                "broker.id" => {
-                    let id = value.parse().map_err(|_| {
-                        StartError::Meta(format!("{name}: broker.id={value} is not a number"))
-                    })?;
-                    meta.broker_id = Some(id);
-                }
-                "version" if value != "0" => {
-                    return Err(StartError::Meta(format!(
-                        "Found unexpected version in {name}. ZK-based brokers that are not migrating only support version 0 (which is implicit when the `version` field is missing). This directory belongs to a broker in KRaft mode."
-                    )));
-                }
-                "version" => {}
-                _ => meta.other.push((key.to_owned(), value.to_owned())),
-            }
-        }
-        Ok(meta)
-    }
-
-    fn to_text(&self) -> String {
-        let mut lines = vec!["version=0".to_owned()];
-        lines.extend(self.cluster_id.as_ref().map(|id| format!("cluster.id={id}")));
-        lines.extend(self.broker_id.map(|id| format!("broker.id={id}")));
-        lines.extend(self.other.iter().map(|(key, value)| format!("{key}={value}")));
-        lines.sort();
-        format!("#\n{}\n", lines.join("\n"))
-    }
-}
-
 /// The directories of `log.dirs`, locked for this process.
 #[derive(Debug)]
 pub struct LogDirs {
@@ -138,11 +88,16 @@ impl LogDirs {
     /// Creates what is missing, locks all, and reads each `meta.properties`. One whose disk fails is left
     /// out, as long as there are others (Java: `LogManager.createAndValidateLogDirs`).
     pub fn open(paths: &[PathBuf]) -> Result<Self, StartError> {
+        Self::open_for(Owner::Broker, paths)
+    }
+
+    /// Opens directories that must belong to this kind of server.
+    pub fn open_for(owner: Owner, paths: &[PathBuf]) -> Result<Self, StartError> {
         let mut this =
             Self { dirs: Vec::new(), offline: Vec::new(), names: Vec::new(), locks: Vec::new() };
         let mut failures = Vec::new();
         for path in paths {
-            let added = this.add(path);
+            let added = this.add(owner, path);
             let real = path.canonicalize().unwrap_or_else(|_| path.clone());
             let name = std::path::absolute(path).unwrap_or_else(|_| real.clone());
             this.names.push((real, name));
@@ -168,7 +123,7 @@ impl LogDirs {
         Ok(this)
     }
 
-    fn add(&mut self, path: &Path) -> Result<(), StartError> {
+    fn add(&mut self, owner: Owner, path: &Path) -> Result<(), StartError> {
         file::create_dir(path)?;
         let path = path.canonicalize()?;
         if self.dirs.iter().any(|(other, _)| *other == path) {
@@ -187,8 +142,9 @@ impl LogDirs {
 
         let lock = lock(&path)?;
         let meta = match file::read_if_exists(&path.join(META))? {
-            Some(bytes) => MetaProperties::parse(&path.join(META), &bytes)?,
-            None => MetaProperties::default(),
+            Some(bytes) => MetaProperties::parse_for(owner, &path.join(META), &bytes)
+                .map_err(|error| StartError::Meta(error.to_string()))?,
+            None => MetaProperties { owner, ..MetaProperties::default() },
         };
         self.locks.push(lock);
         self.dirs.push((path, meta));
@@ -289,9 +245,7 @@ impl LogDirs {
     /// Whether [`Self::mark_outdated`] was called for data of this broker.
     pub fn is_outdated_copy_of(&self, broker_id: i32) -> bool {
         let id = broker_id.to_string();
-        let is_mark = |(key, value): &(String, String)| key == OUTDATED_COPY_OF && *value == id;
-        let mut dirs = self.dirs.iter();
-        dirs.any(|(_, meta)| meta.other.iter().any(is_mark))
+        self.dirs.iter().any(|(_, meta)| meta.get(OUTDATED_COPY_OF) == Some(&id))
     }
 
     /// Marks the directories as an outdated copy: their broker runs elsewhere, and its new writes are missing here.
@@ -299,9 +253,7 @@ impl LogDirs {
         for (path, meta) in
             self.dirs.iter_mut().filter(|(_, meta)| meta.broker_id == Some(broker_id))
         {
-            meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
-            let mark = (OUTDATED_COPY_OF.to_owned(), broker_id.to_string());
-            meta.other.push(mark);
+            meta.set(OUTDATED_COPY_OF, &broker_id.to_string());
             file::write_atomically(&path.join(META), meta.to_text().as_bytes())?;
         }
         Ok(())
@@ -357,6 +309,17 @@ impl LogDirs {
         self.offline.is_empty()
     }
 
+    /// Stores the cluster's second id in the directories of a node that do not have it yet.
+    pub fn store_instance_id(&mut self, id: &str) -> io::Result<()> {
+        for (path, meta) in &mut self.dirs {
+            if meta.owner == Owner::Node && meta.get(INSTANCE_ID).is_none() {
+                meta.set(INSTANCE_ID, id);
+                file::write_atomically(&path.join(META), meta.to_text().as_bytes())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Content of `meta.properties` to write once the broker has registered: the ids, where they are not stored yet. One that is refused
     /// leaves nothing (Java: `KafkaServer.checkpointBrokerMetadata`).
     pub fn ids_to_store(&self, cluster_id: &str, broker_id: i32) -> IdNotes {
@@ -368,7 +331,7 @@ impl LogDirs {
             let mut meta = meta.clone();
             meta.cluster_id = Some(cluster_id.to_owned());
             meta.broker_id = Some(broker_id);
-            meta.other.retain(|(key, _)| key != OUTDATED_COPY_OF);
+            meta.remove(OUTDATED_COPY_OF);
             (path.join(META), meta.to_text())
         });
         IdNotes { notes: notes.collect() }

@@ -84,7 +84,7 @@ pub use command::{
 };
 pub use context::{IsrEvent, RequestedIsrChange};
 pub use damage::{DamageBoard, DamageCounts};
-pub use dirs::{IdNotes, LogDirs, MetaProperties, StartError};
+pub use dirs::{IdNotes, LogDirs, StartError};
 pub use folders::StoredLog;
 pub use inventory::{DirFacts, Inventory, Mark, Survey};
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};

@@ -31,6 +31,7 @@ mod live_swap;
 mod memory;
 mod metrics;
 mod mixed_clusters;
+mod node;
 mod ops;
 mod oracle;
 mod quotas;

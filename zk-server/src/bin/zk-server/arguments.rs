@@ -15,12 +15,13 @@ pub(crate) enum Action {
     SecureFourLetterWord,
     Why,
     Scrub,
+    Voter,
     Help,
     Version,
 }
 
 /// Each action with its option, the names of its values, and its help.
-const ACTIONS: [(Action, &str, &[&str], &str); 6] = [
+const ACTIONS: [(Action, &str, &[&str], &str); 7] = [
     (
         Action::Check,
         "check",
@@ -51,6 +52,12 @@ const ACTIONS: [(Action, &str, &[&str], &str); 6] = [
         "scrub",
         &["DATADIR"],
         "Let the server that runs in this folder check its snapshots and logs now",
+    ),
+    (
+        Action::Voter,
+        "voter",
+        &["FILE"],
+        "Run as the controller of a Kafka node, whose broker starts this server and ends it by closing standard input",
     ),
 ];
 const SERVE: &str = "serve";

@@ -10,6 +10,7 @@
 
 mod arguments;
 mod check;
+mod lifetime;
 mod open_ports;
 
 use std::io::Write;
@@ -20,7 +21,6 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::logging::{self, LogConfig, Pattern, STARTUP};
 use proto_runtime::process::java_options;
 use proto_runtime::process::jps;
-use proto_runtime::process::signals::StopSignals;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_security::kerberos;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
@@ -32,6 +32,7 @@ use zk_server::threads::start::{self, Origin, StartError};
 use zk_server::tools::control::{self, MAIN_CLASS};
 
 use arguments::{Action, USAGE};
+use lifetime::{Lifetime, StopEvents};
 
 /// Exit codes of Java's `ExitCode`.
 const UNEXPECTED: u8 = 1;
@@ -133,11 +134,12 @@ fn server_main() -> ExitCode {
         Action::Why => zk_server::tools::why::search_logs(&values),
         Action::Scrub => zk_server::tools::scrub::run(&values),
         Action::Value => print_value(&values),
-        Action::Serve => serve(&values, flags),
+        Action::Serve => serve(&values, flags, Lifetime::UntilSignal),
+        Action::Voter => serve(&values, flags, Lifetime::WithParent),
     }
 }
 
-fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
+fn serve(arguments: &[String], flags: JvmFlags, lifetime: Lifetime) -> ExitCode {
     let dump = ThreadDump::on_quit(environment::own_version());
     let mut log_file = log_file(&flags);
     let loaded = match arguments {
@@ -176,8 +178,10 @@ fn serve(arguments: &[String], flags: JvmFlags) -> ExitCode {
     let code = match loaded {
         Ok((config, text)) => {
             let file = file.map(PathBuf::from);
-            let _listed = jps::register_process(&format!("{MAIN_CLASS} {}", arguments.join(" ")));
-            run(config, Origin { file, text }, log_file.as_deref(), &dump)
+            let command = format!("{MAIN_CLASS} {}", arguments.join(" "));
+            let _listed =
+                (lifetime == Lifetime::UntilSignal).then(|| jps::register_process(&command));
+            run(config, Origin { file, text }, lifetime, log_file.as_deref(), &dump)
         }
         Err(error) => report_config_error(&error),
     };
@@ -219,7 +223,13 @@ fn report_config_error(error: &ConfigError) -> ExitCode {
     ExitCode::from(error.exit_code())
 }
 
-fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDump) -> ExitCode {
+fn run(
+    config: Config,
+    origin: Origin,
+    lifetime: Lifetime,
+    log_file: Option<&Path>,
+    dump: &ThreadDump,
+) -> ExitCode {
     tracing::info!(
         target: STARTUP,
         "Starting server, version {}, {}, process {}",
@@ -231,8 +241,10 @@ fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDum
         tracing::info!(target: STARTUP, "Further lines are in {}", path.display());
     }
 
-    for (name, value) in environment::entries() {
-        tracing::info!("Server environment:{name}={value}");
+    if lifetime == Lifetime::UntilSignal {
+        for (name, value) in environment::entries() {
+            tracing::info!("Server environment:{name}={value}");
+        }
     }
 
     for note in &config.notes {
@@ -240,7 +252,11 @@ fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDum
     }
 
     for warning in &config.warnings {
-        tracing::warn!(target: STARTUP, "{warning}");
+        match lifetime {
+            Lifetime::UntilSignal => tracing::warn!(target: STARTUP, "{warning}"),
+            // The broker has written this file, and warns about its own.
+            Lifetime::WithParent => tracing::debug!("{warning}"),
+        }
     }
 
     // Half of the processors, two threads at most: the core is one value behind one lock, and a thread more
@@ -261,7 +277,7 @@ fn run(config: Config, origin: Origin, log_file: Option<&Path>, dump: &ThreadDum
         }
     };
 
-    let served = runtime.block_on(serve_until_stopped(config, origin, dump));
+    let served = runtime.block_on(serve_until_stopped(config, origin, lifetime, dump));
     runtime.shutdown_background();
     match served {
         Ok(()) => {
@@ -286,9 +302,10 @@ fn note_in_audit_log(is_enabled: bool, operation: &str, result: &str) {
 async fn serve_until_stopped(
     config: Config,
     origin: Origin,
+    lifetime: Lifetime,
     dump: &ThreadDump,
 ) -> Result<(), StartError> {
-    let mut signals = StopSignals::listen().map_err(|error| StartError {
+    let mut stop_events = StopEvents::listen(lifetime).map_err(|error| StartError {
         message: format!("cannot listen for signals: {error}."),
         exit_code: UNEXPECTED,
     })?;
@@ -296,8 +313,8 @@ async fn serve_until_stopped(
     let started = tokio::select! {
         biased;
         started = start::start(config, origin) => started,
-        signal = signals.wait() => {
-            tracing::info!(target: STARTUP, "{signal}: stopping, the server had not started yet");
+        event = stop_events.wait() => {
+            tracing::info!(target: STARTUP, "{event}: stopping, the server had not started yet");
             return Ok(());
         }
     };
@@ -314,8 +331,10 @@ async fn serve_until_stopped(
         tracing::info!(target: STARTUP, "Listening for clients with TLS on port {port}");
     }
 
-    let signal = signals.wait().await;
-    tracing::info!(target: STARTUP, "{signal}: stopping");
+    lifetime.report_listening();
+
+    let event = stop_events.wait().await;
+    tracing::info!(target: STARTUP, "{event}: stopping");
     note_in_audit_log(is_audited, "serverStop", "invoked");
     running.stop();
     Ok(())

@@ -1,4 +1,4 @@
-//! The keys of KRaft mode, which this broker refuses; the names are known so that a file with them explains itself. Names, types, defaults and validators are
+//! The keys of KRaft mode. A node with `process.roles` reads some, and the others are known so that a file with them explains itself. Names, types, defaults and validators are
 //! those of Apache Kafka 2.7 and 3.9 (KafkaConfig, LogConfig); the texts are ours. A table, no code.
 
 use crate::config::def::words::*;
@@ -10,11 +10,11 @@ pub(super) const KEYS: &[Key] = &[
         "Interval of heartbeats to a KRaft controller."),
     key("broker.session.timeout.ms", Int, Some("9000"), Any, Medium, ReadOnly, Since28, KRaft,
         "Time without heartbeats after which a KRaft controller fences a broker."),
-    key("controller.listener.names", Str, None, Any, High, ReadOnly, Since28, KRaft,
+    key("controller.listener.names", Str, None, Any, High, ReadOnly, Since28, Node,
         "Listeners of KRaft controllers."),
     key("controller.quorum.append.linger.ms", Int, Some("25"), Any, Medium, ReadOnly, Since28, KRaft,
         "Time that a KRaft leader collects records."),
-    key("controller.quorum.bootstrap.servers", List, Some(""), NonEmpty, High, ReadOnly, Since28, KRaft,
+    key("controller.quorum.bootstrap.servers", List, Some(""), NonEmpty, High, ReadOnly, Since28, Node,
         "Addresses to find the KRaft quorum by."),
     key("controller.quorum.election.backoff.max.ms", Int, Some("1000"), Any, High, ReadOnly, Since28, KRaft,
         "Longest wait before a new KRaft election."),
@@ -26,13 +26,13 @@ pub(super) const KEYS: &[Key] = &[
         "Time that a request in the KRaft quorum may take."),
     key("controller.quorum.retry.backoff.ms", Int, Some("20"), Any, Low, ReadOnly, Since28, KRaft,
         "Wait between tries in the KRaft quorum."),
-    key("controller.quorum.voters", List, Some(""), NonEmpty, High, ReadOnly, Since28, KRaft,
+    key("controller.quorum.voters", List, Some(""), NonEmpty, High, ReadOnly, Since28, Node,
         "Voters of the KRaft quorum."),
     key("eligible.leader.replicas.enable", Bool, Some("false"), Any, High, ReadOnly, Since28, KRaft,
         "Whether KRaft keeps eligible leader replicas."),
-    key("initial.broker.registration.timeout.ms", Int, Some("60000"), Any, Medium, ReadOnly, Since28, KRaft,
+    key("initial.broker.registration.timeout.ms", Int, Some("60000"), Any, Medium, ReadOnly, Since28, Node,
         "Time that registering with a KRaft controller may take."),
-    key("metadata.log.dir", Str, None, Any, High, ReadOnly, Since28, KRaft,
+    key("metadata.log.dir", Str, None, Any, High, ReadOnly, Since28, Node,
         "Directory of the KRaft metadata log."),
     key("metadata.log.max.record.bytes.between.snapshots", Long, Some("20971520"), AtLeast(1), High, ReadOnly, Since28, KRaft,
         "Bytes between two KRaft snapshots."),
@@ -52,7 +52,7 @@ pub(super) const KEYS: &[Key] = &[
         "Age from which the KRaft metadata log is deleted."),
     key("node.id", Int, Some("-1"), Any, High, ReadOnly, Since28, Effective,
         "Node id in KRaft mode; broker.id is its name in ZooKeeper mode."),
-    key("process.roles", List, Some(""), OneOf(&["broker", "controller"]), High, ReadOnly, Since28, KRaft,
+    key("process.roles", List, Some(""), OneOf(&["broker", "controller"]), High, ReadOnly, Since28, Effective,
         "Roles in KRaft mode: broker, controller. Must be unset in ZooKeeper mode."),
     key("unstable.api.versions.enable", Bool, Some("false"), Any, High, ReadOnly, Since28, NewGroups,
         "Whether versions of APIs still in development are offered; none are here.").internal(),

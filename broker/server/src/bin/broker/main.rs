@@ -1,4 +1,5 @@
-//! The broker's process: `broker FILE [--override KEY=VALUE]...`, and `broker --check FILE`, which starts nothing.
+//! The broker's process: `broker FILE [--override KEY=VALUE]...`, `broker --temporary` for tests, and
+//! `broker --check FILE`, which starts nothing.
 //! The start and stop scripts call `broker --control`. Everything else is in the library.
 #![allow(clippy::disallowed_methods, reason = "sets the process up")]
 
@@ -6,8 +7,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use broker::start;
+use broker::node::temporary::TemporaryNode;
 use broker::start::arguments::{USAGE, parse};
+use broker::start::{self, Lifetime};
 use broker_common::arguments::own_version;
 use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
@@ -31,7 +33,12 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(code) => return ExitCode::from(u8::try_from(code).unwrap_or(1)),
     };
-    let has_valid_flags = arguments.check || !arguments.json;
+    let has_only_overrides = arguments.file.is_none() && !arguments.check && !arguments.json;
+    if arguments.temporary && has_only_overrides {
+        return run_temporary(&arguments.overrides);
+    }
+
+    let has_valid_flags = !arguments.temporary && (arguments.check || !arguments.json);
     let file = if has_valid_flags { arguments.file } else { None };
     let Some(file) = file.map(PathBuf::from) else {
         print_error(&format_args!("USAGE: {USAGE}"));
@@ -91,7 +98,25 @@ fn print_error(what: &dyn std::fmt::Display) {
 fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<()> {
     let config = start::read_config(file, overrides)?;
     let _ = proto_runtime::process::limits::raise_open_files();
-    Ok(start::serve(config, dump)?)
+    Ok(start::serve(config, Lifetime::UntilSignal, dump)?)
+}
+
+/// Standard output gets only the node's address, and standard error the warnings. No file is written outside its folder.
+fn run_temporary(overrides: &[String]) -> ExitCode {
+    proto_runtime::process::allocator::configure_trimming();
+    let dump = ThreadDump::on_quit(own_version());
+    let _ = logging::init_for_tool();
+    let _ = proto_runtime::process::limits::raise_open_files();
+
+    let served = TemporaryNode::create(overrides)
+        .and_then(|(_node, config)| start::serve(config, Lifetime::Temporary, &dump));
+    match served {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            print_error(&error);
+            ExitCode::FAILURE
+        }
+    }
 }
 
 /// Logs to `server.log` in LOG_DIR if that is set. The levels come from `logging.yaml` next to server.properties.

@@ -53,7 +53,8 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "zk-server/src/threads/scrub/mod.rs",
     "zk-server/src/tools/control/mod.rs",
     "zk-server/src/tools/scrub/mod.rs",
-    // configuration that a container's start derives
+    // configuration that the start of a node or a container derives
+    "broker/common/src/node/files.rs",
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing

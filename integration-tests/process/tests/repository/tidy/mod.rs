@@ -229,7 +229,7 @@ const ZK_SERVER_LAYERS: [&[&str]; 17] = [
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
-const BROKER_COMMON_LAYERS: [&str; 18] = [
+const BROKER_COMMON_LAYERS: [&str; 20] = [
     "extensions",
     "ids",
     "names",
@@ -247,6 +247,8 @@ const BROKER_COMMON_LAYERS: [&str; 18] = [
     "quota",
     "config",
     "zk",
+    "meta_properties",
+    "node",
     "assign",
 ];
 
@@ -255,7 +257,7 @@ const BROKER_STORAGE_LAYERS: [&str; 8] =
     ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 20] = [
+const BROKER_LAYERS: [&str; 21] = [
     "latch",
     "loggers",
     "start_error",
@@ -275,6 +277,7 @@ const BROKER_LAYERS: [&str; 20] = [
     "net",
     "shutdown",
     "addresses",
+    "node",
     "start",
 ];
 

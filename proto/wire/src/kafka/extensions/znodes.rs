@@ -9,6 +9,9 @@ pub const GROUP_CONFIGS: &str = "/config/groups";
 /// The entity type of groups, below `/config` and in the notifications of `/config/changes`.
 pub const GROUP_ENTITY_TYPE: &str = "groups";
 
+/// Field of `/cluster/id` with a random id of a cluster whose first id a user has chosen.
+pub const CLUSTER_INSTANCE_ID: &str = "instance_id";
+
 /// Fields of `/brokers/ids/ID`.
 pub mod registration {
     /// The length of the broker's lease.

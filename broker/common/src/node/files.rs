@@ -1,0 +1,74 @@
+//! Reads and replaces the small files of a node.
+#![allow(clippy::disallowed_methods, reason = "reads and writes a node's own files")]
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use proto_runtime::process::folders;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{} cannot be {action}: {error}", .path.display())]
+pub struct FileError {
+    pub path: PathBuf,
+    action: &'static str,
+    pub error: io::Error,
+}
+
+pub fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(FileError { path: path.to_owned(), action: "read", error }),
+    }
+}
+
+/// Replaces a file that may have secrets.
+pub fn write_private(path: &Path, text: &str) -> Result<(), FileError> {
+    write(path, text, 0o600)
+}
+
+/// Replaces a file that the umask alone protects.
+pub fn write_public(path: &Path, text: &str) -> Result<(), FileError> {
+    write(path, text, 0o666)
+}
+
+fn write(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
+    // A start usually finds its files as they should be, and must also succeed on a full disk.
+    if read_if_exists(path)?.is_some_and(|former| former == text.as_bytes()) {
+        return Ok(());
+    }
+
+    let result = replace(path, text, mode);
+    result.map_err(|error| FileError { path: path.to_owned(), action: "written", error })
+}
+
+/// A power cut leaves the former file or the new one.
+fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let folder = path.parent().unwrap_or(Path::new("."));
+    create_folder(folder)?;
+
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&temporary)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+
+    fs::rename(&temporary, path)?;
+    folders::sync(folder)
+}
+
+/// Creates a folder and those above it, so that they outlast a power cut.
+fn create_folder(folder: &Path) -> io::Result<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+
+    let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = parent.unwrap_or(Path::new("."));
+    create_folder(parent)?;
+    fs::create_dir_all(folder)?;
+    folders::sync(parent)
+}

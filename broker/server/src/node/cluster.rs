@@ -1,0 +1,176 @@
+//! Founds a node's cluster in the quorum, or checks that the quorum has the cluster of the node's folders.
+#![allow(clippy::disallowed_methods, reason = "a driver: reads the clock")]
+
+use std::time::{Duration, Instant};
+
+use broker_common::config::node::Node;
+use broker_common::names;
+use broker_common::node::storage::{FormattedNode, INSTANCE_ID};
+use broker_common::zk::json::{self, ClusterId};
+use broker_common::zk::protection::client_config;
+use broker_common::zk::{access, paths};
+use proto::zk::ErrorCode;
+use proto_client::zk_client::{States, ZkClient};
+use tracing::warn;
+
+use crate::replication::topic_ids::new_topic_id;
+use crate::start_error::{StartError, to_start_error};
+
+/// Time until the first line about a missing quorum, and between further ones.
+const FIRST_WARNING: Duration = Duration::from_secs(3);
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// Pause of a broker between two looks for the cluster that a controller is about to found.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns when the quorum answers, and has the cluster of these folders.
+pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
+    // A node with a voter waits without a limit, because the others may need its vote.
+    let timeout = formatted.config.initial_broker_registration_timeout_ms.max(0).unsigned_abs();
+    let timeout = Duration::from_millis(timeout.into());
+    let deadline = formatted.node.controller.is_none().then(|| Instant::now() + timeout);
+
+    loop {
+        let client_config = client_config(&formatted.config).map_err(to_start_error)?;
+        let (client, _events) = ZkClient::connect(client_config).map_err(to_start_error)?;
+        wait_for_quorum(formatted, &client, deadline).await?;
+
+        let found = find_cluster(formatted, &client, deadline).await;
+        let has_expired = !client.state().is_alive();
+        client.close().await;
+        match found {
+            Ok(cluster) => return check_cluster(formatted, &cluster),
+            Err(error) if has_expired && client.state() != States::AuthFailed => {
+                warn!("{error}; retrying");
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+async fn wait_for_quorum(
+    formatted: &FormattedNode,
+    client: &ZkClient,
+    deadline: Option<Instant>,
+) -> Result<(), StartError> {
+    let mut pause = FIRST_WARNING;
+    loop {
+        let left = deadline.map_or(pause, |end| end.saturating_duration_since(Instant::now()));
+        if client.wait_connected(pause.min(left)).await.is_ok() {
+            return Ok(());
+        }
+
+        let place = addresses_place(formatted);
+        let failures = client.reach().describe_failures();
+        if !client.state().is_alive() {
+            return Err(StartError(format!("{place}: the quorum refuses this node ({failures})")));
+        }
+
+        let missing = format!(
+            "{place}: no quorum answers at {} ({failures}): start more than half of the controllers",
+            formatted.node.connect_string()
+        );
+        if deadline.is_some_and(|end| Instant::now() >= end) {
+            return Err(StartError(missing));
+        }
+        warn!("{missing}");
+        pause = WARNING_INTERVAL;
+    }
+}
+
+async fn find_cluster(
+    formatted: &FormattedNode,
+    client: &ZkClient,
+    deadline: Option<Instant>,
+) -> Result<ClusterId, StartError> {
+    loop {
+        let node = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
+        if let Some((data, _)) = node {
+            return ClusterId::decode(&data).map_err(to_start_error);
+        }
+        if formatted.instance_id.is_some() {
+            return Err(lost_quorum_error(formatted, "is empty"));
+        }
+
+        // Only the controllers have the users of the format.
+        if formatted.node.controller.is_some() {
+            found_cluster(formatted, client).await?;
+        } else if deadline.is_some_and(|end| Instant::now() >= end) {
+            let place = addresses_place(formatted);
+            return Err(StartError(format!(
+                "{place}: no controller has founded a cluster in this quorum: read the controllers' logs"
+            )));
+        } else {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Creates the cluster's ids and its first users in one step, so that no broker starts without those users.
+async fn found_cluster(formatted: &FormattedNode, client: &ZkClient) -> Result<(), StartError> {
+    let instance_id = Some(new_topic_id().to_string());
+    let cluster = ClusterId { id: formatted.cluster_id.clone(), instance_id };
+    let mut creations = vec![access::create_op(paths::CLUSTER_ID.to_owned(), cluster.encode())];
+
+    let users = formatted.initial_users().map_err(to_start_error)?;
+    for (name, settings) in &users {
+        let path = format!("/config/users/{}", names::encode(name));
+        creations.push(access::create_op(path, json::encode_config(settings)));
+    }
+
+    access::create_all(client, "/cluster", None).await.map_err(to_start_error)?;
+    if !users.is_empty() {
+        access::create_all(client, "/config/users", None).await.map_err(to_start_error)?;
+    }
+
+    match access::retry(|| client.multi(&creations)).await {
+        Ok(_) => Ok(()),
+        // Another controller was first.
+        Err(proto_client::zk_client::Error::Multi { index: 0, code: ErrorCode::NodeExists }) => {
+            Ok(())
+        }
+        Err(error) => Err(StartError(format!("the cluster cannot be founded: {error}"))),
+    }
+}
+
+fn check_cluster(formatted: &FormattedNode, cluster: &ClusterId) -> Result<(), StartError> {
+    if cluster.id != formatted.cluster_id {
+        return Err(StartError(format!(
+            "{}: the quorum has the cluster {}, and this node was formatted for the cluster {}: all nodes of a cluster are \
+             formatted with the same id",
+            addresses_place(formatted),
+            cluster.id,
+            formatted.cluster_id
+        )));
+    }
+
+    // An ordinary ZooKeeper server has no second id, and its brokers would not know that this one is a node.
+    if cluster.instance_id.is_none() {
+        return Err(StartError(format!(
+            "{}: the cluster at {} was founded by brokers with zookeeper.connect, so this broker needs that key too",
+            addresses_place(formatted),
+            formatted.node.connect_string()
+        )));
+    }
+
+    if formatted.instance_id.is_some() && formatted.instance_id != cluster.instance_id {
+        return Err(lost_quorum_error(formatted, "has a new cluster with the same id"));
+    }
+    Ok(())
+}
+
+fn lost_quorum_error(formatted: &FormattedNode, state: &str) -> StartError {
+    StartError(format!(
+        "{}: the quorum {state}, but log.dirs have the data of cluster {}: bring back the controllers' folders {}, by mounting \
+         their disks or restoring a backup. Only if they are lost for good, remove the line {INSTANCE_ID} from meta.properties \
+         in each of log.dirs. The broker then joins the new cluster and keeps the old logs. When you create a topic again, its \
+         log says how to get the records back",
+        addresses_place(formatted),
+        formatted.cluster_id,
+        broker_common::node::QUORUM_FOLDER
+    ))
+}
+
+fn addresses_place(formatted: &FormattedNode) -> String {
+    let settings = &formatted.config.settings;
+    settings.location_of(Node::addresses_key(settings))
+}

@@ -1,0 +1,50 @@
+//! Nodes that start from a file with `process.roles`.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+mod guards;
+mod processes;
+mod temporary;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use harness::broker::{RawKafka, create_on};
+use harness::load::kafka_load;
+use proto::kafka::ErrorCode;
+
+const TOPIC: &str = "lessons";
+
+/// Creates [`TOPIC`] with the first request that the broker gets, and appends a record.
+#[track_caller]
+fn write_first_record(addr: SocketAddr, broker_id: i32) {
+    let mut client = RawKafka::connect(addr).unwrap();
+    let created = client.call(4, &create_on(TOPIC, [vec![broker_id]])).unwrap();
+    assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
+
+    client.await_leaders(TOPIC);
+    let appended = client.append(TOPIC, kafka_load::batch(10).unwrap());
+    assert_eq!(appended.error_code, ErrorCode::NONE);
+}
+
+#[track_caller]
+fn count_records(addr: SocketAddr) -> usize {
+    let mut client = RawKafka::connect(addr).unwrap();
+    client.await_leaders(TOPIC);
+    client.read_to_end(TOPIC, 0).len()
+}
+
+/// Returns each folder and file below `dir`, the files with their bytes.
+fn read_tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let mut tree = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            tree.extend(read_tree(&path));
+        }
+        let bytes = fs::read(&path).ok();
+        tree.insert(path, bytes);
+    }
+    tree
+}

@@ -18,6 +18,7 @@
 #   scripts/soak.sh MINUTES
 #   scripts/soak.sh histories [MINUTES]  only the histories; 0 minutes is one run
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
+#   scripts/soak.sh nodes [MINUTES]      the endurance test with combined nodes of process.roles, on our servers alone
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
 #   scripts/soak.sh deploy [MINUTES]     random days of a cluster of deploy.sh, with interruptions; 0 minutes is one sequence
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
@@ -28,7 +29,7 @@ set -uo pipefail
 
 only=
 case ${1:-} in
-  histories | endurance | operator | deploy | failover | plateau)
+  histories | endurance | nodes | operator | deploy | failover | plateau)
     only=$1
     shift
     ;;
@@ -39,7 +40,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | operator | deploy | failover] [MINUTES], or scripts/soak.sh plateau [WAVES]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh plateau [WAVES]" >&2
     exit 2
     ;;
 esac
@@ -52,9 +53,9 @@ if [ "$only" = plateau ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
   exec python3 integration-tests/plateau/run.py "${1:-60}"
 fi
-if [ "$only" = operator ]; then
+if [ "$only" = operator ] || [ "$only" = nodes ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
-  exec python3 integration-tests/endurance/run.py --operator "$minutes"
+  exec python3 integration-tests/endurance/run.py "--$only" "$minutes"
 fi
 if [ "$only" = endurance ] || [ "$only" = failover ]; then
   [ "$only" = endurance ] || minutes=failover

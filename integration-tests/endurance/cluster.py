@@ -23,6 +23,17 @@ INTERNAL_TOPICS = ["__consumer_offsets", "__transaction_state"]
 TOPICS = [*CHECKED_TOPICS, *INTERNAL_TOPICS, "bulk"]
 # Each broker leads one partition of each topic. So a fault hits the same share of the clients on any machine.
 REPLICAS = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
+SHARED_BROKER_SETTINGS = [
+    "min.insync.replicas=2",
+    "auto.create.topics.enable=false",
+    f"offsets.topic.num.partitions={len(REPLICAS)}",
+    f"transaction.state.log.num.partitions={len(REPLICAS)}",
+    "group.initial.rebalance.delay.ms=0",
+    # The preferred leaders return before the next round.
+    "leader.imbalance.check.interval.seconds=5",
+    # The default does not fit into a small heap.
+    "log.cleaner.dedupe.buffer.size=4194304",
+]
 START_WAIT_S = 120
 METADATA_KEY = 3
 CLIENT_SETTINGS = {"bootstrap.servers": BROKERS, "logger": logging.getLogger("librdkafka"), "log_level": 0}
@@ -53,15 +64,7 @@ def broker_settings(data, machine):
         f"listeners=PLAINTEXT://{address_of(machine)}:{KAFKA_PORT}",
         f"log.dirs={data}",
         f"zookeeper.connect={ZOOKEEPERS}",
-        "min.insync.replicas=2",
-        "auto.create.topics.enable=false",
-        f"offsets.topic.num.partitions={len(REPLICAS)}",
-        f"transaction.state.log.num.partitions={len(REPLICAS)}",
-        "group.initial.rebalance.delay.ms=0",
-        # The preferred leaders return before the next round.
-        "leader.imbalance.check.interval.seconds=5",
-        # The default does not fit into a small heap.
-        "log.cleaner.dedupe.buffer.size=4194304",
+        *SHARED_BROKER_SETTINGS,
     ]
 
 

@@ -4,6 +4,9 @@ import dataclasses
 import random
 
 ROUNDS = 3
+# The name of a plan for combined nodes is this text and a seed.
+NODES_PREFIX = "nodes-"
+NODES_ROUND_S = 16
 # A step names its machine by a role, because the two sides elect different machines.
 # "follower" does not lead the ensemble, and "broker" is not the controller.
 ROLES = {"zookeeper": ["leader", "follower"], "broker": ["controller", "broker"]}
@@ -67,8 +70,12 @@ class Plan:
     def has_damage(self):
         return any(step.kind == "rot" for steps in self.rounds for step in steps)
 
+    def has_nodes(self):
+        return self.name.startswith(NODES_PREFIX)
+
     def __str__(self):
-        lines = [f"plan {self.name}: machines with {self.cores} cores, tickTime={self.tick_ms}"]
+        servers = "combined nodes" if self.has_nodes() else f"tickTime={self.tick_ms}"
+        lines = [f"plan {self.name}: machines with {self.cores} cores, {servers}"]
         for number, steps in enumerate(self.rounds, 1):
             lines += [f"  round {number} {step}" for step in steps]
         return "\n".join(lines)
@@ -169,10 +176,48 @@ def draw_faults(rng, seconds):
     return [draw(kind, rng.choice(list(SERVICE_NAMES)))]
 
 
+def draw_node_round(rng, kind):
+    """Returns a fault of this kind, mostly on slow disks or links. All of it costs little processor time."""
+
+    def draw(kind, service, roles):
+        at = rng.randint(1, 4)
+        return Step(kind, at, rng.randint(2, NODES_ROUND_S - at), rng.choice(roles), service=service)
+
+    roles = [*ANY_ROLE, "leader", "all"]
+    faults = {
+        "kill node": [draw("kill", "both", roles)],
+        "kill process": [draw("kill", rng.choice(list(ROLES)), roles)],
+        "pause": [draw("pause", rng.choice(list(SERVICE_NAMES)), roles)],
+        "link": [draw(rng.choice(["cut", "mute", "unplug"]), "both", roles)],
+        "roll": [Step("roll", 2, 0)],
+        # The quorum is lost for as long as these overlap.
+        "two": [draw("kill", "both", ["leader"]), draw(rng.choice(["kill", "pause"]), "both", ["follower"])],
+    }
+    conditions = [
+        [],
+        [Step("sync", 0, NODES_ROUND_S, rng.choice(["all", *ANY_ROLE]), rng.choice([0.1, 0.2, 0.5, 1]))],
+        [draw("stall", "both", roles)],
+        [Step("delay", 0, NODES_ROUND_S, rng.choice(roles), rng.choice([10, 50, 100]))],
+    ]
+    return rng.choice(conditions) + faults[kind]
+
+
+def make_node_plan(seed):
+    """Each plan kills whole nodes in one of its rounds."""
+    rng = random.Random(seed)
+    kinds = ["kill node", *rng.sample(["kill process", "pause", "link", "roll", "two"], ROUNDS - 1)]
+    rng.shuffle(kinds)
+    rounds = [draw_node_round(rng, kind) for kind in kinds]
+    # A node chooses its voter's tickTime itself.
+    return Plan(f"{NODES_PREFIX}{seed}", cores=2, tick_ms=500, rounds=rounds)
+
+
 def make_plan(name):
     """Returns the plan of a seed, or the plan with this name."""
     if name in NAMED_PLANS:
         return NAMED_PLANS[name]
+    if str(name).startswith(NODES_PREFIX):
+        return make_node_plan(int(name.removeprefix(NODES_PREFIX)))
     rng = random.Random(int(name))
     rounds = []
     for _ in range(ROUNDS):

@@ -6,7 +6,7 @@ import shlex
 
 import ledger
 import verdict
-from plan import NAMED_PLANS, SHORT_PLAN, Plan
+from plan import NAMED_PLANS, NODES_PREFIX, SHORT_PLAN, Plan
 
 SIDE_NAMES = {"ours": "ours", "apache": "Apache's"}
 
@@ -29,6 +29,8 @@ def repeat_command(plan):
     variables = format_variables()
     if plan.name in NAMED_PLANS:
         return f"{variables}python3 integration-tests/endurance/run.py {plan.name}"
+    if plan.has_nodes():
+        return f"{variables}TEST_SEED={plan.name.removeprefix(NODES_PREFIX)} scripts/soak.sh nodes 0"
     return f"{variables}TEST_SEED={plan.name} scripts/soak.sh endurance 0"
 
 
@@ -55,7 +57,7 @@ def report_plan(plan, results):
         rounds = {f"{SIDE_NAMES[side]} {n + 1}": finished[side]["rounds"][n] for n in numbers for side in finished}
         print(verdict.format_table(rounds), end="\n\n")
         limits = verdict.find_limits(ledgers.get("apache"), len(numbers))
-        if plan.name in NAMED_PLANS:
+        if plan.name in NAMED_PLANS or plan.has_nodes():
             limits |= verdict.NAMED_PLAN_LIMITS
         complaints += print_comparison(ledgers, limits | (verdict.SHORT_PLAN_LIMITS if plan is SHORT_PLAN else {}))
     for complaint in complaints:

@@ -1,6 +1,6 @@
 """Runs plans of slow disks, slow links and faults on our servers and on Apache's, and compares what their clients see.
 
-`scripts/soak.sh endurance` and `scripts/soak.sh operator` call it. integration-tests/README.md describes the test and its variables.
+`scripts/soak.sh` calls it for `endurance`, `nodes` and `operator`. integration-tests/README.md describes the test and its variables.
 """
 
 import argparse
@@ -20,7 +20,7 @@ import programs
 import report
 from machines import SPARED_MACHINE
 from operating import schedule, summary
-from plan import FAILOVER_PLAN, MIXED_DAMAGE_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_plan
+from plan import FAILOVER_PLAN, MIXED_DAMAGE_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_node_plan, make_plan
 from report import SIDE_NAMES
 
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
@@ -130,12 +130,16 @@ def draw_seeds(minutes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), a plan's name, or a list of operations")
-    parser.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
+    modes.add_argument("--nodes", action="store_true", help="run plans for combined nodes, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
     is_short = minutes == SHORT_PLAN.name
     is_named = (is_short or schedule.is_list_of_kinds(minutes)) if options.operator else minutes in NAMED_PLANS
-    side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named else "both")
+    side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named or options.nodes else "both")
+    if options.nodes and not (minutes.isdigit() and side == "ours"):
+        parser.error("--nodes takes a number, and runs on our side alone")
     if side not in [*SIDE_NAMES, "both"] or not (is_named or minutes == FAILOVER_PLAN.name or minutes.isdigit()):
         parser.error(f"the argument is a number, {', '.join(NAMED_PLANS)} or failover, and ENDURANCE_SIDE is ours, apache or both")
     former_prefix = os.environ.get("TEST_FORMER_PREFIX")
@@ -157,7 +161,7 @@ def main():
         plans, packages, reporter = map(schedule.make_plan, names), programs.OPERATOR_PACKAGES, summary
         orders = {"ours": make_operators_order()}
     else:
-        plans, packages, reporter = map(make_plan, names), programs.PYTHON_PACKAGES, report
+        plans, packages, reporter = map(make_node_plan if options.nodes else make_plan, names), programs.PYTHON_PACKAGES, report
         limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or (SHORT_PLAN_LIMIT_MB if is_short else 0))
         orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
         if minutes == UPGRADE_PLAN.name:

@@ -36,6 +36,7 @@ class Server:
         time.sleep(RESTART_DELAY_S)
         with self.lock:
             if self.process is process:
+                self.process = None
                 self.start()
 
     def stop(self, ending):

@@ -17,6 +17,7 @@ import damage
 import disk_limit
 import failover
 import ledger
+import nodes
 from conditions import Round
 from machines import Machines
 from operating import shift
@@ -53,6 +54,20 @@ def drain(journal):
         time.sleep(1)
 
 
+def start_cluster(plan, machines, order, settings, journal):
+    """Returns the running servers, and the class of their rounds."""
+    if plan.has_nodes():
+        # Few clients leave room for several plans at a time.
+        os.environ["CLIENT_COPIES"] = "1"
+        return nodes.start_nodes(machines, order["servers"]["broker"], settings["broker"], journal), nodes.NodeRound
+
+    servers = cluster.start_servers(machines, order.get("former_servers", order["servers"]), plan.tick_ms, settings, journal)
+    # After an upgrade's start with the former version, each further start runs the current one.
+    for (service, machine), server in servers.items():
+        server.command = machines.command_on(machine, [*cluster.command_of(order["servers"], service, machine), server.command[-1]])
+    return servers, Round
+
+
 def run_plan(folder, order):
     plan = make_plan(order["plan"])
     journal = Journal(folder / "events.jsonl")
@@ -60,10 +75,7 @@ def run_plan(folder, order):
     limit_mb = order["limit_mb"]
     rot = damage.Rot(machines) if plan.has_damage() else None
     settings = {"broker": (disk_limit.broker_settings(limit_mb) if limit_mb else []) + (damage.BROKER_SETTINGS if rot else [])}
-    servers = cluster.start_servers(machines, order.get("former_servers", order["servers"]), plan.tick_ms, settings, journal)
-    # After an upgrade's start with the former version, each further start runs the current one.
-    for (service, machine), server in servers.items():
-        server.command = machines.command_on(machine, [*cluster.command_of(order["servers"], service, machine), server.command[-1]])
+    servers, new_round = start_cluster(plan, machines, order, settings, journal)
     filler = disk_limit.Filler(limit_mb) if limit_mb else None
     clients = Clients(folder, order["java_clients"], journal)
     for number, steps in enumerate(plan.rounds, 1):
@@ -72,7 +84,7 @@ def run_plan(folder, order):
         await_other_sides(folder, number)
         roles = cluster.find_roles()
         journal.note("round", number=number, roles=roles, clock=time.strftime("%T"))
-        Round(machines, servers, clients, roles, rot).run(steps)
+        new_round(machines, servers, clients, roles, rot).run(steps)
         journal.note("undone")
         if rot:
             cluster.wait_for(rot.find_problem, RECOVERY_WAIT_S)

@@ -18,7 +18,7 @@ NOISE = {
     ledger.outage_of("transactions"): 12,
     ledger.outage_of("groups"): 12,
 }
-# The named plans run without Apache's servers, so they have fixed limits.
+# The named plans and those for nodes run without Apache's servers, so they have fixed limits.
 NAMED_PLAN_LIMITS = {ledger.FATAL: 0}
 SHORT_PLAN_LIMITS = {ledger.FATAL: 0, ledger.LOST_SESSIONS: 0, ledger.outage_of("ZooKeeper reads"): 3}
 

@@ -33,5 +33,15 @@ class Plans(unittest.TestCase):
             faults = [step.service for step in steps if step.kind in ("kill", "pause", "roll")]
             self.assertTrue(len(faults) < 2 or sorted(faults) == ["broker", "zookeeper"], steps)
 
+    def test_plans_for_nodes_kill_whole_nodes_and_each_process(self):
+        plans = [plan.make_node_plan(seed) for seed in range(50)]
+        drawn = [{(step.kind, step.service) for steps in one.rounds for step in steps} for one in plans]
+        for one, steps in zip(plans, drawn):
+            self.assertEqual(plan.make_plan(one.name), one)
+            self.assertIn(("kill", "both"), steps)
+        faults = {(kind, service) for kind in ("kill", "pause") for service in plan.SERVICE_NAMES}
+        others = {(kind, "both") for kind in ("cut", "mute", "unplug", "roll", "sync", "stall", "delay")}
+        self.assertEqual(set().union(*drawn), faults | others)
+
     def test_short_plan_leaves_time_for_start_and_recovery(self):
         self.assertLessEqual(sum(max(step.at + step.seconds for step in steps) for steps in plan.SHORT_PLAN.rounds), 45)

@@ -123,6 +123,30 @@ pub struct Now {
     pub wall_ms: i64,
 }
 
+/// The random id of the quorum that voters of Kafka nodes have formed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct QuorumId(pub u64);
+
+impl QuorumId {
+    /// The id of data that has none, such as a restored backup. No new quorum draws it.
+    pub const UNRECORDED: Self = Self(0);
+}
+
+/// The values that a voter takes from its leader.
+#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Membership {
+    pub quorum: QuorumId,
+    /// the secret from which the passwords of sessions are computed
+    pub session_key: [u8; 16],
+}
+
+/// Without the key.
+impl std::fmt::Debug for Membership {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Membership").field("quorum", &self.quorum).finish_non_exhaustive()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ use proto_status::check::ProblemKind;
 use super::error::ConfigError;
 use super::quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wildcard};
 use super::resolve::Settings;
+use super::voter::is_voter;
 
 /// Role of this server in its ensemble. A server that is alone reads none of it.
 #[derive(Debug, Clone, PartialEq)]
@@ -210,10 +211,13 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
                 "Observers w/o quorum is an invalid configuration",
             );
         }
-        set.warn(format!(
-            "{}: only one server specified (ignoring): this server runs standalone.",
-            quorum.servers[0].place
-        ));
+        // A lone voter has its line for the greeting of other voters.
+        if !is_voter(set) {
+            set.warn(format!(
+                "{}: only one server specified (ignoring): this server runs standalone.",
+                quorum.servers[0].place
+            ));
+        }
         return Ok(false);
     }
 
@@ -274,7 +278,10 @@ fn check(
         )));
     }
 
-    warn_of_addresses_twice(set, quorum);
+    // The lines of voters all have the election port 0.
+    if !is_voter(set) {
+        warn_of_addresses_twice(set, quorum);
+    }
     warn_of_wildcards(set, quorum, id);
     let observers = set.int("observerMasterPort");
     if observers > i32::from(u16::MAX) {

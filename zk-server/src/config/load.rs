@@ -18,6 +18,7 @@ use super::flags::JvmFlags;
 use super::resolve::lint_warnings;
 use super::sasl::JaasText;
 use super::settings::{Config, Sources};
+use super::voter::SECURITY_FILE;
 
 /// The configuration of `zk-server FILE`, and the text of the file.
 pub fn load(path: &Path, flags: JvmFlags) -> Result<(Config, String), ConfigError> {
@@ -63,6 +64,10 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         Some(next) if next.exists() => Some(parse(&next, &read(&next)?)?),
         _ => None,
     };
+    let voter_security = match cfg.trimmed_value(SECURITY_FILE).map(Path::new) {
+        Some(name) => Some(parse(name, &read(name)?)?),
+        None => None,
+    };
     let myid = read_myid(&cfg)?;
     let no_data_dir = match cfg.trimmed_value("dataDir") {
         Some(dir) if myid.is_none() => folder_problem(Path::new(dir)),
@@ -78,6 +83,7 @@ fn load_properties(path: &Path, cfg: Properties, flags: JvmFlags) -> Result<Conf
         flags,
         dynamic,
         next,
+        voter_security,
         myid,
         no_data_dir,
         warnings,

@@ -20,6 +20,7 @@ pub mod shown;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod voter;
 
 pub use access::{Access, ThrottleSettings};
 pub use dynamic::DynamicFiles;
@@ -35,3 +36,4 @@ pub use resolve::{Settings, Value};
 pub use sasl::{JaasText, PeerLogin, QuorumAuth};
 pub use settings::{Admin, ClientPort, Config, Core, Files, FourLetter, Limits, Metrics, Sources};
 pub use tls::{ClientTls, KeyPlaces, PortTlsError, QuorumTls};
+pub use voter::{CertificateUsers, VoterConfig};

@@ -22,6 +22,7 @@ use super::quorum::QuorumConfig;
 use super::resolve::Settings;
 use super::sasl::{JaasText, QuorumAuth, read_quorum_auth};
 use super::tls::{ClientTls, QuorumTls, read_client_tls, read_quorum_tls};
+use super::voter::{VoterConfig, read_voter};
 use crate::auth::digest::Algorithm;
 
 /// The texts that a configuration is made of.
@@ -35,6 +36,8 @@ pub struct Sources {
     pub next: Option<Properties>,
     /// the file that `java.security.auth.login.config` names
     pub jaas: Option<JaasText>,
+    /// the file that `voter.securityFile` names
+    pub voter_security: Option<Properties>,
     /// the first line of `dataDir/myid`
     pub myid: Option<String>,
     /// what `dataDir` is instead of a folder, where it has no `myid`
@@ -52,6 +55,8 @@ pub struct Config {
     pub quorum_tls: QuorumTls,
     /// logins of servers at each other
     pub quorum_auth: Option<Arc<QuorumAuth>>,
+    /// set if this server is the voter of a Kafka node
+    pub voter: Option<VoterConfig>,
     pub tick_time_ms: i32,
     pub min_session_timeout_ms: i32,
     pub max_session_timeout_ms: i32,
@@ -259,6 +264,7 @@ impl Config {
             tls: read_client_tls(set)?,
             quorum_tls: read_quorum_tls(set, members.distributed)?,
             quorum_auth: read_quorum_auth(set, sources.jaas.as_ref(), members.distributed)?,
+            voter: read_voter(set, sources.voter_security.as_ref())?,
             tick_time_ms: tick,
             min_session_timeout_ms: min,
             max_session_timeout_ms: max,
@@ -280,6 +286,9 @@ impl Config {
             warnings: Vec::new(),
         };
 
+        if let Some(voter) = &config.voter {
+            voter.restrict(&mut config.access);
+        }
         config.admin.tls = read_admin_tls(set, &config.quorum_tls.settings);
         super::restrictions::check(set, &config)?;
         config.notes = set.notes().to_vec();

@@ -36,6 +36,7 @@ fn config_with(
         dynamic: dynamic.map(|text| file("zoo.cfg.dynamic.1f", text)),
         next: None,
         jaas: None,
+        voter_security: None,
         myid: myid.map(str::to_owned),
         no_data_dir: None,
         warnings: Vec::new(),

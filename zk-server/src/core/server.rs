@@ -155,7 +155,7 @@ impl Server {
             }
         }
 
-        let first_session = id::first_id(settings.server_id, now.wall_ms);
+        let first_session = id::first_id(settings.session_prefix(), now.wall_ms);
         let orphans = if matches!(mode, Mode::Standalone | Mode::Leading) {
             db.orphaned_sessions()
         } else {

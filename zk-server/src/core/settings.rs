@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;
-use crate::ids::ServerId;
+use crate::ids::{ServerId, SessionId};
+use crate::session::id;
 use crate::tree::EphemeralTypes;
 
 use crate::config::{PathStats, ThrottleSettings};
@@ -13,6 +14,10 @@ use crate::config::{PathStats, ThrottleSettings};
 pub struct Settings {
     /// first byte of session ids: `myid`; 1 for a standalone server, as in Java
     pub server_id: ServerId,
+    /// takes the place of `server_id` in session ids, for a voter: its node id may not fit into a byte
+    pub voter_rank: Option<ServerId>,
+    /// makes the passwords of sessions unpredictable; `None`: they are Java's
+    pub session_key: Option<[u8; 16]>,
     /// `tickTime`
     pub tick_time_ms: u64,
     /// `minSessionTimeout`
@@ -98,6 +103,18 @@ pub struct Settings {
 pub const ZXIDS_PER_EPOCH: u32 = u32::MAX - 1;
 
 impl Settings {
+    /// The first byte of the ids of this server's sessions.
+    pub(crate) fn session_prefix(&self) -> ServerId {
+        self.voter_rank.unwrap_or(self.server_id)
+    }
+
+    pub(crate) fn session_password(&self, session: SessionId) -> [u8; 16] {
+        match &self.session_key {
+            Some(key) => id::keyed_password(key, session),
+            None => id::password(session),
+        }
+    }
+
     /// Maximum length of a record before its digest is appended.
     pub(crate) fn max_record_body(&self) -> usize {
         const DIGEST: usize = 64;
@@ -109,6 +126,8 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             server_id: ServerId(1),
+            voter_rank: None,
+            session_key: None,
             tick_time_ms: 3000,
             min_session_timeout_ms: 6000,
             max_session_timeout_ms: 60_000,

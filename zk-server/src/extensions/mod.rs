@@ -8,10 +8,13 @@
 //! | [`report`] | entries among the sessions in an answer to PING | a nearly full disk, and covered learners |
 //! | [`vouch`] | votes of the two lowest rounds | questions and answers that replace a late renewal |
 //!
+//! [`greeting`] is not inside a message of Apache's. Only the voters of Kafka nodes send it, before the first such message.
+//!
 //! One mark is part of the tree, and so of each snapshot: [`crate::tree::Database::restore_at`] records a restore in the stat of
 //! `/zookeeper`.
 
 pub(crate) mod fingerprint;
+pub(crate) mod greeting;
 pub(crate) mod renewal;
 pub(crate) mod report;
 pub(crate) mod vouch;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
-use proto_security::tls::{Accepted, Received, Wire};
+use bytes::{Bytes, BytesMut};
+use proto_security::tls::{Accepted, Duplex, Received, Wire};
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
@@ -21,6 +21,7 @@ use super::Net;
 use super::frames::{FrameBuffer, LenError};
 use super::outbox::Conn;
 use super::sniff::{SniffedProtocol, detect_protocol};
+use super::voter::port::{KAFKA_REQUEST, TLS_HELLO};
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -38,13 +39,13 @@ thread_local! {
 }
 
 /// Serves an admitted connection to its end. `tls`: what came of its handshake, where it has TLS.
-pub(super) async fn serve(
+pub(super) fn serve(
     stream: TcpStream,
     tls: Option<Box<Accepted>>,
     peer: SocketAddr,
     net: &Arc<Net>,
-) {
-    let (mut read, write) = stream.into_split();
+) -> impl Future<Output = ()> {
+    let (read, write) = stream.into_split();
     let mut buffer = FrameBuffer::default();
     let (write, subject) = match tls {
         None => (Wire::Plain(write), None),
@@ -53,32 +54,54 @@ pub(super) async fn serve(
             (Wire::tls(write, tls.records), tls.subject.map(Box::new))
         }
     };
+    serve_connected(net.core.connect(write, peer), read, buffer, subject, net)
+}
 
-    let conn = net.core.connect(write, peer);
-    let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
+/// Serves a client of a voter's port to its end.
+pub(super) async fn serve_duplex(stream: Duplex, peer: SocketAddr, net: &Arc<Net>) {
+    let mut first_bytes = BytesMut::new();
+    let (read, write) = stream.into_halves(&mut first_bytes);
+    let mut buffer = FrameBuffer::default();
+    buffer.buffer_bytes(&first_bytes);
+    drop(first_bytes);
+    serve_connected(net.core.connect(write, peer), read, buffer, None, net).await;
+}
 
-    // What a connection needs at its beginning and at its end only is not kept all its life.
-    let own = &conn;
-    let half = &mut read;
-    let rest = &mut buffer;
-    let begin = Box::pin(timeout(limit, async move {
-        let frames = read_first_frame(own, half, rest, net).await?;
-        match subject {
-            None => net.core.handle_frames(own.id, frames),
-            Some(subject) => net.core.handle_certified_frames(own.id, *subject, frames),
+#[allow(clippy::manual_async_fn, reason = "an async fn keeps a second copy of its arguments")]
+#[allow(clippy::box_collection, reason = "few connections have a subject")]
+fn serve_connected(
+    conn: Arc<Conn>,
+    mut read: OwnedReadHalf,
+    mut buffer: FrameBuffer,
+    subject: Option<Box<String>>,
+    net: &Arc<Net>,
+) -> impl Future<Output = ()> {
+    async move {
+        let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
+
+        // What a connection needs at its beginning and at its end only is not kept all its life.
+        let own = &conn;
+        let half = &mut read;
+        let rest = &mut buffer;
+        let begin = Box::pin(timeout(limit, async move {
+            let frames = read_first_frame(own, half, rest, net).await?;
+            match subject {
+                None => net.core.handle_frames(own.id, frames),
+                Some(subject) => net.core.handle_certified_frames(own.id, *subject, frames),
+            }
+            Some(())
+        }));
+
+        match begin.await {
+            Ok(Some(())) => serve_frames(&conn, &mut read, &mut buffer, net).await,
+            Ok(None) => {}
+            Err(_) => {
+                net.counters.sessionless_expired.add(1);
+                tracing::debug!("{} did not begin a session in time", conn.peer);
+            }
         }
-        Some(())
-    }));
-
-    match begin.await {
-        Ok(Some(())) => serve_frames(&conn, &mut read, &mut buffer, net).await,
-        Ok(None) => {}
-        Err(_) => {
-            net.counters.sessionless_expired.add(1);
-            tracing::debug!("{peer} did not begin a session in time");
-        }
+        net.core.disconnect(conn.id);
     }
-    net.core.disconnect(conn.id);
 }
 
 /// A connection over the limits: only a four-letter word is answered.
@@ -173,12 +196,18 @@ async fn answer_non_client(
             .into()
         }
         SniffedProtocol::Tls => {
-            net.wrong_port.warn_of_tls(conn.peer);
+            match &net.voter {
+                Some(voter) => voter.warn_of_peer(conn.peer, TLS_HELLO),
+                None => net.wrong_port.warn_of_tls(conn.peer),
+            }
             // A fatal alert, handshake_failure.
             Bytes::from_static(&[0x15, 0x03, 0x01, 0, 2, 2, 40])
         }
         SniffedProtocol::Kafka => {
-            net.wrong_port.warn_of_kafka(conn.peer);
+            match &net.voter {
+                Some(voter) => voter.warn_of_peer(conn.peer, KAFKA_REQUEST),
+                None => net.wrong_port.warn_of_kafka(conn.peer),
+            }
             Bytes::new()
         }
         SniffedProtocol::TelnetClose | SniffedProtocol::Frames => Bytes::new(),

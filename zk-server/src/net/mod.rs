@@ -13,6 +13,7 @@
 //! | [`snapshot_rate_limit`] | what its two large commands may do and did | `RateLimiter` |
 //! | `bind`, `dial` | listens on the ports between servers, connects to them | |
 //! | [`election`] | the election port | `QuorumCnxManager` |
+//! | [`voter`] | the one port of a Kafka node's voter | |
 //! | `pending_handshakes` | connections to those ports that are not identified as servers | |
 #![allow(
     clippy::disallowed_methods,
@@ -49,6 +50,7 @@ pub mod secure;
 pub mod snapshot_rate_limit;
 mod sniff;
 pub mod turns;
+pub mod voter;
 
 /// State that all connections and the operators' interfaces share.
 #[derive(Debug)]
@@ -67,6 +69,8 @@ pub struct Net {
     pub secure_bound: ClientPortBound,
     /// none where no port takes TLS
     pub secure: Option<secure::Secure>,
+    /// set if this server is the voter of a Kafka node
+    pub voter: Option<Arc<voter::Voter>>,
     pub admin_port: Option<u16>,
     pub startup: Startup,
     pub scrub: crate::threads::scrub::ScrubState,

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use proto_runtime::net::resolver;
 use proto_security::tls::{
-    Acceptor, Connector, Duplex, HostError, HostRule, Refusal, Remote, Summary, is_tls,
+    Acceptor, Connector, Duplex, HostError, HostRule, Refusal, Remote, Settings, Summary, TlsError,
+    is_tls,
 };
 use tokio::net::TcpStream;
 
@@ -25,6 +26,23 @@ pub(super) enum PeerRefusal {
     Handshake(Refusal),
     #[error("{0} (ssl.quorum.hostnameVerification)")]
     Host(HostError),
+}
+
+/// A connection that another server has opened.
+#[derive(Debug)]
+pub(super) enum Incoming {
+    Socket(TcpStream),
+    /// It has passed the TLS, the login and the greeting of a voter's port.
+    Greeted(Box<Duplex>),
+}
+
+impl Incoming {
+    pub(super) fn socket(&self) -> &TcpStream {
+        match self {
+            Self::Socket(stream) => stream,
+            Self::Greeted(stream) => stream.socket(),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -68,6 +86,23 @@ impl PeerTls {
             dials_with_tls: *is_dialled,
             accepts_plain_text: *is_unified,
         }))
+    }
+
+    /// Reads the stores of a voter. As in Kafka, only the side that dials compares host names.
+    pub(super) fn for_voter(settings: Settings) -> Result<Self, TlsError> {
+        const SILENCE: Duration = Duration::from_secs(5);
+        let name = "the controller's listener";
+        Ok(Self {
+            acceptor: Acceptor::new(name, settings.clone(), SILENCE, None)?,
+            connector: Connector::new(name, settings)?,
+            host_rule: None,
+            dials_with_tls: true,
+            accepts_plain_text: false,
+        })
+    }
+
+    pub(super) fn acceptor(&self) -> &Acceptor {
+        &self.acceptor
     }
 
     /// A line for each fault that the other servers will find in this server's certificate. `config` is read at once,
@@ -144,8 +179,12 @@ pub(super) async fn secure_outgoing(
 pub(super) async fn secure_incoming(
     tls: Option<&PeerTls>,
     members: &[String],
-    stream: TcpStream,
+    stream: Incoming,
 ) -> Result<Option<Duplex>, PeerRefusal> {
+    let stream = match stream {
+        Incoming::Socket(stream) => stream,
+        Incoming::Greeted(stream) => return Ok(Some(*stream)),
+    };
     let Some(tls) = tls else {
         return Ok(Some(Duplex::plain(stream)));
     };

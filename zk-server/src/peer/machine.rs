@@ -386,6 +386,11 @@ impl Peer {
         self.last_appended >= Zxid::ZERO
     }
 
+    /// Sets the key of the sessions' passwords, for the server of this role and of later ones.
+    pub fn set_session_key(&mut self, key: [u8; 16]) {
+        self.settings.server.session_key = Some(key);
+    }
+
     /// Returns the database from its present owner.
     pub fn database(&self) -> Option<&Database> {
         self.db_owner.database()

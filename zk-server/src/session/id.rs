@@ -1,6 +1,8 @@
 //! Session ids and passwords, equal to Java's (`SessionTrackerImpl.initializeNextSessionId`,
 //! `ZooKeeperServer.generatePasswd`): a session moves between our servers and Java's.
 
+use sha2::{Digest, Sha256};
+
 use crate::ids::{ServerId, SessionId};
 use crate::tree::ephemeral::CONTAINER_OWNER;
 
@@ -63,6 +65,15 @@ pub fn password(session: SessionId) -> [u8; 16] {
     for chunk in password.chunks_exact_mut(4) {
         chunk.copy_from_slice(&random.next_i32().to_le_bytes());
     }
+    password
+}
+
+/// The password of a session that only the holders of `key` can compute. A client resumes a session before it logs in, so with
+/// Java's passwords any peer can take the connection of a session.
+pub fn keyed_password(key: &[u8; 16], session: SessionId) -> [u8; 16] {
+    let hash = Sha256::new().chain_update(key).chain_update(session.0.to_be_bytes()).finalize();
+    let mut password = [0; 16];
+    password.copy_from_slice(&hash[..16]);
     password
 }
 

@@ -27,6 +27,7 @@
 //! | [`snapshot_upload`] | a snapshot that an operator brings | `ZooKeeperServer.restoreFromSnapshot` |
 //! | [`purge`] | removing what no start needs | `PurgeTxnLog` |
 //! | [`epochs`] | `currentEpoch`, `acceptedEpoch` | `QuorumPeer` |
+//! | [`membership`] | the quorum of a Kafka node's voter | |
 //! | [`orders`] | carrying out what the core asks for | `SyncRequestProcessor` |
 //! | [`facade`] | [`Store`]: all of it for the log thread | `FileTxnSnapLog` |
 
@@ -43,6 +44,7 @@ pub mod facade;
 pub mod lock;
 pub mod log_search;
 pub mod logs_alone;
+pub mod membership;
 pub mod names;
 pub mod orders;
 mod pairing;

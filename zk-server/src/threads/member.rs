@@ -19,6 +19,7 @@ use crate::ids::ServerId;
 use crate::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use crate::net::peer_tls::PeerTls;
 use crate::net::quorum::{QuorumNet, QuorumNetSettings};
+use crate::net::voter::Voter;
 use crate::peer::{Peer, PeerInput, PeerSettings, PeerStart};
 use crate::quorum::View;
 use crate::store::{Loaded, Worker};
@@ -32,6 +33,7 @@ pub(super) async fn build_core(
     clock: Clock,
     queue: Arc<LogQueue>,
     descriptors: Arc<Descriptors>,
+    voter: Option<&Arc<Voter>>,
 ) -> Result<Arc<Core>, StartError> {
     let Some(me) = config.server_id.map(ServerId) else {
         return Err(unexpected_error("myid file is missing.".to_owned()));
@@ -71,13 +73,13 @@ pub(super) async fn build_core(
         });
     }
 
-    let quorum = Arc::new(QuorumNet::new(
-        quorum_net_settings(config, me, tls.clone()),
-        active.clone(),
-        descriptors.clone(),
-    ));
+    let tls = voter.map_or(tls, |voter| voter.tls().cloned());
+    let mut settings = quorum_net_settings(config, me, tls.clone());
+    settings.voter = voter.cloned();
+    let quorum = Arc::new(QuorumNet::new(settings, active.clone(), descriptors.clone()));
     let runtime = tokio::runtime::Handle::current();
-    let settings = election_net_settings(config, me, tls);
+    let mut settings = election_net_settings(config, me, tls);
+    settings.voter = voter.cloned();
     let elections = ElectionNet::new(settings, &active, clock, runtime, descriptors);
     let ensemble = Arc::new(Ensemble::new(me, quorum.clone(), elections.clone(), active));
     let peer = Peer::new(peer_settings(config, me), start, clock.now());
@@ -90,12 +92,14 @@ pub(super) async fn build_core(
         })?;
     }
 
+    // Voters compare their lists in their greetings.
+    let compares_members = voter.is_none();
     let weak_core = Arc::downgrade(&core);
     let forward = move |event| {
         if let Some(core) = weak_core.upgrade() {
             core.handle_peer_input(match event {
                 FromServer::Notification { from, notification } => {
-                    if let Some(ensemble) = core.ensemble() {
+                    if let (Some(ensemble), true) = (core.ensemble(), compares_members) {
                         ensemble.warn_of_config_mismatch(from, &notification.config);
                     }
                     PeerInput::Notification { from, notification }
@@ -121,6 +125,9 @@ pub(super) async fn build_core(
     Ok(core)
 }
 
+/// Fresh voters wait this long for a missing one before they form a new quorum, because it may have data.
+const FOUNDING_WAIT_MS: u64 = 3000;
+
 /// A start waits this long for the answer whether the quorum port can be bound.
 const QUORUM_PORT_WAIT: Duration = Duration::from_secs(1);
 
@@ -144,6 +151,7 @@ pub(crate) fn election_net_settings(
         reachability: ensemble.reachability_ms.map(Duration::from_millis),
         tls,
         auth: config.quorum_auth.clone(),
+        voter: None,
     }
 }
 
@@ -162,6 +170,7 @@ fn peer_settings(config: &Config, me: ServerId) -> PeerSettings {
         server: prepare::core_settings(config),
         zab: zab_settings(config),
         election: election::Settings {
+            founding_ms: if config.voter.is_some() { FOUNDING_WAIT_MS } else { 0 },
             min_interval_ms: ensemble.min_notification_ms,
             max_interval_ms: ensemble.max_notification_ms,
             reconfig: config.core.reconfig_enabled,
@@ -224,6 +233,7 @@ fn quorum_net_settings(
         keep_alive: ensemble.keep_alive,
         tls,
         auth: config.quorum_auth.clone(),
+        voter: None,
         database: prepare::database_settings(config),
     }
 }

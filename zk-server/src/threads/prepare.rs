@@ -167,6 +167,8 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
         } else {
             1
         }),
+        voter_rank: voter_rank(config),
+        session_key: None,
         tick_time_ms: u64::try_from(config.tick_time_ms).unwrap_or(1),
         min_session_timeout_ms: config.min_session_timeout_ms,
         max_session_timeout_ms: config.max_session_timeout_ms,
@@ -218,6 +220,14 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
         zxids_per_epoch: ZXIDS_PER_EPOCH,
         initial_counter: ensemble.initial_counter,
     }
+}
+
+/// The position of a voter's node id among those of all voters, from 1.
+fn voter_rank(config: &Config) -> Option<ServerId> {
+    config.voter.as_ref()?;
+    let me = config.server_id?;
+    let up_to_me = config.members.quorum.servers.iter().filter(|server| server.id <= me);
+    Some(ServerId(up_to_me.count() as i64))
 }
 
 /// With the secret of this process. Without random bytes no client can log in.

@@ -31,6 +31,7 @@ use crate::ids::ServerId;
 use crate::net::admission::Admission;
 use crate::net::secure::{PortProtocols, Secure};
 use crate::net::turns::Turns;
+use crate::net::voter::{self, Voter};
 use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
 use crate::store::FolderLock;
 
@@ -75,6 +76,8 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         }
     }
 
+    let voter = config.voter.as_ref().map(|voter| Voter::new(&config, voter));
+    let voter = voter.transpose().map_err(unexpected_error)?.map(Arc::new);
     let secure_client = match &config.tls.port {
         Some(port) => Some(listener::bind(port).await.map_err(unexpected_error)?),
         None => None,
@@ -96,11 +99,21 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     let core = if config.members.distributed {
         let queue = queue.clone();
         let descriptors = descriptors.clone();
-        member::build_core(&config, &mut worker, loaded, clock, queue, descriptors).await?
+        let voter = voter.as_ref();
+        member::build_core(&config, &mut worker, loaded, clock, queue, descriptors, voter).await?
     } else {
-        let server = Server::new(prepare::core_settings(&config), loaded.database, clock.now());
+        let mut settings = prepare::core_settings(&config);
+        if let Some(voter) = &voter {
+            settings.session_key =
+                voter.lone_session_key(&loaded.database).map_err(unexpected_error)?;
+        }
+        let server = Server::new(settings, loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))
     };
+
+    if let Some(voter) = &voter {
+        voter.attach_core(&core);
+    }
 
     kerberos::start(&config, &core);
     let intake = worker.snapshot_upload();
@@ -125,6 +138,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         bound,
         secure_bound,
         secure,
+        voter,
         admin_port: admin.as_ref().and_then(http::Port::number),
         startup,
         scrub: ScrubState::read(&config.data_dir),
@@ -232,6 +246,16 @@ fn address_of(listener: Option<&TcpListener>) -> Option<SocketAddr> {
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
 async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
+    if let Some(voter) = net.voter.clone() {
+        if let Some(tls) = voter.tls() {
+            tls.watch_certificates();
+        }
+        if let Some(listener) = listener {
+            voter::port::accept(listener, net, voter).await;
+        }
+        return;
+    }
+
     let speaks =
         if net.config.tls.on_client_port { PortProtocols::Both } else { PortProtocols::PlainText };
     let accept =

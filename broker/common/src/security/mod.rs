@@ -10,7 +10,6 @@ mod peer_access;
 mod principal;
 mod refusals;
 mod scram_users;
-mod ssl_rules;
 
 pub use acl::{
     AclEntry, AclFilter, Operation, Operations, PatternType, Permission, Resource, ResourceType,
@@ -24,9 +23,9 @@ pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, 
 pub use mistakes::{acl_warning, super_user_warning};
 pub use peer_access::PeerAccess;
 pub use principal::{NotPrincipal, Principal, super_users};
+pub use proto_security::kafka::principal_rules::{MappingRuleError, PrincipalRules};
 pub use refusals::{Bootstrap, RefusalLog, grant_advice};
 pub use scram_users::{ScramUsers, credential_from_text, credential_to_text};
-pub use ssl_rules::{MappingRuleError, PrincipalRules};
 
 #[cfg(test)]
 mod tests;

@@ -134,6 +134,7 @@ fn settings(me: i64) -> ElectionNetSettings {
         reachability: None,
         tls: None,
         auth: None,
+        voter: None,
     }
 }
 

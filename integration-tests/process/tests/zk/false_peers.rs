@@ -55,6 +55,7 @@ impl FalsePeer {
             reachability: None,
             tls: None,
             auth: None,
+            voter: None,
         };
         let handle = runtime.handle().clone();
         let net = ElectionNet::new(settings, view, Clock::start(), handle, Default::default());

@@ -1,4 +1,5 @@
-//! Kafka's spelling of security settings: the `ssl.` keys, and the JAAS file that `KAFKA_OPTS` names.
+//! Kafka's spelling of security settings: the `ssl.` keys, the rules for principals, and the JAAS file that `KAFKA_OPTS` names.
 
 pub mod jaas;
+pub mod principal_rules;
 pub mod ssl;

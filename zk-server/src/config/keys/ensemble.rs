@@ -58,6 +58,22 @@ pub(super) const KEYS: &[Key] = &[
         "milliseconds of silence after which a server whose machine does not answer has failed; 0: syncLimit, as in Apache's",
     )
     .tested_by("leader_that_is_cut_off_gives_up_and_its_client_keeps_its_session"),
+    Key::prop(
+        "voter.clusterId",
+        Text,
+        "",
+        "none",
+        "makes this server the voter of a Kafka node, which writes this key: clients, elections and ZAB share clientPort",
+    )
+    .tested_by("voters_of_another_cluster_or_list_are_refused"),
+    Key::prop(
+        "voter.securityFile",
+        Text,
+        "",
+        "none",
+        "the file with the TLS and the users of a voter's port, which its node writes",
+    )
+    .tested_by("each_channel_needs_the_password_of_a_super_user"),
     Key::cfg(
         "connectToLearnerMasterLimit",
         Int,

@@ -7,7 +7,6 @@ use proto::zk::request::ConnectRequest;
 use proto::zk::response::ConnectResponse;
 
 use crate::session::Owner;
-use crate::session::id::password;
 
 use crate::core::conn::Phase;
 use crate::core::io::{Mode, Output};
@@ -123,7 +122,7 @@ impl Server {
     ) {
         let session = SessionId(request.session_id);
         self.stats.connection_revalidations += 1;
-        let has_password = request.password == Some(&password(session)[..]);
+        let has_password = request.password == Some(&self.settings.session_password(session)[..]);
         let local = self.tracker.is_local(session);
         if self.mode == Mode::ReadOnly && !local {
             if self.db.sessions().contains_key(&session) {
@@ -170,7 +169,7 @@ impl Server {
             return;
         };
 
-        let password = if valid { password(conn.session) } else { [0; 16] };
+        let password = if valid { self.settings.session_password(conn.session) } else { [0; 16] };
         let start = conn.out.len();
         conn.out.extend_from_slice(&[0; 4]);
         ConnectResponse {

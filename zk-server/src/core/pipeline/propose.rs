@@ -171,7 +171,7 @@ impl Server {
         match checked {
             Err(ErrorCode::UnknownSession) => {
                 // It may be a local session of the learner.
-                let mine = session.is_opened_by(self.settings.server_id);
+                let mine = session.is_opened_by(self.settings.session_prefix());
                 let any = if self.settings.local_sessions && !mine { Ok(()) } else { expired };
                 Allowed { any, global: expired }
             }

@@ -555,7 +555,9 @@ impl Election {
             return self.conclude(self.vote, out);
         }
 
-        let at = waits_since.unwrap_or(now.mono_us + self.settings.finalize_ms * 1000);
+        let founding_ms = if self.vote.zxid == Zxid::ZERO { self.settings.founding_ms } else { 0 };
+        let wait_ms = self.settings.finalize_ms.max(founding_ms);
+        let at = waits_since.unwrap_or(now.mono_us + wait_ms * 1000);
         if let Some(looking) = &mut self.looking {
             looking.decide_at = Some(at);
         }

@@ -9,12 +9,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage};
 use proto_security::tls::Duplex;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{ElectionNet, dial};
 use crate::ids::ServerId;
+use crate::net::peer_tls::Incoming;
 use crate::net::pending_handshakes::{PendingHandshakes, Place};
 use crate::net::{bind, dial as server, peer_auth, peer_tls};
 
@@ -149,17 +150,7 @@ async fn accept(
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let crowded = net.descriptors.is_crowded(&stream);
         let place = pending_handshakes.acquire(remote.ip(), crowded);
-        let task = net.clone();
-        net.runtime.spawn(async move {
-            let identified = read_initial_message(&task, stream, remote, place).await;
-            let Some((stream, read, initial)) = identified else {
-                return;
-            };
-            tracing::debug!("Received connection request from {remote}: server {}", initial.server);
-            let (wire, slot) = task.add();
-            task.on_accepted(wire, remote, initial);
-            task.run(wire, &slot, stream, read).await;
-        });
+        net.admit(Incoming::Socket(stream), remote, place);
 
         // When it can go itself: it may be the one that another acceptor has evicted.
         if crowded {
@@ -168,14 +159,36 @@ async fn accept(
     }
 }
 
+impl ElectionNet {
+    /// Serves a connection that another server has opened.
+    pub(in crate::net) fn admit(
+        self: &Arc<Self>,
+        stream: Incoming,
+        remote: SocketAddr,
+        place: Place,
+    ) {
+        let net = self.clone();
+        self.runtime.spawn(async move {
+            let identified = read_initial_message(&net, stream, remote, place).await;
+            let Some((stream, read, initial)) = identified else {
+                return;
+            };
+            tracing::debug!("Received connection request from {remote}: server {}", initial.server);
+            let (wire, slot) = net.add();
+            net.on_accepted(wire, remote, initial);
+            net.run(wire, &slot, stream, read).await;
+        });
+    }
+}
+
 /// The first message, and what was read behind it.
 async fn read_initial_message(
     net: &ElectionNet,
-    stream: TcpStream,
+    stream: Incoming,
     remote: SocketAddr,
     place: Place,
 ) -> Option<(Duplex, BytesMut, InitialMessage)> {
-    dial::set_socket_options(&stream, &net.settings);
+    dial::set_socket_options(stream.socket(), &net.settings);
     let hello_timeout = net.settings.hello_timeout;
     let mut read = BytesMut::with_capacity(256);
     let received = tokio::select! {
@@ -202,7 +215,7 @@ async fn read_initial_message(
 /// None when the connection ends without a byte: a check whether the port is open. None for this server's own probe, too.
 async fn first_message(
     net: &ElectionNet,
-    stream: TcpStream,
+    stream: Incoming,
     remote: SocketAddr,
     read: &mut BytesMut,
 ) -> Result<Option<(Duplex, InitialMessage)>, String> {

@@ -34,6 +34,7 @@ use crate::election::links::{Contact, Links, Order, Wire};
 use crate::ids::{Now, ServerId};
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
+use crate::net::voter::Voter;
 use crate::quorum::View;
 use crate::threads::clock::Clock;
 pub use port_check::PortState;
@@ -61,9 +62,33 @@ pub struct ElectionNetSettings {
     pub tls: Option<Arc<PeerTls>>,
     /// `quorum.auth.enableSasl`
     pub auth: Option<Arc<QuorumAuth>>,
+    /// set if the port of a voter takes the place of the election port
+    pub voter: Option<Arc<Voter>>,
 }
 
 impl ElectionNetSettings {
+    /// Where the servers of both configurations listen for elections.
+    fn election_addresses(
+        &self,
+        active: &View,
+        proposed: Option<&View>,
+    ) -> BTreeMap<ServerId, Vec<Address>> {
+        let mut all: BTreeMap<ServerId, Vec<Address>> = BTreeMap::new();
+        for view in [Some(active), proposed].into_iter().flatten() {
+            for server in &view.config().servers {
+                let known = all.entry(ServerId(server.id)).or_default();
+                for (host, quorum, election) in &server.addresses {
+                    let port = if self.voter.is_some() { *quorum } else { *election };
+                    let address = Address { host: host.clone(), port };
+                    if !known.contains(&address) {
+                        known.push(address);
+                    }
+                }
+            }
+        }
+        all
+    }
+
     /// Time that sent bytes may stay unacknowledged by the other host (`TCP_USER_TIMEOUT`).
     pub(crate) fn tcp_user_timeout(&self, several_addresses: bool) -> Duration {
         match self.reachability {
@@ -127,7 +152,7 @@ impl ElectionNet {
         descriptors: Arc<Descriptors>,
     ) -> Arc<Self> {
         let mut links = Links::new(settings.me);
-        links.configure(election_addresses(view, None));
+        links.configure(settings.election_addresses(view, None));
         Arc::new(Self {
             settings,
             runtime,
@@ -158,6 +183,10 @@ impl ElectionNet {
     ) -> Result<(), String> {
         let _ = self.sink.set(Box::new(sink));
         self.runtime.spawn(run_timer(self.clone()));
+        if self.settings.voter.is_some() {
+            return Ok(());
+        }
+
         let net = self.clone();
         let (done, bound) = oneshot::channel();
         self.accept(async move {
@@ -200,6 +229,13 @@ impl ElectionNet {
         self.notify(to, notification);
     }
 
+    /// Closes the connections with a server.
+    pub(super) fn disconnect(&self, server: ServerId) {
+        let state = self.lock();
+        let of_server = state.wires.values().filter(|slot| slot.server() == Some(server));
+        of_server.for_each(|slot| slot.close());
+    }
+
     /// Sets the members of the ensemble. Binds the port again if this server's own address has changed.
     pub fn configure(self: &Arc<Self>, view: &View) {
         let moved = {
@@ -208,7 +244,7 @@ impl ElectionNet {
             state.active = view.clone();
             let newer = |proposed: &View| proposed.version() > view.version();
             state.proposed = state.proposed.take().filter(newer);
-            let all = election_addresses(&state.active, state.proposed.as_ref());
+            let all = self.settings.election_addresses(&state.active, state.proposed.as_ref());
             state.links.configure(all);
             let own = self.own_addresses(view);
             !own.is_empty() && !self.has_same_sockets(&own, &old)
@@ -222,7 +258,7 @@ impl ElectionNet {
     pub fn add_proposed_view(&self, view: &View) {
         let mut state = self.lock();
         state.proposed = Some(view.clone());
-        let all = election_addresses(&state.active, state.proposed.as_ref());
+        let all = self.settings.election_addresses(&state.active, state.proposed.as_ref());
         state.links.configure(all);
     }
 
@@ -252,7 +288,7 @@ impl ElectionNet {
     }
 
     fn own_addresses(&self, view: &View) -> Vec<Address> {
-        let mut all = election_addresses(view, None);
+        let mut all = self.settings.election_addresses(view, None);
         all.remove(&self.settings.me).unwrap_or_default()
     }
 
@@ -399,21 +435,4 @@ async fn run_timer(net: Arc<ElectionNet>) {
         }
         net.update_and_forward(Links::tick);
     }
-}
-
-/// Where the servers of both configurations listen for elections.
-fn election_addresses(active: &View, proposed: Option<&View>) -> BTreeMap<ServerId, Vec<Address>> {
-    let mut all: BTreeMap<ServerId, Vec<Address>> = BTreeMap::new();
-    for view in [Some(active), proposed].into_iter().flatten() {
-        for server in &view.config().servers {
-            let known = all.entry(ServerId(server.id)).or_default();
-            for (host, _, port) in &server.addresses {
-                let address = Address { host: host.clone(), port: *port };
-                if !known.contains(&address) {
-                    known.push(address);
-                }
-            }
-        }
-    }
-    all
 }

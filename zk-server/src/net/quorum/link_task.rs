@@ -10,7 +10,6 @@ use bytes::{Bytes, BytesMut};
 use proto::quorum::{PacketType, QuorumPacket, is_sasl};
 use proto_security::tls::{Duplex, read_buf};
 use socket2::SockRef;
-use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -19,6 +18,7 @@ use super::link::{Link, Todo};
 use super::{QuorumNet, QuorumNetSettings, dial, set_socket_options};
 use crate::ids::{ServerId, Zxid};
 use crate::image::Image;
+use crate::net::peer_tls::Incoming;
 use crate::net::pending_handshakes::Place;
 use crate::net::pending_handshakes::SASL;
 use crate::net::{peer_auth, peer_tls};
@@ -67,6 +67,13 @@ pub(super) async fn run_outgoing(
                 return finish(&net, &core, &link, Err(why.to_string()));
             }
 
+            if let Some(voter) = &settings.voter {
+                let opened = voter.open_zab(server, &mut stream, limit, || !link.is_ending());
+                if let Err(why) = opened.await {
+                    return finish(&net, &core, &link, Err(why));
+                }
+            }
+
             let socket = stream.socket();
             let peer = socket.peer_addr().map_or(String::new(), |a| a.to_string());
             set_socket_options(socket, settings.dialled_nodelay, settings.keep_alive);
@@ -88,12 +95,13 @@ pub(super) async fn run_outgoing(
 /// unidentified, and has a place among the pending handshakes.
 pub(super) async fn run_incoming(
     net: Arc<QuorumNet>,
-    core: Arc<Core>,
-    stream: TcpStream,
+    stream: Incoming,
     peer: SocketAddr,
     place: Place,
+    is_wanted: impl FnOnce() -> bool,
 ) {
-    let crowded = net.descriptors.is_crowded(&stream);
+    let Some(core) = net.core() else { return };
+    let crowded = net.descriptors.is_crowded(stream.socket());
     let stall_timeout = net.settings.stall_timeout;
     let mut buf = BytesMut::new();
     let received = tokio::select! {
@@ -117,6 +125,9 @@ pub(super) async fn run_incoming(
         return core
             .warn_of_non_server(peer, "it is in no configuration, and file descriptors are short");
     }
+    if !is_wanted() {
+        return;
+    }
 
     let link = net.add(net.next_accepted());
     let (read, write) = stream.into_halves(&mut buf);
@@ -137,7 +148,7 @@ pub(super) async fn run_incoming(
 async fn first_packet(
     settings: &QuorumNetSettings,
     hosts: Vec<String>,
-    stream: TcpStream,
+    stream: Incoming,
     buf: &mut BytesMut,
 ) -> Result<Option<(Duplex, QuorumPacket)>, String> {
     let secured = peer_tls::secure_incoming(settings.tls.as_deref(), &hosts, stream).await;

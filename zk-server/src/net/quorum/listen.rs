@@ -7,15 +7,18 @@ use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{QuorumNet, link_task, set_socket_options};
 use crate::net::bind;
+use crate::net::peer_tls::Incoming;
+use crate::net::pending_handshakes::Place;
+use crate::net::voter::{Term, Voter};
 use crate::peer::PeerInput;
 use crate::peer::io::Port;
-use crate::threads::core::Core;
+use crate::threads::deferred_flush;
 
 /// Links beyond this many are closed at once.
 const MAX_LINKS: usize = 1024;
@@ -38,9 +41,9 @@ async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
         match listener.accept().await {
             Ok((stream, peer)) => {
                 let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-                let Some(core) = net.core() else { return };
                 let crowded = net.descriptors.is_crowded(&stream);
-                start_link(stream, peer, &net, core);
+                let place = net.pending_handshakes.acquire(peer.ip(), crowded);
+                net.admit(Incoming::Socket(stream), peer, place, || true);
                 if crowded {
                     net.pending_handshakes.wait_for_evictions().await;
                 }
@@ -53,16 +56,39 @@ async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
     }
 }
 
-fn start_link(stream: TcpStream, peer: SocketAddr, net: &Arc<QuorumNet>, core: Arc<Core>) {
-    if net.link_count() >= MAX_LINKS {
-        tracing::warn!("Closing the connection of {peer} to the quorum port: {MAX_LINKS} are open");
-        return;
+/// A voter's port is open all the time. It accepts learners when the quorum that it leads is on its disk.
+pub(super) async fn lead_as_voter(net: Arc<QuorumNet>, voter: Arc<Voter>, term: Term) {
+    while let Err(error) = deferred_flush::flush_and_block(|| voter.lead(term)) {
+        if voter.is_current(term) && may_log_unbound(&net) {
+            tracing::error!("This voter cannot lead: {error}");
+        }
+        tokio::time::sleep(REPORT_AFTER).await;
     }
-    let settings = &net.settings;
-    set_socket_options(&stream, settings.accepted_nodelay, settings.keep_alive);
-    let place = net.pending_handshakes.acquire(peer.ip(), net.descriptors.is_crowded(&stream));
-    // A task of its own: it outlives the listener.
-    net.runtime.spawn(link_task::run_incoming(net.clone(), core, stream, peer, place));
+    if let (Some(core), true) = (net.core(), voter.is_current(term)) {
+        core.handle_peer_input(PeerInput::Listening);
+    }
+}
+
+impl QuorumNet {
+    /// Serves a connection that a learner has opened, if `is_wanted` still holds when its first packet arrives.
+    pub(in crate::net) fn admit(
+        self: &Arc<Self>,
+        stream: Incoming,
+        peer: SocketAddr,
+        place: Place,
+        is_wanted: impl FnOnce() -> bool + Send + 'static,
+    ) {
+        if self.link_count() >= MAX_LINKS {
+            tracing::warn!(
+                "Closing the connection of {peer} to the quorum port: {MAX_LINKS} are open"
+            );
+            return;
+        }
+        let settings = &self.settings;
+        set_socket_options(stream.socket(), settings.accepted_nodelay, settings.keep_alive);
+        // A task of its own: it outlives the listener.
+        self.runtime.spawn(link_task::run_incoming(self.clone(), stream, peer, place, is_wanted));
+    }
 }
 
 /// A port that stays in use for longer is not held by the listener that was just closed.

@@ -31,6 +31,7 @@ use crate::ids::{LinkId, ServerId, Zxid};
 use crate::image::Image;
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::PendingHandshakes;
+use crate::net::voter::Voter;
 use crate::peer::PeerInput;
 use crate::peer::io::Port;
 use crate::quorum::View;
@@ -62,6 +63,8 @@ pub struct QuorumNetSettings {
     pub tls: Option<Arc<PeerTls>>,
     /// `quorum.auth.enableSasl`
     pub auth: Option<Arc<QuorumAuth>>,
+    /// set if the port of a voter takes the place of the quorum port
+    pub voter: Option<Arc<Voter>>,
     pub database: DatabaseSettings,
 }
 
@@ -219,15 +222,24 @@ impl QuorumNet {
         if let Some(task) = listening.take() {
             task.abort();
         }
-        if let Some(port) = port {
-            let task = self.runtime.spawn(listen::accept(self.clone(), port));
-            *listening = Some(task.abort_handle());
-        }
+
+        let voter = self.settings.voter.clone().map(|voter| (voter.begin_term(), voter));
+        let task = match (port, voter) {
+            (None, _) => return,
+            (Some(port), None) => self.runtime.spawn(listen::accept(self.clone(), port)),
+            (Some(_), Some((term, voter))) => {
+                self.runtime.spawn(listen::lead_as_voter(self.clone(), voter, term))
+            }
+        };
+        *listening = Some(task.abort_handle());
     }
 
     /// Why this server could not lead, if its quorum port can't be bound: for the caller to log. Until it can
     /// be bound this server is no candidate in elections.
     pub async fn bind_failure(self: &Arc<Self>) -> Option<String> {
+        if self.settings.voter.is_some() {
+            return None;
+        }
         let unbound = listen::try_bind(self, Port::Quorum).await.err()?;
         let why = unbound.why();
         if !unbound.is_passing() && self.is_voter() {

@@ -1,0 +1,172 @@
+//! Keeps the data of two quorums apart. Their cluster ids are equal, because each format gives the same one.
+//!
+//! - A leader without data draws a new quorum id before it accepts a learner. So an empty history never has the id of an
+//!   existing one.
+//! - A learner stores its leader's id before it sends its first packet. An empty learner gets a snapshot, so it has all of the
+//!   leader's data or none.
+//! - A voter with data follows only a leader with its id.
+
+use std::sync::{MutexGuard, PoisonError};
+
+use super::{Voter, VoterError};
+use crate::extensions::greeting::Mismatch;
+use crate::ids::{Epoch, Membership, QuorumId, Zxid};
+use crate::store;
+use crate::threads::deferred_flush;
+use crate::tree::Database;
+
+/// The number of a role of this voter. Work for an earlier role has no effect.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::net) struct Term(u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Leadership {
+    term: Term,
+    /// set while learners are accepted
+    membership: Option<Membership>,
+}
+
+/// State of this voter's data.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct History {
+    /// `None` without data
+    pub(super) data_of: Option<QuorumId>,
+    pub(super) epoch: Epoch,
+}
+
+/// Reason for which this voter does not lead or follow now.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::net) enum RoleError {
+    #[error("this voter is changing its role")]
+    Changing,
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
+    #[error(transparent)]
+    Failed(#[from] VoterError),
+}
+
+/// Whether a client has created a znode. Damaged files count as data, because their content is not known.
+fn has_data(database: &Database) -> bool {
+    /// The root, and `/zookeeper` with its two children.
+    const BUILT_IN_ZNODES: usize = 4;
+    database.last_zxid() == Zxid::NONE || database.tree().node_count() > BUILT_IN_ZNODES
+}
+
+/// The quorum of existing data.
+fn quorum_of(stored: Option<Membership>) -> QuorumId {
+    stored.map_or(QuorumId::UNRECORDED, |stored| stored.quorum)
+}
+
+impl Voter {
+    fn stored(&self) -> MutexGuard<'_, Option<Membership>> {
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn leadership(&self) -> MutexGuard<'_, Leadership> {
+        self.leadership.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn history(&self) -> Result<History, RoleError> {
+        deferred_flush::flush_and_block(|| self.history_with(&self.stored()))
+    }
+
+    fn history_with(&self, stored: &Option<Membership>) -> Result<History, RoleError> {
+        let core = self.core().ok_or(RoleError::Changing)?;
+        let of_member = core.with_peer(|peer| {
+            let data_of = has_data(peer.database()?).then(|| quorum_of(*stored));
+            Some(History { data_of, epoch: peer.status().current_epoch })
+        });
+        // A lone voter refuses each other one for its list of voters.
+        of_member.unwrap_or(Some(History::default())).ok_or(RoleError::Changing)
+    }
+
+    /// Stops accepting learners, and returns the number of the next role.
+    pub(in crate::net) fn begin_term(&self) -> Term {
+        let mut leadership = self.leadership();
+        *leadership = Leadership { term: Term(leadership.term.0 + 1), membership: None };
+        leadership.term
+    }
+
+    pub(in crate::net) fn is_current(&self, term: Term) -> bool {
+        self.leadership().term == term
+    }
+
+    /// The present role, if it is that of a leader that accepts learners.
+    pub(super) fn leading(&self) -> Option<(Term, Membership)> {
+        let leadership = self.leadership();
+        Some((leadership.term, leadership.membership?))
+    }
+
+    /// Decides the quorum that this voter leads, and then accepts learners. Waits for the disk.
+    pub(in crate::net) fn lead(&self, term: Term) -> Result<(), RoleError> {
+        let mut stored = self.stored();
+        if !self.is_current(term) {
+            return Err(RoleError::Changing);
+        }
+
+        let data_of = self.history_with(&stored)?.data_of;
+        let membership = choose_membership(*stored, data_of)?;
+        self.store(&mut stored, membership)?;
+
+        let mut leadership = self.leadership();
+        if leadership.term == term {
+            leadership.membership = Some(membership);
+        }
+        Ok(())
+    }
+
+    /// Joins the quorum of a leader, if `is_current` says that this voter still follows it. Waits for the disk.
+    pub(super) fn follow(
+        &self,
+        leader: Membership,
+        is_current: impl FnOnce() -> bool,
+    ) -> Result<(), RoleError> {
+        let mut stored = self.stored();
+        if !is_current() {
+            return Err(RoleError::Changing);
+        }
+
+        // Premise: the id of existing data is never replaced.
+        if self.history_with(&stored)?.data_of.is_some_and(|own| own != leader.quorum) {
+            return Err(Mismatch::OtherQuorum.into());
+        }
+        Ok(self.store(&mut stored, leader)?)
+    }
+
+    /// The key of a lone voter's sessions. Without a login, any client may do more than take a session.
+    pub fn lone_session_key(&self, database: &Database) -> Result<Option<[u8; 16]>, VoterError> {
+        if self.logins.is_none() {
+            return Ok(None);
+        }
+        let mut stored = self.stored();
+        let data_of = has_data(database).then(|| quorum_of(*stored));
+        let membership = choose_membership(*stored, data_of)?;
+        self.store(&mut stored, membership)?;
+        Ok(Some(membership.session_key))
+    }
+
+    fn store(&self, stored: &mut Option<Membership>, new: Membership) -> Result<(), VoterError> {
+        if *stored != Some(new) {
+            store::membership::write(&self.data_dir, &new)?;
+            *stored = Some(new);
+        }
+        if let Some(core) = self.core() {
+            core.with_peer(|peer| peer.set_session_key(new.session_key));
+        }
+        Ok(())
+    }
+}
+
+/// The membership of a leader. Its key stays, so that sessions outlive an election.
+fn choose_membership(
+    stored: Option<Membership>,
+    data_of: Option<QuorumId>,
+) -> Result<Membership, VoterError> {
+    let mut random_key = [0; 16];
+    getrandom::fill(&mut random_key).map_err(VoterError::NoRandomness)?;
+    let random_id = getrandom::u64().map_err(VoterError::NoRandomness)?;
+    Ok(Membership {
+        quorum: data_of.unwrap_or(QuorumId(random_id.max(1))),
+        session_key: stored.map_or(random_key, |stored| stored.session_key),
+    })
+}

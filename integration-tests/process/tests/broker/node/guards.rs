@@ -41,8 +41,8 @@ fn metadata_log_of_kraft_is_refused_without_meta_properties() {
 #[test]
 fn cluster_with_zookeeper_gets_no_second_quorum() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZkConfig::new(&dir.path().join("zk"), &[]);
-    let _zookeeper = zookeeper.start();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk"));
+    let _zookeeper = zookeeper.start_ours();
     let connect = zookeeper.addr().to_string();
     BrokerConfig::new(dir.path(), 1, &connect, &[]).start().stop();
 

@@ -62,9 +62,6 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         proto_runtime::process::limits::OpenFiles { soft: 1024, hard: 1024 }
     });
     let descriptors = Arc::new(Descriptors::new(open_files.soft, KEPT_DESCRIPTORS));
-    for warning in folder_warnings(&config) {
-        tracing::warn!(target: STARTUP, "{warning}");
-    }
 
     check_keytabs(&config).map_err(unexpected_error)?;
     let RestoredState { mut worker, loaded, folders, startup } = prepare::load_database(&config)?;

@@ -251,7 +251,9 @@ fn run(
         tracing::info!("{note}");
     }
 
-    for warning in &config.warnings {
+    let of_file = config.warnings.iter().map(ToString::to_string);
+    let of_folders = start::folder_warnings(&config).into_iter().map(|problem| problem.to_string());
+    for warning in of_file.chain(of_folders) {
         match lifetime {
             Lifetime::UntilSignal => tracing::warn!(target: STARTUP, "{warning}"),
             // The broker has written this file, and warns about its own.

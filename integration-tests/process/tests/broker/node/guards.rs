@@ -5,7 +5,7 @@ use std::fs;
 use harness::broker::BrokerConfig;
 use harness::broker::node::{CLUSTER_ID, NodeConfig, await_started};
 use harness::proc::wait_until;
-use harness::zk::ZkConfig;
+use harness::zk::{ZkClient, ZkConfig};
 
 use super::{TOPIC, count_records, read_tree, write_first_record};
 
@@ -123,7 +123,11 @@ fn reformatted_controller_is_another_cluster_despite_its_id() {
     let _of_controller = controller.start();
 
     // The running broker does not register in the new cluster, and neither does its next run.
-    wait_until("the broker to notice", || of_broker.log().contains("now has the cluster"));
+    wait_until("the broker to notice", || {
+        // The new quorum accepts the broker once it has had as many transactions as the old one.
+        ZkClient::connect(controller.controller_addr(), 6_000).unwrap().close();
+        of_broker.log().contains("now has the cluster")
+    });
     of_broker.stop();
     assert!(refusal_without_change(broker).contains("has a new cluster with the same id"));
 

@@ -5,7 +5,7 @@ use std::fs;
 use harness::broker::BrokerConfig;
 use harness::broker::node::{CLUSTER_ID, NodeConfig, await_started};
 use harness::proc::wait_until;
-use harness::zk::ZkConfig;
+use harness::zk::{ZkClient, ZkConfig};
 
 use super::{TOPIC, count_records, read_tree, write_first_record};
 
@@ -41,8 +41,8 @@ fn metadata_log_of_kraft_is_refused_without_meta_properties() {
 #[test]
 fn cluster_with_zookeeper_gets_no_second_quorum() {
     let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZkConfig::new(&dir.path().join("zk"), &[]);
-    let _zookeeper = zookeeper.start();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk"));
+    let _zookeeper = zookeeper.start_ours();
     let connect = zookeeper.addr().to_string();
     BrokerConfig::new(dir.path(), 1, &connect, &[]).start().stop();
 
@@ -123,7 +123,11 @@ fn reformatted_controller_is_another_cluster_despite_its_id() {
     let _of_controller = controller.start();
 
     // The running broker does not register in the new cluster, and neither does its next run.
-    wait_until("the broker to notice", || of_broker.log().contains("now has the cluster"));
+    wait_until("the broker to notice", || {
+        // The new quorum accepts the broker once it has had as many transactions as the old one.
+        ZkClient::connect(controller.controller_addr(), 6_000).unwrap().close();
+        of_broker.log().contains("now has the cluster")
+    });
     of_broker.stop();
     assert!(refusal_without_change(broker).contains("has a new cluster with the same id"));
 

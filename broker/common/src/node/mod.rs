@@ -11,11 +11,9 @@ pub mod voter_config;
 use std::path::PathBuf;
 
 pub use files::{FileError, read_if_exists, write_private, write_public};
+pub use proto_status::tool::QUORUM_FOLDER;
 
 use crate::config::node::Node;
-
-/// The folder of the voter's data in the metadata directory. No partition's folder has such a name.
-pub const QUORUM_FOLDER: &str = "__quorum";
 
 pub fn quorum_dir(node: &Node) -> PathBuf {
     node.metadata_dir.join(QUORUM_FOLDER)

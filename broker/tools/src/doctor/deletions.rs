@@ -8,7 +8,7 @@ use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_runtime::process::clock::now_ms;
 use proto_status::doctor::facts::{ConfigFile, Deletion};
 use proto_status::doctor::zookeeper::{
-    ANSWER_TIMEOUT, READ_TIMEOUT, SESSION_TIMEOUT, open_session,
+    ANSWER_TIMEOUT, Quorum, READ_TIMEOUT, SESSION_TIMEOUT, open_session,
 };
 use serde_json::Value;
 use tokio::time::timeout;
@@ -17,16 +17,17 @@ use crate::shared::znodes;
 
 /// Topics that are marked for deletion in the ZooKeeper of a `server.properties`. Other checks report a ZooKeeper that
 /// does not answer.
-pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
-    let Some(connect) = file.value("zookeeper.connect") else {
+pub(super) async fn read_pending_deletions(
+    file: &ConfigFile,
+    quorum: Option<Quorum>,
+) -> Vec<Deletion> {
+    let config = match quorum {
+        Some(quorum) => quorum.client.ok(),
+        None => zookeeper_config(file),
+    };
+    let Some(config) = config else {
         return Vec::new();
     };
-
-    let has_tls = file.has_value("zookeeper.ssl.client.enable", "true");
-    let mut config = ClientConfig::new(connect, SESSION_TIMEOUT);
-    if apply_login_and_tls(&mut config, has_tls.then_some(file.path.as_str())).is_err() {
-        return Vec::new();
-    }
     let Ok(Some(client)) = open_session(config).await else {
         return Vec::new();
     };
@@ -34,6 +35,13 @@ pub(super) async fn read_pending_deletions(file: &ConfigFile) -> Vec<Deletion> {
     let read = timeout(READ_TIMEOUT, read_deletions(&client)).await;
     let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
     read.ok().flatten().unwrap_or_default()
+}
+
+fn zookeeper_config(file: &ConfigFile) -> Option<ClientConfig> {
+    let has_tls = file.has_value("zookeeper.ssl.client.enable", "true");
+    let mut config = ClientConfig::new(file.value("zookeeper.connect")?, SESSION_TIMEOUT);
+    apply_login_and_tls(&mut config, has_tls.then_some(file.path.as_str())).ok()?;
+    Some(config)
 }
 
 async fn read_deletions(client: &ZkClient) -> Option<Vec<Deletion>> {

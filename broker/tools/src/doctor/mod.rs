@@ -3,6 +3,7 @@
 mod checks;
 mod deletions;
 mod group_protocols;
+mod node;
 mod servers;
 mod set_aside;
 mod stores;
@@ -23,6 +24,7 @@ use proto_client::zk_client::ClientConfig;
 use proto_status::doctor::certificates::Stores;
 use proto_status::doctor::checks::Check;
 use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, SetAside, Stray, Unanswered};
+use proto_status::doctor::zookeeper::Quorum;
 use proto_status::doctor::{self, KafkaSupport, Options, Pending};
 use proto_status::findings::Level;
 use proto_status::tool::Program;
@@ -61,8 +63,16 @@ impl KafkaSupport for Brokers {
         apply_login_and_tls(config, None).map_err(|error| error.to_string())
     }
 
-    fn read_deletions<'a>(&'a self, file: &'a ConfigFile) -> Pending<'a, Vec<Deletion>> {
-        Box::pin(deletions::read_pending_deletions(file))
+    fn read_quorum(&self, file: &mut ConfigFile, with_secrets: &Properties) -> Option<Quorum> {
+        node::read_quorum(file, with_secrets)
+    }
+
+    fn read_deletions<'a>(
+        &'a self,
+        file: &'a ConfigFile,
+        quorum: Option<Quorum>,
+    ) -> Pending<'a, Vec<Deletion>> {
+        Box::pin(deletions::read_pending_deletions(file, quorum))
     }
 
     fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside> {
@@ -96,6 +106,8 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
             _ => false,
         };
 
+        // Only the brokers are asked again.
+        let may_change = may_change && !checks::restart::ends_quorum(facts);
         let mut findings = doctor::checks::run(facts, Some(&Brokers)).into_iter();
         let error = findings.find(|finding| may_change && finding.level == Level::Error);
         let Some(error) = error else {

@@ -26,7 +26,7 @@ use proto_status::findings::forecast::Forecast;
 use super::checks::{differences, settings};
 use crate::shared::options::AdminClient;
 use proto_status::doctor::facts::{
-    ConfigFile, DAY_MS, HOUR_MS, Kafka, Kind, LogDir, Partition, Topic, TopicSettings, Unanswered,
+    ConfigFile, DAY_MS, HOUR_MS, Kafka, LogDir, Partition, Topic, TopicSettings, Unanswered,
     connectable_host,
 };
 use proto_status::doctor::zookeeper::is_open;
@@ -51,18 +51,18 @@ fn is_plain(file: &ConfigFile, listener: &str) -> bool {
 
 /// Whether all clients of this broker need TLS or a login.
 pub(super) fn is_protected(file: &ConfigFile) -> bool {
-    let has_plain = |all: &str| all.split(',').any(|listener| is_plain(file, listener));
-    file.kind == Kind::Broker && file.value("listeners").is_some_and(|all| !has_plain(all))
+    let all = file.broker_listeners("listeners");
+    !all.is_empty() && !all.iter().any(|listener| is_plain(file, listener))
 }
 
 /// Where a broker of this machine listens: without TLS and logins where it does.
 pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
-    if file.kind != Kind::Broker {
+    if !file.has_broker() {
         return None;
     }
-    let all = file.value("listeners").unwrap_or("PLAINTEXT://:9092");
-    let plain = all.split(',').find(|listener| is_plain(file, listener));
-    let listener = plain.or_else(|| all.split(',').next())?;
+    let all = file.broker_listeners("listeners");
+    let plain = all.iter().find(|listener| is_plain(file, listener));
+    let listener = plain.or(all.first()).copied().unwrap_or("PLAINTEXT://:9092");
     let (host, port) = address_of(listener).rsplit_once(':')?;
     Some(format!("{}:{}", connectable_host(host), port.trim()))
 }

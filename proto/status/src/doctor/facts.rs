@@ -48,6 +48,8 @@ pub struct Folder {
     pub snapshot_bytes: Option<u64>,
     /// files with znodes that another history has replaced, in a `dataDir`
     pub dropped_znodes: Vec<String>,
+    /// it has the folder of a node's voter, and the facts of a `dataDir` are those of that folder
+    pub has_voter: bool,
     /// the state of the background check
     pub scrub: Option<crate::scrub::Report>,
     /// time by which the last change of its entries is ahead of the clock
@@ -195,6 +197,8 @@ pub struct Member {
     /// its number in `server.N`
     pub id: Option<i64>,
     pub address: String,
+    /// it is the voter of a node, and has the node's id
+    pub is_of_node: bool,
     /// it has answered that it has no quorum
     pub is_waiting: bool,
     /// `leader`, `follower`, `observer` or `standalone`; `None`: no answer
@@ -210,6 +214,15 @@ pub struct Member {
 impl Member {
     pub fn is_leader(&self) -> bool {
         self.mode.as_deref() == Some("leader")
+    }
+
+    /// Returns the subject of a sentence about this member at one of its addresses.
+    pub fn name_at(&self, address: &str) -> String {
+        match self.id {
+            _ if !self.is_of_node => format!("ZooKeeper at {address}"),
+            Some(id) => format!("voter {id} at {address}"),
+            None => format!("the voter at {address}"),
+        }
     }
 
     /// Whether its port for clients takes connections.
@@ -427,6 +440,11 @@ impl Facts {
             .iter()
             .flat_map(|machine| machine.files.iter().map(move |file| (machine, file)));
         files.filter(move |(_, file)| file.kind == kind)
+    }
+
+    /// The files that start a broker, with their machines.
+    pub fn broker_files(&self) -> impl Iterator<Item = (&Machine, &ConfigFile)> {
+        self.files(Kind::Broker).filter(|(_, file)| file.has_broker())
     }
 
     pub fn kafka(&self) -> Option<&Kafka> {

@@ -5,6 +5,7 @@
     reason = "reads the configuration and the system of this machine"
 )]
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -22,9 +23,9 @@ use super::facts::{
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
 use super::{KafkaSupport, certificates, server_check, storage, zookeeper};
-use crate::tool::Error;
 use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
 use crate::tool::process::ServerProcess;
+use crate::tool::{Error, QUORUM_FOLDER};
 
 /// Files whose owners are compared: deeper ones were made by the same server.
 const MAX_COMPARED_FILES: usize = 10_000;
@@ -104,8 +105,13 @@ pub(super) async fn inspect(
                 stores = kafka.stores(&with_secrets);
                 machine.set_aside.extend(kafka.read_set_aside(&file));
                 machine.strays.extend(kafka.read_strays(&file));
+
+                let quorum = kafka.read_quorum(&mut file, &with_secrets);
+                if let (Some(quorum), true) = (&quorum, machine.ensemble.members.is_empty()) {
+                    machine.ensemble = zookeeper::inspect_quorum(quorum).await;
+                }
                 if machine.deletions.is_empty() {
-                    machine.deletions = kafka.read_deletions(&file).await;
+                    machine.deletions = kafka.read_deletions(&file, quorum).await;
                 }
             }
             _ => {}
@@ -154,14 +160,19 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
                 folder.foreign = None;
             }
 
+            let voter_dir = file.quorum_dir().filter(|dir| dir.parent() == Some(path));
+            let path = voter_dir.as_deref().unwrap_or(path);
+            folder.has_voter = voter_dir.is_some();
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.dropped_znodes = storage::dropped_znodes(path);
 
             // A broker answers for its own folders, because its file does not list the damage.
-            if key == "dataDir" {
+            if key == "dataDir" || folder.has_voter {
                 folder.scrub = crate::scrub::Report::read(path);
             }
-            folder.sync_ms = (key == log_key).then(|| storage::sync_ms(path)).flatten();
+            if key == log_key || folder.has_voter {
+                folder.sync_ms = storage::sync_ms(path);
+            }
         }
         machine.folders.extend(folder);
     }
@@ -208,7 +219,10 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
         let folder = Path::new(path);
         let meta = read_properties(&folder.join("meta.properties").display().to_string()).ok();
         let id: Option<i64> = meta.and_then(|meta| meta.trimmed_value("broker.id")?.parse().ok());
-        file.stored_ids.extend(id.map(|id| (path.clone(), id)));
+        // A node has `folder_refusal` instead.
+        if !file.is_node() {
+            file.stored_ids.extend(id.map(|id| (path.clone(), id)));
+        }
         named.extend(folder.canonicalize().ok());
     }
 
@@ -224,12 +238,16 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
         shown.filter(|shown| folders.iter().all(|(_, path)| path != shown)).collect();
 }
 
-/// Returns the folders whose `.lock` a process has open.
-fn locked_folders(pid: u32) -> Vec<PathBuf> {
+/// Returns the folders whose `.lock` a process has open. The folder of a voter counts as its metadata directory.
+fn locked_folders(pid: u32) -> BTreeSet<PathBuf> {
     let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let files = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
     let locks = files.filter(|path| path.ends_with(".lock"));
-    locks.filter_map(|lock| lock.parent().map(Path::to_owned)).collect()
+    let folder_of = |lock: PathBuf| {
+        let mut folders = lock.ancestors().skip(1);
+        folders.find(|folder| !folder.ends_with(QUORUM_FOLDER)).map(Path::to_owned)
+    };
+    locks.filter_map(folder_of).collect()
 }
 
 fn describe_server(server: &ServerProcess) -> Server {
@@ -347,7 +365,7 @@ fn foreign_files(folder: &Path, owner: u32) -> Option<(usize, String)> {
 fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     let mut hosts = file.voters();
     hosts.extend(file.listener_hosts());
-    let connect = file.value("zookeeper.connect").unwrap_or_default();
+    let connect = file.connect_string().unwrap_or_default();
     let connect = connect.split('/').next().unwrap_or_default();
     let addresses = connect.split(',').map(str::trim).filter(|one| !one.is_empty());
     hosts

@@ -32,6 +32,7 @@ use crate::tool::{Error, NO_RESULT, Program};
 use certificates::Stores;
 use checks::Check;
 use facts::{ConfigFile, Deletion, Facts, Kind, Machine, SetAside, Stray};
+use zookeeper::Quorum;
 
 pub use machine::read_config_file;
 pub use report::merge_equal;
@@ -51,8 +52,14 @@ pub trait KafkaSupport {
     fn stores(&self, file: &Properties) -> Vec<Stores>;
     /// Gives a session with ZooKeeper the login and the TLS of Kafka's tools. The error is a sentence.
     fn protect_session(&self, config: &mut ClientConfig) -> Result<(), String>;
-    /// Returns the topics that are marked for deletion in the ZooKeeper of a `server.properties`.
-    fn read_deletions<'a>(&'a self, file: &'a ConfigFile) -> Pending<'a, Vec<Deletion>>;
+    /// Returns the quorum of a node, and sets [`ConfigFile::folder_refusal`].
+    fn read_quorum(&self, file: &mut ConfigFile, with_secrets: &Properties) -> Option<Quorum>;
+    /// Returns the topics that are marked for deletion in the ZooKeeper of a `server.properties`, or in its quorum.
+    fn read_deletions<'a>(
+        &'a self,
+        file: &'a ConfigFile,
+        quorum: Option<Quorum>,
+    ) -> Pending<'a, Vec<Deletion>>;
     /// Returns the records that are set aside in the log directories of a `server.properties`.
     fn read_set_aside(&self, file: &ConfigFile) -> Vec<SetAside>;
     /// Returns the `-stray` folders in the log directories of a `server.properties`.

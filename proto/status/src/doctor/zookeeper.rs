@@ -8,7 +8,7 @@ use proto::java::properties::Properties;
 use proto::quorum::QuorumServer;
 use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
-use proto::zk::client::Error;
+use proto::zk::client::{ConnectString, Error};
 use proto_client::four_letter::Srvr;
 use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
@@ -38,6 +38,15 @@ pub const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const ZNODES_PER_ROUND: usize = 256;
 /// Znodes that are kept as facts, the largest first.
 const MAX_REPORTED_ZNODES: usize = 10;
+
+/// The quorum of a node, as its file and its folders name it.
+#[derive(Debug)]
+pub struct Quorum {
+    /// in the order of the client's addresses; empty if the node knows only addresses
+    pub voter_ids: Vec<i64>,
+    /// with the TLS and the login of the controller's listener. The error is a sentence.
+    pub client: Result<ClientConfig, String>,
+}
 
 /// A server's port for clients, and its line in `zoo.cfg`.
 struct Target {
@@ -176,13 +185,16 @@ async fn to_member(target: &Target, answer: &Answer) -> Member {
     member
 }
 
+fn refused(why: String) -> Ensemble {
+    Ensemble { refusal: Some(why), ..Ensemble::default() }
+}
+
 /// The ensemble of a `zoo.cfg` as this machine sees it. With TLS the doctor shows the certificate of the server.
 pub(super) async fn inspect_ensemble(
     file: &ConfigFile,
     properties: &Properties,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Ensemble {
-    let refused = |why: String| Ensemble { refusal: Some(why), ..Ensemble::default() };
     let connector = needs_tls(file).then(|| {
         let settings = Settings { checks_names: false, ..zookeeper_stores(properties, "ssl.") };
         Connector::new("connections to ZooKeeper", settings).map(Arc::new)
@@ -197,9 +209,41 @@ pub(super) async fn inspect_ensemble(
         }
     };
 
-    let tls = connector.as_deref();
-    let targets = client_ports(file, tls.is_some());
-    let answers = query_servers(&targets, tls).await;
+    let targets = client_ports(file, connector.is_some());
+    let session = |server: &str| session_config(server, connector.clone(), kafka);
+    inspect_servers(&targets, connector.as_deref(), session).await
+}
+
+/// The quorum of a node as this machine sees it.
+pub(super) async fn inspect_quorum(quorum: &Quorum) -> Ensemble {
+    let client = match &quorum.client {
+        Ok(client) => client,
+        Err(why) => return refused(why.clone()),
+    };
+
+    let servers = ConnectString::parse(&client.connect).map(|connect| connect.servers);
+    let targets: Vec<Target> = servers
+        .into_iter()
+        .flatten()
+        .map(|server| Target { host: server.host, port: server.port, server: None })
+        .collect();
+    let session = |server: &str| Ok(ClientConfig { connect: server.to_owned(), ..client.clone() });
+    let mut ensemble = inspect_servers(&targets, client.tls.as_deref(), session).await;
+
+    for (at, member) in ensemble.members.iter_mut().enumerate() {
+        member.id = quorum.voter_ids.get(at).copied();
+        member.is_of_node = true;
+    }
+    ensemble
+}
+
+/// Asks each server, and reads the tree from one that serves. `session` returns the settings for its address.
+async fn inspect_servers(
+    targets: &[Target],
+    tls: Option<&Connector>,
+    session: impl FnOnce(&str) -> Result<ClientConfig, String>,
+) -> Ensemble {
+    let answers = query_servers(targets, tls).await;
     for (target, answer) in targets.iter().zip(&answers) {
         if let Answer::Refused(error) = answer {
             let why = format!("{}: {error}", target.host);
@@ -213,10 +257,10 @@ pub(super) async fn inspect_ensemble(
     let each = targets.iter().zip(&answers);
     let mut members = join_bounded(each.map(|(to, answer)| to_member(to, answer)).collect()).await;
     if let Some(leader) = members.iter().position(Member::is_leader) {
-        let first = measure_lags(&targets[leader], &targets, tls).await;
+        let first = measure_lags(&targets[leader], targets, tls).await;
         if first.iter().any(|lag| is_behind(*lag)) {
             sleep(LAG_DURATION).await;
-            let second = measure_lags(&targets[leader], &targets, tls).await;
+            let second = measure_lags(&targets[leader], targets, tls).await;
             for (member, (first, second)) in members.iter_mut().zip(first.into_iter().zip(second)) {
                 member.lag = first.min(second);
             }
@@ -224,8 +268,9 @@ pub(super) async fn inspect_ensemble(
     }
 
     let serving = members.iter().find(|member| member.mode.is_some());
-    let tree = match serving {
-        Some(member) => inspect_tree(&member.address, connector, kafka).await,
+    let tree = match serving.map(|member| session(&member.address)) {
+        Some(Ok(config)) => inspect_tree(config).await,
+        Some(Err(why)) => Err(why),
         None => Ok(None),
     };
     Ensemble {
@@ -246,12 +291,11 @@ pub async fn open_session(config: ClientConfig) -> Result<Option<ZkClient>, Stri
     }
 }
 
-/// The error is the reason why the doctor may not read the root.
-async fn inspect_tree(
+fn session_config(
     server: &str,
     tls: Option<Arc<Connector>>,
     kafka: Option<&dyn KafkaSupport>,
-) -> Result<Option<Tree>, String> {
+) -> Result<ClientConfig, String> {
     let mut config = ClientConfig::new(server, SESSION_TIMEOUT);
     config.tls = tls;
     match kafka {
@@ -261,7 +305,11 @@ async fn inspect_tree(
             login.apply(&mut config).map_err(|error| error.to_string())?;
         }
     }
+    Ok(config)
+}
 
+/// The error is the reason why the doctor may not read the root.
+async fn inspect_tree(config: ClientConfig) -> Result<Option<Tree>, String> {
     let Some(client) = open_session(config).await? else {
         return Ok(None);
     };

@@ -65,6 +65,8 @@ pub struct Server {
     /// brokers do not know it
     pub id: Option<i64>,
     pub host: String,
+    /// it is the voter of a node, and has the node's id
+    pub is_of_node: bool,
     /// host and port for `srvr`; `None`: the server is not asked
     pub client: Option<(String, u16)>,
     pub state: State,
@@ -145,23 +147,29 @@ impl Server {
         let host = Some(self.host.as_str());
         let place = Place { runner, host };
         let behind = self.txn_lag(all).unwrap_or(0);
+        let (noun, service, doctor) = if self.is_of_node {
+            ("Voter", Service::Kafka, "kafka-doctor.sh")
+        } else {
+            ("ZooKeeper server", Service::ZooKeeper, "zkDoctor.sh")
+        };
+
         let (rule, problem, command) = match self.state {
             State::Down => {
                 let problem = if self.is_silent { "is unreachable" } else { "is down" };
                 let problem = format!("{problem}{effect}");
-                (Rule::ServerDown, problem, place.start_command(Service::ZooKeeper))
+                (Rule::ServerDown, problem, place.start_command(service))
             }
             _ if self.refusal.is_some() => {
                 let problem = "runs, but the handshake or the login fails".to_owned();
-                (Rule::ServerNotServing, problem, place.command("zkDoctor.sh"))
+                (Rule::ServerNotServing, problem, place.command(doctor))
             }
             State::NotServing | State::ReadOnly => {
                 let problem = "runs, but is not in sync with a leader".to_owned();
-                (Rule::ServerNotServing, problem, place.command("zkDoctor.sh"))
+                (Rule::ServerNotServing, problem, place.command(doctor))
             }
             State::Unknown => {
                 let problem = "does not report its state".to_owned();
-                (Rule::ServerSilent, problem, place.command("zkDoctor.sh"))
+                (Rule::ServerSilent, problem, place.command(doctor))
             }
             State::Leader if self.is_silent => {
                 let problem = "leads, but does not answer".to_owned();
@@ -175,7 +183,7 @@ impl Server {
         };
 
         let command = if self.is_silent { place.ping_command() } else { command };
-        let sentence = format!("ZooKeeper server {} {problem}.", self.name());
+        let sentence = format!("{noun} {} {problem}.", self.name());
         let mut finding = rule.warning(sentence, command).about(&self.key());
         finding.why.clone_from(&self.refusal);
         Some(finding.with_since(self.since_ms))
@@ -227,7 +235,9 @@ pub fn server_table(query: &Query, servers: &[Server]) -> Table {
             zxid.unwrap_or(Cell::Unknown),
         ]
     };
-    Table::new(query, "servers", "ZooKeeper servers", columns, servers.len(), &row)
+    let title =
+        if servers.iter().any(|one| one.is_of_node) { "Voters" } else { "ZooKeeper servers" };
+    Table::new(query, "servers", title, columns, servers.len(), &row)
 }
 
 #[cfg(test)]

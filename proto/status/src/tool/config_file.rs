@@ -11,6 +11,7 @@ use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
 
 use super::Error;
+use super::node::{METADATA_DIR, ROLES};
 use super::process::ServerProcess;
 use crate::check::ProblemKind;
 
@@ -35,6 +36,9 @@ pub struct ConfigFile {
     pub entries: Vec<(String, String, u32)>,
     /// a server refuses to start with it
     pub refusal: Option<String>,
+    /// a node refuses to start with its folders
+    #[serde(default)]
+    pub folder_refusal: Option<String>,
     /// warnings of `--check` about misspelt keys, with their lines
     #[serde(default)]
     pub typos: Vec<(Option<u32>, String)>,
@@ -62,6 +66,7 @@ impl ConfigFile {
             path: path.to_owned(),
             entries: entries.collect(),
             refusal: None,
+            folder_refusal: None,
             typos: Vec::new(),
             warnings: Vec::new(),
             warning_kinds: Vec::new(),
@@ -73,6 +78,11 @@ impl ConfigFile {
     /// Reads a `zoo.cfg`, `server.properties` or `myid`. Its name and its keys decide which it is.
     pub fn read(path: &str) -> Result<Self, Error> {
         Self::read_for(path, None)
+    }
+
+    /// Reads a file as the server that runs with it has read it, if there is one.
+    pub fn read_as_running(path: &str) -> Result<Self, Error> {
+        Self::read_for(path, ServerProcess::with_file(path).as_ref())
     }
 
     /// Reads a file as this running server has read it: with its overrides, and from its working directory.
@@ -89,7 +99,7 @@ impl ConfigFile {
         let has = |key: &str| properties.value(key).is_some();
         let kind = if has("dataDir") {
             Kind::ZooKeeper
-        } else if ["zookeeper.connect", "broker.id", "log.dirs"].into_iter().any(has) {
+        } else if ["zookeeper.connect", "broker.id", "log.dirs", ROLES].into_iter().any(has) {
             Kind::Broker
         } else {
             return Err(Error::UnknownFile(path.to_owned()));
@@ -113,7 +123,7 @@ impl ConfigFile {
     /// Makes relative data folders absolute. `start` is the working directory of the server.
     fn resolve_folders(&mut self, start: &Path) {
         let mut by_key: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for (key, folder) in self.data_folders() {
+        for (key, folder) in self.named_folders() {
             let has_variable = folder.contains("${");
             let folder =
                 if has_variable { folder } else { start.join(folder).display().to_string() };
@@ -178,6 +188,26 @@ impl ConfigFile {
 
     /// The folders that hold data.
     pub fn data_folders(&self) -> Vec<(&'static str, String)> {
+        let mut folders = self.named_folders();
+        if !self.is_node() {
+            return folders;
+        }
+
+        let metadata_dir = folders.iter().position(|(key, _)| *key == METADATA_DIR);
+        let metadata_dir = metadata_dir.map(|at| folders.remove(at));
+        if folders.is_empty() {
+            folders.push(("log.dirs", DEFAULT_LOG_DIR.to_owned()));
+        }
+        let is_new = |(_, dir): &(&str, String)| {
+            folders.iter().all(|(_, other)| Path::new(other) != Path::new(dir))
+        };
+        let metadata_dir = metadata_dir.filter(is_new);
+        folders.extend(metadata_dir);
+        folders
+    }
+
+    /// Returns the data folders as the file names them. One may be there twice.
+    fn named_folders(&self) -> Vec<(&'static str, String)> {
         let keys: &[&'static str] = match self.kind {
             Kind::ZooKeeper => &["dataDir", "dataLogDir"],
             Kind::Broker => &["log.dirs", "log.dir"],
@@ -190,7 +220,12 @@ impl ConfigFile {
             let each = value.split(separator).map(str::trim);
             each.filter(|folder| !folder.is_empty()).map(move |folder| (key, folder.to_owned()))
         });
-        folders.collect()
+
+        let mut folders: Vec<_> = folders.collect();
+        if self.is_node() {
+            folders.extend(self.value(METADATA_DIR).map(|dir| (METADATA_DIR, dir.to_owned())));
+        }
+        folders
     }
 }
 

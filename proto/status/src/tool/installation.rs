@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use proto_runtime::process::console::env_var;
 
-use super::Kind;
 use super::process::{ServerProcess, user_of};
+use super::{ConfigFile, Kind};
 
 #[derive(Debug)]
 pub(crate) struct Installation {
@@ -42,7 +42,7 @@ impl Installation {
     }
 
     /// Returns the files of this installation's running servers. For a service that does not run, it returns the file that
-    /// a start would read.
+    /// a start would read. Nodes need no ZooKeeper, so next to them only a running one counts.
     fn config_files(&self, kinds: &[Kind]) -> Vec<PathBuf> {
         let mut servers = ServerProcess::all();
         servers.retain(|server| self.has_server(server));
@@ -58,6 +58,15 @@ impl Installation {
             }
             files
         };
+
+        let is_node = |path: &PathBuf| {
+            let file = ConfigFile::read_as_running(&path.to_string_lossy());
+            file.is_ok_and(|file| file.is_formatted_node())
+        };
+        let has_only_nodes = kinds.contains(&Kind::Broker)
+            && servers.iter().all(|server| server.line.kind == Kind::Broker)
+            && of_kind(&Kind::Broker).iter().all(is_node);
+        let kinds = if has_only_nodes { &[Kind::Broker] } else { kinds };
         kinds.iter().flat_map(of_kind).filter(|file| file.exists()).collect()
     }
 
@@ -83,6 +92,15 @@ impl Installation {
         let named = folder.join(variable("ZOOCFG").as_deref().unwrap_or("zoo.cfg"));
         if named.exists() { named } else { self.zookeeper.join("conf/zoo.cfg") }
     }
+}
+
+/// Returns the files of the installation's nodes, unless it also has other servers.
+pub fn installed_nodes() -> Vec<ConfigFile> {
+    let paths = config_paths(&[], &[Kind::ZooKeeper, Kind::Broker]);
+    let read_node = |path: &String| {
+        ConfigFile::read_as_running(path).ok().filter(ConfigFile::is_formatted_node)
+    };
+    paths.iter().map(read_node).collect::<Option<_>>().unwrap_or_default()
 }
 
 /// Returns the files of `--config`, or else the installation's files of these kinds. A folder stands for its `zoo.cfg` and

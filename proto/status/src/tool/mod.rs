@@ -6,12 +6,14 @@
 //! | `arguments` | command lines |
 //! | `config_file` | `zoo.cfg`, `server.properties` and `myid` |
 //! | `installation` | the folders of both services |
+//! | `node` | the keys of a node with `process.roles` |
 //! | `process` | the servers that run on this machine |
 //! | `remote` | the same tool on another machine |
 
 pub(crate) mod arguments;
 pub(crate) mod config_file;
 pub(crate) mod installation;
+mod node;
 pub(crate) mod process;
 pub(crate) mod remote;
 
@@ -20,6 +22,8 @@ use std::io;
 use proto::escape;
 
 pub use config_file::{ConfigFile, DEFAULT_LOG_DIR, Kind};
+pub use installation::installed_nodes;
+pub use node::QUORUM_FOLDER;
 
 /// Exit code of a tool that has no result, which includes a wrong command line.
 pub(crate) const NO_RESULT: i32 = 3;
@@ -47,7 +51,7 @@ pub enum Error {
     #[error("{0}")]
     Syntax(String),
     #[error(
-        "{0} is neither a zoo.cfg (dataDir is missing) nor a server.properties (zookeeper.connect is missing)"
+        "{0} is neither a zoo.cfg (dataDir is missing) nor a server.properties (zookeeper.connect or process.roles is missing)"
     )]
     UnknownFile(String),
     #[error(

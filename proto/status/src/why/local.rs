@@ -16,7 +16,6 @@ use super::Asked;
 use crate::history::{self, Answer, Question};
 use crate::tool::config_file::DEFAULT_LOG_DIR;
 use crate::tool::installation::config_paths;
-use crate::tool::process::ServerProcess;
 use crate::tool::{ConfigFile, Error, Kind};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,30 +35,36 @@ pub(super) async fn query_servers(
     };
 
     let mut asked = Vec::new();
+    let mut has_node = false;
     for path in &paths {
-        match ConfigFile::read_for(path, ServerProcess::with_file(path).as_ref()) {
-            Ok(file) if wanted.is_some_and(|kind| kind != file.kind) => {}
-            Ok(file) => {
-                let folders = data_folders(&file);
-                let has_run =
-                    folders.iter().any(|folder| Path::new(folder).try_exists().unwrap_or(true));
-                match file.kind {
-                    // An installation has the files of both services, also where only one runs.
-                    _ if !has_run && configs.is_empty() && wanted.is_none() => {}
-                    _ if !has_run => asked.push(Err(Error::NoData {
-                        file: path.clone(),
-                        folders: folders.join(","),
-                    })),
-                    Kind::Broker => asked.push(ask_broker(&file, &folders, question, count).await),
-                    _ => asked.push(ask_zookeeper(&folders, question, count)),
-                }
+        let file = match ConfigFile::read_as_running(path) {
+            Ok(file) => file,
+            Err(error) => {
+                asked.push(Err(error));
+                continue;
             }
-            Err(error) => asked.push(Err(error)),
+        };
+
+        has_node |= file.is_node();
+        for (kind, folders) in list_servers(&file) {
+            let has_run =
+                folders.iter().any(|folder| Path::new(folder).try_exists().unwrap_or(true));
+            match kind {
+                _ if wanted.is_some_and(|wanted| wanted != kind) => {}
+                // An installation has the files of both services, also where only one runs.
+                _ if !has_run && configs.is_empty() && wanted.is_none() => {}
+                _ if !has_run => asked
+                    .push(Err(Error::NoData { file: path.clone(), folders: folders.join(",") })),
+                Kind::Broker => asked.push(ask_broker(&file, &folders, question, count).await),
+                _ => asked.push(ask_zookeeper(&folders, question, count)),
+            }
         }
     }
 
     if asked.is_empty() {
         let files = match wanted {
+            Some(Kind::Broker) if has_node => "file with the role broker",
+            Some(_) if has_node => "file with the role controller",
             Some(Kind::Broker) => "server.properties",
             Some(_) => "zoo.cfg",
             None => "zoo.cfg or server.properties",
@@ -67,6 +72,18 @@ pub(super) async fn query_servers(
         asked.push(Err(Error::NothingToAsk(files)));
     }
     asked
+}
+
+/// Returns the servers that a file starts, each with its data folders. A node may have both kinds.
+fn list_servers(file: &ConfigFile) -> Vec<(Kind, Vec<String>)> {
+    let mut servers = Vec::new();
+    if let Some(folder) = file.quorum_dir() {
+        servers.push((Kind::ZooKeeper, vec![folder.display().to_string()]));
+    }
+    if !file.is_node() || file.has_broker() {
+        servers.push((file.kind, data_folders(file)));
+    }
+    servers
 }
 
 fn data_folders(file: &ConfigFile) -> Vec<String> {

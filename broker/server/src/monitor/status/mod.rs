@@ -227,7 +227,8 @@ impl StatusPage {
 
         cluster.add_brokers(query, &servers, &mut page);
         page.findings.extend(servers.iter().filter_map(|server| {
-            server.finding(&servers, "", self.site.runner(Service::ZooKeeper))
+            let service = if server.is_of_node { Service::Kafka } else { Service::ZooKeeper };
+            server.finding(&servers, "", self.site.runner(service))
         }));
         page.findings.extend(groups.protocol_finding(broker));
 
@@ -300,7 +301,7 @@ fn retention_cell(broker: &Broker, topic: &str) -> Cell {
     if limits.is_empty() { Cell::text("unlimited") } else { Cell::Text(limits.join(", ")) }
 }
 
-/// Probes the servers of `zookeeper.connect`, with the TLS of the broker's session.
+/// Probes the servers of `zookeeper.connect` or the voters, with the TLS of the broker's session.
 async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     let connect = ConnectString::parse(&broker.config().zookeeper_connect);
     let server = |listed: proto::zk::client::Server| Server {
@@ -311,6 +312,13 @@ async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     };
     let listed = connect.map(|connect| connect.servers).unwrap_or_default();
     let mut servers: Vec<Server> = listed.into_iter().map(server).collect();
+
+    if let Some(node) = &broker.config().node {
+        for (at, server) in servers.iter_mut().enumerate() {
+            server.id = node.voters.get(at).map(|voter| voter.id.into());
+            server.is_of_node = true;
+        }
+    }
 
     let tls = broker.zookeeper_tls.get().map(Arc::as_ref);
     ensemble::query_servers(&mut servers, tls).await;

@@ -22,7 +22,8 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
     let max = limit("maxSessionTimeout", 20);
     const KEY: &str = "zookeeper.session.timeout.ms";
 
-    let outside = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+    let brokers = facts.files(Kind::Broker).filter(|(_, file)| !file.is_node());
+    let outside = brokers.filter_map(|(machine, file)| {
         let wanted = file.number(KEY)?;
         // The limits of a file may contradict each other.
         let granted = wanted.max(min).min(max);
@@ -44,12 +45,13 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
 pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
     find_duplicates(
         facts.files(Kind::Broker),
-        |file| file.number("broker.id").filter(|id| *id >= 0),
-        |id, first, _| {
-            let sentence = format!("broker.id is {id}, as in {first}: only one of the two can run");
-            Rule::BrokerIdTwice.error(sentence, "give each broker a broker.id of its own")
+        ConfigFile::broker_id,
+        |id, first, file| {
+            let key = file.id_key();
+            let sentence = format!("{key} is {id}, as in {first}: only one of the two can run");
+            Rule::BrokerIdTwice.error(sentence, format!("give each broker a {key} of its own"))
         },
-        "broker.id",
+        ConfigFile::id_key,
     )
 }
 
@@ -91,19 +93,29 @@ pub(super) fn check_data(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// `host:port` parts of `zookeeper.connect`, and the path below them.
-fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, &str)> {
-    let value = file.value("zookeeper.connect")?;
+/// A node whose folders are not formatted, or not its own.
+pub(super) fn check_node_folders(facts: &Facts) -> Vec<Finding> {
+    let found = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+        let sentence = format!("the next start fails: {}", file.folder_refusal.as_ref()?);
+        let command = format!("kafka-storage.sh info -c {}", shell_word(&file.path));
+        Some(Rule::ForeignData.error(sentence, command).at_key(machine, file, "log.dirs"))
+    });
+    found.collect()
+}
+
+/// `host:port` parts of `zookeeper.connect` or of the voters, and the path below them.
+fn connect_of(file: &ConfigFile) -> Option<(BTreeSet<String>, String)> {
+    let value = &file.connect_string()?[..];
     let (hosts, path) = value.find('/').map_or((value, ""), |at| value.split_at(at));
     let hosts = hosts.split(',').map(|host| host.trim().to_owned());
-    Some((hosts.collect(), path.trim_end_matches('/')))
+    Some((hosts.collect(), path.trim_end_matches('/').to_owned()))
 }
 
 /// Returns the key with the addresses that a broker gives to clients, and each `host:port` of it.
 fn advertised_of(file: &ConfigFile) -> Option<(&'static str, Vec<&str>)> {
-    let mut keys = ["advertised.listeners", "listeners"].into_iter();
-    let (key, value) = keys.find_map(|key| Some((key, file.value(key)?)))?;
-    let listeners = value.split(',').filter(|listener| split_listener(listener).is_some());
+    let lists = ["advertised.listeners", "listeners"].map(|key| (key, file.broker_listeners(key)));
+    let (key, listeners) = lists.into_iter().find(|(_, listeners)| !listeners.is_empty())?;
+    let listeners = listeners.into_iter().filter(|listener| split_listener(listener).is_some());
     Some((key, listeners.map(|listener| address_of(listener).trim()).collect()))
 }
 
@@ -127,10 +139,10 @@ pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
 /// Returns the registered broker with this address, if the broker of `file` is not registered.
 fn find_registered_rival(facts: &Facts, file: &ConfigFile, address: &str) -> Option<i32> {
     let brokers = &facts.kafka()?.brokers;
-    let own = i32::try_from(file.number("broker.id")?).ok()?;
+    let own = i32::try_from(file.broker_id()?).ok()?;
     let has_data_of = |id: i32| file.stored_ids.iter().any(|(_, stored)| *stored == i64::from(id));
     let (id, _) = brokers.iter().find(|(_, has)| has.eq_ignore_ascii_case(address))?;
-    (own >= 0 && !brokers.contains_key(&own) && !has_data_of(*id)).then_some(*id)
+    (!brokers.contains_key(&own) && !has_data_of(*id)).then_some(*id)
 }
 
 /// Brokers that advertise the address of another one, as they do with a copied file.
@@ -184,7 +196,8 @@ fn is_member(address: &str, ensemble: &BTreeSet<String>) -> bool {
 /// A broker that names one server of an ensemble.
 pub(super) fn check_single_server(facts: &Facts) -> Vec<Finding> {
     let ensemble = ensemble_hosts(facts);
-    let found = facts.files(Kind::Broker).filter_map(|(machine, file)| {
+    let brokers = facts.files(Kind::Broker).filter(|(_, file)| !file.is_node());
+    let found = brokers.filter_map(|(machine, file)| {
         // `--check` explains a chroot after each server.
         let (hosts, _) = connect_of(file).filter(|(hosts, path)| hosts.len() == 1 && !path.contains(','))?;
         let host = hosts.first().filter(|host| is_member(host, &ensemble))?;
@@ -211,9 +224,13 @@ pub(super) fn check_zookeeper_connect(facts: &Facts) -> Vec<Finding> {
         let is_same = other_path == path && (are_members || !hosts.is_disjoint(&other_hosts));
         (!is_same).then(|| {
             let sentence = format!("this broker joins another cluster than that of {}", first.path);
-            let command =
-                "set the same zookeeper.connect on all brokers, with the same path at its end";
-            Rule::Connect.error(sentence, command).at_key(machine, file, "zookeeper.connect")
+            let key = file.connect_key();
+            let command = if file.is_node() {
+                "a new node needs the voters of its cluster. A node that has run keeps its own, so check each cluster alone"
+            } else {
+                "set the same zookeeper.connect on all brokers, with the same path at its end"
+            };
+            Rule::Connect.error(sentence, command).at_key(machine, file, key)
         })
     });
     others.collect()
@@ -224,7 +241,7 @@ pub(super) fn check_unclean_election(facts: &Facts) -> Vec<Finding> {
 
     let sentence =
         "a replica that is behind may become the leader: acknowledged records are lost then";
-    let files = facts.files(Kind::Broker);
+    let files = facts.broker_files();
     let files =
         files.filter(|(_, file)| file.value(KEY).is_some_and(|v| v.eq_ignore_ascii_case("true")));
     let command = format!("set {KEY}=false");

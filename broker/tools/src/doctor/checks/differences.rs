@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::config::{Settings, TopicConfig, TopicOverrides, keys};
 use proto::java::properties::Properties;
 use proto_runtime::format::text::format_first_names;
-use proto_status::doctor::facts::{ConfigFile, Facts, Kind};
+use proto_status::doctor::facts::{ConfigFile, Facts};
 use proto_status::findings::{Finding, Level, Rule};
 
 type Effect = (Level, &'static str);
@@ -103,10 +103,9 @@ fn describe_difference(
 
 /// True if two brokers have a ZooKeeper server and their path in common.
 fn shares_znodes(one: &ConfigFile, other: &ConfigFile) -> bool {
-    let [(servers, path), (other_servers, other_path)] = [one, other].map(|file| {
-        let connect = file.value("zookeeper.connect").unwrap_or_default();
-        connect.split_once('/').unwrap_or((connect, ""))
-    });
+    let connects = [one, other].map(|file| file.connect_string().unwrap_or_default());
+    let [(servers, path), (other_servers, other_path)] =
+        connects.each_ref().map(|connect| connect.split_once('/').unwrap_or((connect, "")));
     let is_shared =
         |server: &str| other_servers.split(',').any(|other| other.trim() == server.trim());
     path == other_path && servers.split(',').any(is_shared)
@@ -114,8 +113,8 @@ fn shares_znodes(one: &ConfigFile, other: &ConfigFile) -> bool {
 
 /// Returns for each file the defaults of all files of its cluster. A machine may have brokers of several clusters.
 fn group_files(facts: &Facts) -> Vec<Vec<(String, Compared)>> {
-    let groups = facts.files(Kind::Broker).map(|(_, own)| {
-        let files = facts.files(Kind::Broker).filter(|(_, file)| shares_znodes(own, file));
+    let groups = facts.broker_files().map(|(_, own)| {
+        let files = facts.broker_files().filter(|(_, file)| shares_znodes(own, file));
         Vec::from_iter(files.filter_map(|(machine, file)| {
             let of = if machine.name.is_empty() { "" } else { " of " };
             Some((

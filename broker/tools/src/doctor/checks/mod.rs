@@ -5,7 +5,7 @@ mod brokers;
 mod damage;
 pub(super) mod differences;
 mod forecast;
-mod restart;
+pub(super) mod restart;
 pub(super) mod settings;
 mod storage;
 mod topics;
@@ -27,6 +27,7 @@ pub(super) const CHECKS: &[Check] = &[
     brokers::check_session_timeout,
     brokers::check_duplicate_ids,
     brokers::check_data,
+    brokers::check_node_folders,
     brokers::check_advertised,
     brokers::check_duplicate_addresses,
     brokers::check_zookeeper_connect,
@@ -51,4 +52,5 @@ pub(super) const CHECKS: &[Check] = &[
     super::set_aside::check_set_aside,
     super::strays::check_strays,
     restart::check_restart,
+    restart::check_voter_restart,
 ];

@@ -1,6 +1,6 @@
 //! The check of `--restart`: whether a broker can stop now without stopping a partition.
 
-use proto_status::doctor::facts::{Facts, Partition, Topic};
+use proto_status::doctor::facts::{Facts, Member, Partition, Topic};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -28,7 +28,7 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
 
     if !kafka.brokers.contains_key(&id) {
         let sentence = format!("broker {id} is not registered");
-        let command = "name the broker.id of a running broker";
+        let command = "name the id of a running broker";
         return vec![Rule::Restart.error(sentence, command)];
     }
 
@@ -57,4 +57,25 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
         Rule::Restart.warning(sentence, add_replicas_command(facts, "TOPIC"))
     });
     now.into_iter().chain(always).collect()
+}
+
+/// Whether the quorum has no majority without the voter of the node of `--restart`, although it has voters to spare.
+pub(in crate::doctor) fn ends_quorum(facts: &Facts) -> bool {
+    let voters = facts.members();
+    let is_stopped = |voter: &Member| {
+        voter.is_of_node && facts.restart.is_some_and(|id| voter.id == Some(id.into()))
+    };
+    let remaining = voters.iter().filter(|voter| !is_stopped(voter) && facts.is_serving(voter));
+    let has_spare = voters.len() > 2;
+    has_spare && voters.iter().any(is_stopped) && remaining.count() * 2 <= voters.len()
+}
+
+/// The stop of a combined node also stops its voter.
+pub(super) fn check_voter_restart(facts: &Facts) -> Vec<Finding> {
+    if !ends_quorum(facts) {
+        return Vec::new();
+    }
+    let sentence =
+        "stopping this node now leaves the quorum without a majority: too few other voters serve";
+    vec![Rule::Restart.error(sentence, "kafka-doctor.sh names the voters to start first")]
 }

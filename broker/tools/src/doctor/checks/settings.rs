@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use broker_common::names::OFFSETS_TOPIC;
 use proto::escape::name_or;
 use proto_runtime::format::text::format_count;
-use proto_status::doctor::facts::{Facts, Kind};
+use proto_status::doctor::facts::Facts;
 use proto_status::findings::{Finding, Level, Rule};
 
 use super::topics::known_brokers;
@@ -35,14 +35,14 @@ fn findings_for_key(
     key: &str,
     judge: impl Fn(i64) -> Option<Finding>,
 ) -> Vec<Finding> {
-    let files = facts.files(Kind::Broker);
+    let files = facts.broker_files();
     let in_files = files
         .filter_map(|(machine, file)| Some(judge(file.number(key)?)?.at_key(machine, file, key)));
     let brokers = facts.kafka().into_iter().flat_map(|kafka| &kafka.settings);
     let running = brokers.filter_map(|(id, settings)| {
         let value: i64 = settings.get(key)?.parse().ok()?;
-        let is_in_file = facts.files(Kind::Broker).any(|(_, file)| {
-            let own = file.number("broker.id").filter(|own| *own >= 0);
+        let is_in_file = facts.broker_files().any(|(_, file)| {
+            let own = file.broker_id();
             file.number(key) == Some(value) && own.is_none_or(|own| own == i64::from(*id))
         });
         if is_in_file {
@@ -54,7 +54,7 @@ fn findings_for_key(
 }
 
 pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
-    let files = facts.files(Kind::Broker).count();
+    let files = facts.broker_files().count();
     let count = match facts.kafka() {
         Some(kafka) => known_brokers(kafka).len(),
         None if files >= MIN_COUNTED_FILES => files,
@@ -64,7 +64,7 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let topics: BTreeSet<&str> = topics.map(|topic| topic.name.as_str()).collect();
     let starts_small = facts
-        .files(Kind::Broker)
+        .broker_files()
         .any(|(_, file)| file.value("internal.topics.start.small") == Some("true"));
     let check = |(key, level, effect): (&str, Level, &str)| {
         findings_for_key(facts, key, |value| {

@@ -87,7 +87,7 @@ pub(super) fn check_disk_plan(facts: &Facts) -> Vec<Finding> {
 /// Disks of the brokers whose files the doctor has not read.
 pub(super) fn check_remote_disks(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
-    let here = facts.files(Kind::Broker).filter_map(|(_, file)| file.number("broker.id"));
+    let here = facts.broker_files().filter_map(|(_, file)| file.broker_id());
     let here: Vec<i64> = here.collect();
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
     for dir in dirs.filter(|dir| !here.contains(&dir.broker.into())) {

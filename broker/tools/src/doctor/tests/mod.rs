@@ -57,6 +57,7 @@ fn certificate(days_left: i64) -> Certificate {
 fn ensemble() -> Ensemble {
     let member = |id: i32| Member {
         is_electing: false,
+        is_of_node: false,
         id: Some(id.into()),
         address: format!("pi{id}:2181"),
         is_waiting: false,
@@ -93,6 +94,7 @@ fn machine(id: i32) -> Machine {
         free_inodes: Some(1 << 20),
         is_volatile: false,
         dropped_znodes: Vec::new(),
+        has_voter: false,
         scrub: None,
         foreign: None,
         sync_ms: Some(20),

@@ -89,11 +89,13 @@ pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {
         let command = format!(
             "run the doctor as the user of the servers; for a login: KAFKA_OPTS=-Djava.security.auth.login.config=FILE {script}"
         );
-        let command = if machine.ensemble.is_certificate_refused {
-"the servers run: correct the certificate or the trust store that zoo.cfg names. zkServer.sh --check prints them".to_owned()
-} else {
-command
-};
+        let command = if !machine.ensemble.is_certificate_refused {
+            &command
+        } else if machine.files.iter().any(ConfigFile::is_node) {
+            "the voters run: correct the certificate or the trust store of the controller's listener"
+        } else {
+            "the servers run: correct the certificate or the trust store that zoo.cfg names. zkServer.sh --check prints them"
+        };
         Some(Rule::Rights.error(sentence, command).on_machine(machine))
     });
 

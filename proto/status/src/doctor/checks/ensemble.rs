@@ -95,7 +95,7 @@ pub(super) fn check_duplicate_myid(facts: &Facts) -> Vec<Finding> {
                 format!("myid is {id}, as in {first}: one of the two servers cannot join");
             Rule::MyIdTwice.error(sentence, command)
         },
-        "myid",
+        |_| "myid",
     )
 }
 
@@ -104,7 +104,7 @@ pub fn find_duplicates<'a>(
     files: impl Iterator<Item = (&'a Machine, &'a ConfigFile)>,
     number: impl Fn(&ConfigFile) -> Option<i64>,
     finding: impl Fn(i64, &str, &ConfigFile) -> Finding,
-    key: &str,
+    key: impl Fn(&ConfigFile) -> &'static str,
 ) -> Vec<Finding> {
     let mut known: BTreeMap<i64, String> = BTreeMap::new();
     let mut found = Vec::new();
@@ -114,7 +114,9 @@ pub fn find_duplicates<'a>(
         };
 
         match known.get(&number) {
-            Some(first) => found.push(finding(number, first, file).at_key(machine, file, key)),
+            Some(first) => {
+                found.push(finding(number, first, file).at_key(machine, file, key(file)))
+            }
             None => {
                 let place = match machine.name.as_str() {
                     "" => file.path.clone(),
@@ -313,7 +315,8 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
             let command = "if it has another port for clients, end its server.N line with ;PORT. Else open this port for this machine";
             ("runs, and takes no connection at this port", command.to_owned())
         } else {
-            ("does not answer", start_command(facts, Kind::ZooKeeper))
+            let kind = if member.is_of_node { Kind::Broker } else { Kind::ZooKeeper };
+            ("does not answer", start_command(facts, kind))
         };
 
         let (level, rest) = match (has_quorum, members.len()) {
@@ -321,7 +324,8 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
             (true, _) => (Level::Warning, format!("; {serving} others serve")),
             (false, _) => (Level::Error, "; there is no majority".to_owned()),
         };
-        Rule::ServerDown.finding(level, format!("ZooKeeper at {address} {state}{rest}"), command)
+        let name = member.name_at(address);
+        Rule::ServerDown.finding(level, format!("{name} {state}{rest}"), command)
     };
     away.iter().map(finding).collect()
 }
@@ -331,10 +335,8 @@ pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {
     let lagging = members.filter(|member| is_behind(member.lag));
     lagging
         .map(|member| {
-            let sentence = format!(
-                "ZooKeeper at {} stays {} transactions behind its leader",
-                member.address, member.lag
-            );
+            let name = member.name_at(&member.address);
+            let sentence = format!("{name} stays {} transactions behind its leader", member.lag);
             Rule::ServerBehind.warning(sentence, "on that machine: iostat -x 1")
         })
         .collect()

@@ -28,11 +28,12 @@ pub fn findings_per_item<'a, T: 'a>(
 
 /// Returns the first file and key that name a host.
 fn find_host<'a>(machine: &'a Machine, host: &str) -> Option<(&'a ConfigFile, &'a str)> {
-    let has_hosts =
-        |key: &str| key.starts_with("server.") || ["listeners", "zookeeper.connect"].contains(&key);
     let has_host =
-        |value: &str| value.split([':', ',', '/', ';', '|']).any(|part| part.trim() == host);
+        |value: &str| value.split([':', ',', '/', ';', '|', '@']).any(|part| part.trim() == host);
     machine.files.iter().find_map(|file| {
+        let has_hosts = |key: &str| {
+            key.starts_with("server.") || ["listeners", file.connect_key()].contains(&key)
+        };
         let mut entries = file.entries.iter();
         let (key, ..) = entries.find(|(key, value, _)| has_hosts(key) && has_host(value))?;
         Some((file, key.as_str()))

@@ -23,8 +23,11 @@ pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
             "a sync in {} takes up to {ms} ms: each write to ZooKeeper waits for one",
             folder.path
         );
-        let command = "stop the server, move its files version-2/log.* to version-2 on a faster disk, and set \
-                       dataLogDir=/ssd/zk";
+        let command = if folder.has_voter {
+            "stop the node, move this folder to a faster disk, and write its new path into server.properties"
+        } else {
+            "stop the server, move its files version-2/log.* to version-2 on a faster disk, and set dataLogDir=/ssd/zk"
+        };
         Some(Rule::SlowSync.warning(sentence, command))
     })
 }

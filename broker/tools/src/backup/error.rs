@@ -185,6 +185,11 @@ pub(super) enum BackupError {
         .dir.display()
     )]
     LogDirNotEmpty { dir: PathBuf, name: String },
+    #[error(
+        "{} is formatted for the cluster {found}, and this is a backup of the cluster {known}. Format an empty folder with that id",
+        .dir.display()
+    )]
+    FormattedForOther { dir: PathBuf, known: String, found: String },
     #[error("No partition of the backup has a replica on the broker {0}")]
     NoReplicaOnBroker(i32),
     #[error("The backup is incomplete: {0}. The restore has only what the backup has.")]

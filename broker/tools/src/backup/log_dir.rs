@@ -10,9 +10,12 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
+use broker_common::meta_properties::FILE_NAME as META_FILE;
 use broker_common::names::{
     INVENTORY, RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING, RESTORED_INVENTORY,
 };
+use broker_common::node::QUORUM_FOLDER;
+use broker_common::node::storage::read_folder;
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use proto_runtime::format::local_time::LocalTime;
@@ -36,7 +39,7 @@ const CONTINUE: &str = "The log directory is incomplete, so do not start the bro
 type Chosen<'a> = BTreeMap<String, (&'a Topic, usize)>;
 
 pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
-    check_target(to)?;
+    check_target(backup, to)?;
     let is_restored = |topic: &Topic| {
         topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
     };
@@ -66,7 +69,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         fs::create_dir_all(to).map_err(error_at(to))?;
         let _lock = lock(to, FlockArg::LockExclusiveNonblock)?;
         // Another program may have written to the folder before it was locked.
-        check_target(to)?;
+        check_target(backup, to)?;
         progress::set_advice(CONTINUE);
 
         let step = progress::begin("Restoring the logs", Some(bytes), Unit::Bytes);
@@ -122,8 +125,8 @@ fn entry_names(dir: &Path) -> io::Result<Vec<String>> {
     entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
-/// Refuses a folder that has anything but an interrupted restore.
-fn check_target(to: &Path) -> Result<(), BackupError> {
+/// Refuses a folder that has anything but an interrupted restore, a node's format, and the data of its voter.
+fn check_target(backup: &Backup, to: &Path) -> Result<(), BackupError> {
     if to.to_string_lossy().contains(',') {
         return Err(BackupError::SeveralLogDirs);
     }
@@ -137,7 +140,15 @@ fn check_target(to: &Path) -> Result<(), BackupError> {
         return Ok(());
     }
 
-    names.retain(|name| name != COPYING && name != "lost+found");
+    if let Some(meta) = read_folder(to).ok().and_then(|folder| folder.meta) {
+        let ids = backup.manifest.cluster_id.clone().zip(meta.cluster_id);
+        if let Some((known, found)) = ids.filter(|(known, found)| known != found) {
+            return Err(BackupError::FormattedForOther { dir: to.to_owned(), known, found });
+        }
+        names.retain(|name| name != META_FILE);
+    }
+
+    names.retain(|name| ![COPYING, QUORUM_FOLDER, "lost+found"].contains(&name.as_str()));
     match names.iter().min() {
         Some(name) => Err(BackupError::LogDirNotEmpty { dir: to.to_owned(), name: name.clone() }),
         None => Ok(()),
@@ -150,7 +161,7 @@ fn execute(
     log_starts: &str,
     to: &Path,
 ) -> Result<(), BackupError> {
-    // Premise: the log directory has nothing but the files of an interrupted restore. See `check_target`.
+    // Premise: the log directory has no logs but those of an interrupted restore. See `check_target`.
     let copying = to.join(COPYING);
     let copied = to.join(COPIED);
     if copied.exists() {

@@ -93,6 +93,8 @@ pub(super) enum Action {
 pub(super) struct Options {
     /// passed by the script
     pub(super) zoo_cfg: Option<String>,
+    /// the user has named no configuration, so a Kafka node of the installation may take its place
+    pub(super) is_zoo_cfg_default: bool,
     pub(super) from: Option<PathBuf>,
     pub(super) at: Option<Moment>,
     pub(super) is_executing: bool,
@@ -116,9 +118,10 @@ pub fn command(name: &'static str) -> Command {
         value(
             "config",
             "DIR",
-            "Folder of zoo.cfg, which names the server's data folders. Must be the first option",
+            "Folder of zoo.cfg, which names the server's data folders, or the server.properties of a Kafka node. Must be the first option",
         ),
         value("zoo-cfg", "FILE", "Path of zoo.cfg, which the script passes").hide(true),
+        flag(None, "default-zoo-cfg", "The user has not chosen that path").hide(true),
         value("from", "DIR", "Read this backup or data folder instead"),
         value("to", "DIR", "Add the new snapshots and transactions to DIR/version-2"),
         value(
@@ -236,6 +239,7 @@ pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), U
         CONNECTION_OPTIONS.iter().filter_map(|id| Some(format!("-{id}={}", value(id)?)));
     let options = Options {
         zoo_cfg: value("zoo-cfg").map(str::to_owned),
+        is_zoo_cfg_default: matches.get_flag("default-zoo-cfg"),
         from: folder("from", "--from")?,
         at: value("at").map(|text| moment::parse(text, now)).transpose()?,
         is_executing: matches.get_flag("execute"),

@@ -1,10 +1,12 @@
 //! Errors of `zkBackup.sh` after its command line is read. Those of the files are in `files`.
 
 use std::io;
+use std::path::PathBuf;
 
 use proto::zk::ErrorCode;
 use proto::zk::client::ConnectStringError;
 use proto_client::zk_client::Error as ClientError;
+use proto_security::tls::TlsError;
 
 use super::files::BackupError;
 use super::plan::COUNTER_CHILD;
@@ -25,6 +27,23 @@ pub(super) enum ToolError {
     Config(ConfigError),
     #[error("zoo.cfg has no dataDir. {advice}")]
     NoDataDir { advice: &'static str },
+    #[error(transparent)]
+    NodeFile(#[from] proto_status::tool::Error),
+    #[error(
+        "{0} has no process.roles: --config takes the file of a Kafka node, or the folder of a zoo.cfg"
+    )]
+    NoNode(String),
+    #[error(
+        "The node of {0} has no role controller, and so no znodes: run this tool at a controller"
+    )]
+    NoVoter(String),
+    #[error(
+        "Several servers of this machine have znodes ({}): name a node's file or the folder of a zoo.cfg with --config",
+        .0.join(", ")
+    )]
+    SeveralServers(Vec<String>),
+    #[error("{} has a variable: name a copy of the node's file that has the path with --config", .0.display())]
+    VariableFolder(PathBuf),
     #[error(
         "{root} does not exist at {moment}. The command \"history {root}\" lists its changes, and --at chooses the moment"
     )]
@@ -44,6 +63,8 @@ pub(super) enum ToolError {
     /// Error in the settings that `zkCli.sh` reads too.
     #[error("{}", .0.message)]
     Settings(Failure),
+    #[error(transparent)]
+    VoterTls(#[from] TlsError),
     #[error(transparent)]
     ConnectString(#[from] ConnectStringError),
     #[error(

@@ -6,6 +6,7 @@
 //! | `arguments` | the command line |
 //! | `error` | the errors of a run |
 //! | `moment` | times as people type them |
+//! | `server` | the server of a `zoo.cfg`, or the voter of a Kafka node |
 //! | `show` | get, ls, diff, history, export |
 //! | `restore` | the connection and the messages of a subtree's restore |
 //! | `plan` | the differences between the past and the ensemble |
@@ -20,6 +21,7 @@ mod kafka;
 mod moment;
 mod plan;
 mod restore;
+mod server;
 mod show;
 
 use std::io;
@@ -31,9 +33,7 @@ use nix::sys::stat::{Mode, umask};
 use proto_runtime::format::local_time::system_zone;
 use proto_runtime::process::progress;
 
-use crate::config;
 use crate::net::environment::own_version;
-use crate::store::StoreConfig;
 use crate::store::facade::VERSION_DIR;
 use crate::tools::backup::files::{
     DataDirRestore, Folders, Moment, Past, Scope, Verified, back_up, check_source, format_time,
@@ -41,6 +41,7 @@ use crate::tools::backup::files::{
 };
 use arguments::{Action, Options, UsageError};
 use error::{DATA_DIR_ADVICE, ToolError};
+use server::Server;
 
 pub use arguments::command;
 
@@ -114,32 +115,11 @@ fn print_notes(notes: &[String]) {
     }
 }
 
-/// Reads a key of the server's `zoo.cfg`.
-fn configured_value(options: &Options, key: &str) -> Result<Option<String>, ToolError> {
-    let Some(file) = &options.zoo_cfg else {
-        return Ok(None);
-    };
-    let value = config::read_value(Path::new(file), key);
-    let value = value.map_err(ToolError::Config)?;
-    Ok(value.filter(|value| !value.is_empty()))
-}
-
-/// Reads the data folders from `zoo.cfg`. `advice` follows the error for a missing `dataDir`.
-fn configured_folders(options: &Options, advice: &'static str) -> Result<StoreConfig, ToolError> {
-    let data_dir = configured_value(options, "dataDir")?;
-    let data_dir = data_dir.ok_or(ToolError::NoDataDir { advice })?;
-    let mut config = StoreConfig::new(Path::new(&data_dir));
-    if let Some(log_dir) = configured_value(options, "dataLogDir")? {
-        config.log_dir = log_dir.into();
-    }
-    Ok(config)
-}
-
 fn source_folders(options: &Options) -> Result<Folders, ToolError> {
     if let Some(dir) = &options.from {
         return Ok(Folders::new(dir, dir));
     }
-    let config = configured_folders(options, "Name the folder with --from DIR")?;
+    let config = Server::find(options)?.folders("Name the folder with --from DIR")?;
     Ok(Folders::new(&config.data_dir, &config.log_dir))
 }
 
@@ -190,7 +170,8 @@ fn verify_and_report(backup: &Folders) -> Result<Verified, ToolError> {
 }
 
 fn restore_data_dir(backup: &Folders, options: &Options) -> Result<(), ToolError> {
-    let config = configured_folders(options, "Name the server's configuration with --config DIR")?;
+    let config =
+        Server::find(options)?.folders("Name the server's configuration with --config DIR")?;
     let verified = verify_and_report(backup)?;
     if let Some(time_ms) = verified.end_time_ms {
         out!(

@@ -7,10 +7,10 @@ use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_runtime::process::progress;
 
 use super::arguments::Options;
-use super::configured_value;
 use super::error::ToolError;
 use super::execute::execute;
 use super::plan::Plan;
+use super::server::Server;
 use crate::tools::backup::files::{Counters, Folders, Moment, Past, is_within};
 use crate::tools::cli::arguments::Arguments;
 use crate::tools::cli::fail::Failure;
@@ -62,9 +62,12 @@ pub(super) fn run(
     })
 }
 
-/// Collects the settings as `zkCli.sh` does, with the server of `zoo.cfg` as the default.
+/// Collects the settings as `zkCli.sh` does, with the server of `zoo.cfg` or the node's voter as the default.
 fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
-    let value = |key| configured_value(options, key).ok().flatten();
+    // A voter's login goes to no server that the user names.
+    let names_server = options.connection.iter().any(|option| option.starts_with("-server="));
+    let server = if names_server { Server::Ordinary(None) } else { Server::find(options)? };
+    let value = |key| server.value(key).ok().flatten();
     let mut args = Vec::new();
     if let Some(port) = value("clientPort") {
         let host = value("clientPortAddress").filter(|host| host != "0.0.0.0");
@@ -78,7 +81,9 @@ fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
 
     args.extend_from_slice(&options.connection);
     let arguments = Arguments::parse(&args).map_err(Failure::new);
-    let config = arguments.and_then(|it| client_config(&it)).map_err(ToolError::Settings)?;
+    let mut config = arguments.and_then(|it| client_config(&it)).map_err(ToolError::Settings)?;
+    server.reach_voter(&mut config)?;
+
     let parsed = ConnectString::parse(&config.connect);
     if parsed.is_ok_and(|parsed| !matches!(parsed.chroot.as_str(), "" | "/")) {
         return Err(ToolError::Chroot);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::geteuid;
 use proto_runtime::process::progress::{self, Unit};
+use proto_status::tool::QUORUM_FOLDER;
 
 use super::manifest::{Checksum, LOG_MARK};
 use super::verify::Verified;
@@ -80,7 +81,12 @@ impl<'a> DataDirRestore<'a> {
 
     pub fn execute(&self) -> Result<(), BackupError> {
         // The server's user must be able to use what root restores.
-        let data_dir = fs::metadata(&self.config.data_dir).ok();
+        let mut data_dir = self.config.data_dir.as_path();
+        // A node's format does not create the folder of its voter.
+        if data_dir.ends_with(QUORUM_FOLDER) && !data_dir.exists() {
+            data_dir = data_dir.parent().unwrap_or(data_dir);
+        }
+        let data_dir = fs::metadata(data_dir).ok();
         let owner = match data_dir {
             Some(dir) if geteuid().is_root() => Some(Owner { uid: dir.uid(), gid: dir.gid() }),
             _ => None,

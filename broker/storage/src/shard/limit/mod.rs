@@ -11,6 +11,7 @@ mod plan;
 mod tests;
 
 use std::collections::{BTreeSet, HashMap};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use broker_common::config::DiskLimit;
 use broker_common::names::TopicPartition;
+use broker_common::node::QUORUM_FOLDER;
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
@@ -222,19 +224,27 @@ impl Pass<'_> {
         }
 
         let capacity = watched.capacity.observe(Reading { used, free: volume.free_bytes }, now);
-        let budget =
-            Budget { limit, room: capacity.saturating_sub(reserve), min_age_ms: rules.min_age_ms };
+        // The data of a node's voter counts against the limit. The free space already shows it.
+        let of_voter = measure_folder(&dir.join(QUORUM_FOLDER));
+        let budget = Budget {
+            limit: limit.saturating_sub(of_voter),
+            room: capacity.saturating_sub(reserve),
+            min_age_ms: rules.min_age_ms,
+        };
         let allowed = budget.allowed(&logs);
         let (actions, left) = plan::plan(budget, &logs);
 
         let bound =
             if allowed == budget.room { "the disk has room for" } else { "log.dir.limit allows" };
-        let cause = format!(
+        let mut cause = format!(
             "the logs in {} had {}, and {bound} {}",
             dir.display(),
             format_size(used),
             format_size(allowed)
         );
+        if of_voter > 0 {
+            cause += &format!(" next to the {} of {QUORUM_FOLDER}", format_size(of_voter));
+        }
         let deleted = apply(shards, names.into_iter().zip(actions), &cause);
 
         // A second reading shows how much of the deleted space the file system has yet to report as free.
@@ -254,6 +264,18 @@ impl Pass<'_> {
         }
         Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
     }
+}
+
+/// Returns the bytes that the files below a folder take on the disk. Unreadable ones do not count, which deletes less.
+fn measure_folder(folder: &Path) -> u64 {
+    const BLOCK_BYTES: u64 = 512;
+
+    let measure = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => measure_folder(&entry.path()),
+        Ok(found) => found.blocks() * BLOCK_BYTES,
+        Err(_) => 0,
+    };
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(measure).sum()
 }
 
 /// Returns the reasons why these logs still have `left` bytes after a pass.

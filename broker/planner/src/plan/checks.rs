@@ -3,16 +3,31 @@
 use std::collections::BTreeSet;
 
 use super::layout::Layout;
-use super::members;
 use super::security::Stage;
+use super::{Problems, members};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Listener, Part, Runs, SERVICES, StoppedServer};
+use crate::facts::{Goal, Listener, Machine, Part, Runs, SERVICES, StoppedServer};
 use crate::health::START_EMPTY_KEY;
 use crate::settings::is_loopback;
 
 const MAX_CLOCK_DIFFERENCE_MS: i64 = 10_000;
 const NOTED_CLOCK_DIFFERENCE_MS: i64 = 1000;
 const MIN_FREE_MB: u64 = 500;
+
+/// Refuses machines with a node's file. All other checks would take it for a broker without ZooKeeper, so this one is first.
+pub(super) fn refuse_nodes(machines: &[Machine]) -> Result<(), Problems> {
+    let staying = machines.iter().filter(|machine| machine.part != Part::Leaves);
+    let nodes =
+        staying.filter(|machine| machine.facts.kafka.settings.get("process.roles").is_some());
+    let problems = Vec::from_iter(nodes.map(|machine| {
+        format!(
+            "{}: {} has process.roles, and deploy.sh manages only brokers with zookeeper.connect. Start and back up such a node \
+             with its own scripts",
+            machine.name, machine.facts.kafka.config
+        )
+    }));
+    if problems.is_empty() { Ok(()) } else { Err(problems) }
+}
 
 impl Layout<'_> {
     pub(super) fn check(&mut self) {
@@ -75,13 +90,6 @@ impl Layout<'_> {
         {
             self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. \
                  If that data is this machine's own, write broker.id={stored}. If you have swapped two disks, swap them back", kafka.config));
-        }
-
-        if kafka.settings.get("process.roles").is_some() {
-            self.refuse(
-                n,
-                format!("{} is for KRaft, which this broker does not have", kafka.config),
-            );
         }
 
         if kafka.settings.has(START_EMPTY_KEY, "true") {

@@ -167,6 +167,10 @@ fn prepare(machines: &[Machine], options: &Options) -> Result<Preparation, Probl
 
 /// Returns the steps from the facts to the wanted state. The first machine must be one that stays.
 pub(crate) fn plan(machines: &[Machine], options: &Options) -> Result<Plan, Problems> {
+    if options.goal != Goal::Uninstall {
+        checks::refuse_nodes(machines)?;
+    }
+
     let Preparation { machines, options, mut checks, mut steps, mut notes } =
         prepare(machines, options)?;
 

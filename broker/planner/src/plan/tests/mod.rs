@@ -101,6 +101,9 @@ const REFUSALS: &[(&str, Event)] = &[
         world.write(1, Kafka, "authorizer.dry.run", "true");
         options.is_secure = true;
     }),
+    ("has process.roles, and deploy.sh manages only", |world, _| {
+        world.write(1, Kafka, "process.roles", "broker,controller")
+    }),
     ("list different members", |world, _| world.write(1, ZooKeeper, "server.3", "other:1:2")),
     ("its data is that of broker 2", |world, _| world.write(1, Kafka, "broker.id", "9")),
     ("different Kafka clusters", |world, _| {

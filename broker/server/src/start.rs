@@ -542,13 +542,14 @@ async fn join_cluster(
 
     if let Some((servers, chroot)) = config.zookeeper_connect.split_once('/') {
         let rooted = ClientConfig { connect: servers.to_owned(), ..client_config.clone() };
-        let (client, _events) = connect::connect(&rooted, left()).await.map_err(unreachable)?;
+        let (client, _events) =
+            connect::connect(&rooted, config, left()).await.map_err(unreachable)?;
         access::create_all(&client, &format!("/{chroot}"), None).await.map_err(to_start_error)?;
         client.close().await;
     }
 
-    connect::close_old(client_config, first_dir, left()).await.map_err(unreachable)?;
-    connect::connect(client_config, left()).await.map_err(unreachable)
+    connect::close_old(client_config, config, first_dir, left()).await.map_err(unreachable)?;
+    connect::connect(client_config, config, left()).await.map_err(unreachable)
 }
 
 /// Reads which partitions each log directory has had. `former` is `broker.id.former`.

@@ -36,7 +36,10 @@ pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), Start
         return Ok(());
     }
 
-    let advice = if own == Principal::anonymous() {
+    let advice = if own == Principal::anonymous() && broker.config().node.is_some() {
+        // No tool can write ACLs into the quorum of a node without a login.
+        "Give the listener between brokers a login or client certificates, and add that user to super.users".to_owned()
+    } else if own == Principal::anonymous() {
         format!(
             "Allow it only from the addresses of the brokers, for each: kafka-acls.sh --authorizer-properties \
              zookeeper.connect={} --add --allow-principal {own} --allow-host ADDRESS --operation ClusterAction --cluster",

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use broker_common::config::KafkaConfig;
 use proto_client::zk_client::{ClientConfig, States, ZkClient, ZkEvents};
 use tracing::{info, warn};
 
@@ -20,17 +21,23 @@ pub(crate) enum ConnectError {
 /// Time without an answer after which a warning names what the start is waiting for.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
-/// One attempt at a first session.
+/// One attempt at a first session. `broker` decides how messages name the servers.
 pub(crate) async fn connect(
     config: &ClientConfig,
+    broker: &KafkaConfig,
     limit: Duration,
 ) -> Result<(ZkClient, ZkEvents), ConnectError> {
+    let (server, key) = match broker.node {
+        Some(_) => ("quorum", ""),
+        None => ("ZooKeeper server", "zookeeper.connect="),
+    };
+
     let connecting = ZkClient::connect(config.clone());
     let (client, events) = connecting.map_err(|e| ConnectError::Unreachable(e.to_string()))?;
     let mut waited = client.wait_connected(limit.min(WARN_AFTER)).await;
     if waited.is_err() && client.state().is_alive() && limit > WARN_AFTER {
         warn!(
-            "no ZooKeeper server answers yet at zookeeper.connect={} ({}); retrying for {} ms",
+            "no {server} answers yet at {key}{} ({}); retrying for {} ms",
             config.connect,
             client.reach().describe_failures(),
             (limit - WARN_AFTER).as_millis()
@@ -44,7 +51,7 @@ pub(crate) async fn connect(
             Err(ConnectError::Login(client.reach().describe_failures()))
         }
         Err(_) => Err(ConnectError::Unreachable(format!(
-            "no ZooKeeper server answers at zookeeper.connect={} within {} ms ({})",
+            "no {server} answers at {key}{} within {} ms ({})",
             config.connect,
             limit.as_millis(),
             client.reach().describe_failures()
@@ -57,6 +64,7 @@ pub(crate) async fn connect(
 /// left to the next start then.
 pub(crate) async fn close_old(
     config: &ClientConfig,
+    broker: &KafkaConfig,
     log_dir: &std::path::Path,
     limit: Duration,
 ) -> Result<(), ConnectError> {
@@ -67,7 +75,7 @@ pub(crate) async fn close_old(
     let begun = Instant::now();
     let id = old.id;
     let config = ClientConfig { session: Some(old), ..config.clone() };
-    match connect(&config, limit).await {
+    match connect(&config, broker, limit).await {
         Ok((client, _events)) if client.session().id == id => {
             info!("Closing session 0x{id:x} of this broker's former run");
             client.close().await;

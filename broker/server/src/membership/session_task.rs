@@ -213,14 +213,19 @@ impl ClusterMembership {
     }
 
     fn log_obstacle(&self, obstacle: &Obstacle) {
-        let settings = &self.broker.config().settings;
+        let config = self.broker.config();
+        let settings = &config.settings;
         let id = self.broker.id;
+        let id_key = if config.node.is_some() { "node.id" } else { "broker.id" };
         match obstacle {
             Obstacle::Taken(by) => warn!(
-                "{}: broker.id={id} is taken {by}; waiting for that session to end. After a power cut that is the \
+                "{}: {id_key}={id} is taken {by}; waiting for that session to end. After a power cut that is the \
                  session of this broker's former run. If another broker has it, give this one a number of its own",
-                settings.location_of("broker.id")
+                settings.location_of(id_key)
             ),
+            Obstacle::Refused(why) if config.node.is_some() => {
+                error!("registration of broker {id}: {why}; trying again each second");
+            }
             Obstacle::Refused(why) => error!(
                 "registration of broker {id}: {why}; trying again each second. If the path at the end of \
                  zookeeper.connect ({}) has been removed, restart this broker: its start creates the path",
@@ -244,7 +249,7 @@ impl ClusterMembership {
     async fn reconnect(&mut self) -> Arc<Inbox> {
         loop {
             let limit = self.client_config.session_timeout;
-            match connect(&self.client_config, limit).await {
+            match connect(&self.client_config, &self.broker.config(), limit).await {
                 Ok((client, events)) => {
                     let reach = client.reach();
                     self.client = client;

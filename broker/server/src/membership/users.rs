@@ -67,6 +67,14 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
         });
     }
 
+    if config.node.is_some() {
+        return Some(format!(
+            "{begin} the cluster has no such user: brokers cannot connect to each other. A new cluster gets it from \
+             kafka-storage.sh format --add-scram. In this one, let the brokers use another listener or mechanism until \
+             kafka-configs.sh has created it"
+        ));
+    }
+
     Some(format!(
         "{begin} ZooKeeper has no such user, or this broker may not read it (is its JAAS file named in KAFKA_OPTS?): brokers \
          cannot connect to each other. If there is none, this makes it, with the password from sasl.jaas.config: \

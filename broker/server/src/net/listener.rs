@@ -36,7 +36,7 @@ use crate::service::Broker;
 pub enum BindError {
     #[error(
         "{place}: listeners={listener}: port {port} is taken by {by}: {stop}choose another port. A second \
-         broker needs listeners, broker.id and log.dirs of its own"
+         broker needs listeners, an id and log.dirs of its own"
     )]
     Taken { place: String, listener: String, port: u16, by: String, stop: &'static str },
     /// such as the public address of a machine in a cloud, which its router has

@@ -122,12 +122,13 @@ impl BrokerLogs {
         let id = self.broker.id;
         let place = config.place_of_log_dirs();
         let dirs = config.log_dirs.join(",");
+        let id_key = if config.node.is_some() { "node.id" } else { "broker.id" };
         if !missing.is_empty() {
             error!(
                 target: STARTUP,
                 "{place}: log.dirs={dirs}: {} partitions that ZooKeeper knows on broker {id} are not there ({}). This broker does \
                  not lead them, as it would serve them empty. Is the disk mounted, does log.dirs name the folder that had them, and \
-                 is broker.id={id} not that of another machine? Put that right and restart. If these logs are lost for \
+                 is {id_key}={id} not that of another machine? Put that right and restart. If these logs are lost for \
                  good, kafka-recover.sh shows how their partitions can continue",
                 missing.len(),
                 join_names(missing)

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod guards;
+mod operate;
 mod processes;
 mod temporary;
 

@@ -16,8 +16,8 @@ pub const LISTENER_NAMES: &str = "controller.listener.names";
 const METADATA_DIR: &str = "metadata.log.dir";
 const NODE_ID: &str = "node.id";
 
-/// A ZooKeeper server's id has eight bits in its session ids, and 255 marks TTL nodes.
-const MAX_SERVER_ID: u8 = 254;
+/// A voter's position in the list has eight bits in its session ids, and 255 marks TTL nodes.
+const MAX_VOTERS: u8 = 254;
 
 /// The address of a controller's listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,8 +90,8 @@ pub fn parse_voters(text: &str) -> Result<Vec<Voter>, String> {
         voters.push(voter);
     }
 
-    if voters.len() > MAX_SERVER_ID.into() {
-        return Err(format!("a quorum has at most {MAX_SERVER_ID} voters"));
+    if voters.len() > MAX_VOTERS.into() {
+        return Err(format!("a quorum has at most {MAX_VOTERS} voters"));
     }
     voters.sort_by_key(|voter| voter.id);
     Ok(voters)
@@ -235,15 +235,14 @@ impl Node {
         if text(settings, VOTERS).is_empty() { BOOTSTRAP_SERVERS } else { VOTERS }
     }
 
-    /// Returns a voter's id as a ZooKeeper server. That is its node id if the ids of all voters fit, and otherwise its position
-    /// among them. The voters of a quorum never change, so neither does the result.
-    pub fn server_id(&self, node_id: i32) -> Option<u8> {
-        let position = self.voters.iter().position(|voter| voter.id == node_id)?;
-        let fits = |voter: &Voter| (1..=MAX_SERVER_ID.into()).contains(&voter.id);
-        if self.voters.iter().all(fits) {
-            return node_id.try_into().ok();
-        }
-        (position + 1).try_into().ok()
+    /// Returns the listener on which the voters are reached. It has no address on a node without the role controller.
+    pub fn quorum_listener(&self) -> EndPoint {
+        self.controller.clone().unwrap_or_else(|| EndPoint {
+            name: self.listener_name.clone(),
+            host: String::new(),
+            port: 0,
+            protocol: self.protocol,
+        })
     }
 }
 
@@ -373,16 +372,6 @@ mod tests {
         }
         assert_eq!(config.zookeeper_connect, "a:9093");
         assert_eq!(config.node.unwrap().controller.unwrap().port, 9093);
-    }
-
-    #[test]
-    fn server_ids_fit_into_a_byte() {
-        let ids = |lines: &str| {
-            let node = read(lines).unwrap().node.unwrap();
-            node.voters.iter().map(|voter| node.server_id(voter.id).unwrap()).collect::<Vec<_>>()
-        };
-        assert_eq!(ids("controller.quorum.voters=7@c:1,1@a:1,3@b:1"), [1, 3, 7]);
-        assert_eq!(ids("node.id=1001\ncontroller.quorum.voters=1001@c:1,0@a:1,3@b:1"), [1, 2, 3]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use proto_runtime::process::java_options::kafka_property;
 use proto_security::java_security::{Protection, RestrictionError};
 
 use super::broker::KafkaConfig;
+use super::node::Node;
 use super::sasl::mechanisms;
 
 impl KafkaConfig {
@@ -18,7 +19,8 @@ impl KafkaConfig {
         };
 
         // `check_listeners` reports the mistakes in these keys.
-        for listener in &self.listeners {
+        let of_quorum = self.node.as_ref().map(Node::quorum_listener);
+        for listener in self.listeners.iter().chain(&of_quorum) {
             if listener.protocol.has_tls() {
                 let read = self.read_tls_settings(listener);
                 protection.ports.extend(read.map(|(settings, _)| settings));

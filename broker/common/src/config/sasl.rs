@@ -23,7 +23,7 @@ use crate::security::TokenRules;
 
 pub(super) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 pub(super) const BETWEEN_BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
-const JAAS: &str = "sasl.jaas.config";
+pub(super) const JAAS: &str = "sasl.jaas.config";
 const MAX_SESSION: &str = "connections.max.reauth.ms";
 const SERVER_HANDLER: &str = "sasl.server.callback.handler.class";
 const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
@@ -74,7 +74,7 @@ fn key_of_listener(listener: &str, key: &str) -> String {
     format!("listener.name.{}.{key}", listener.to_lowercase())
 }
 
-fn key_of_mechanism(listener: &str, mechanism: Mechanism, key: &str) -> String {
+pub(super) fn key_of_mechanism(listener: &str, mechanism: Mechanism, key: &str) -> String {
     let mechanism = mechanism.name().to_lowercase();
     key_of_listener(listener, &format!("{mechanism}.{key}"))
 }
@@ -212,7 +212,7 @@ fn oauth_warning(listener: &str, validator: &Validator) -> Option<String> {
 
 impl KafkaConfig {
     /// The login modules for a mechanism of a listener. They have users, and the one that this broker is at others.
-    fn login_modules(
+    pub(super) fn login_modules(
         &self,
         listener: &str,
         mechanism: Mechanism,

@@ -14,7 +14,7 @@ use super::security_error::{SecurityError, TlsKeyError};
 use super::settings::{ConfigError, Settings};
 use crate::security::PrincipalRules;
 
-const RULES: &str = "ssl.principal.mapping.rules";
+pub(super) const RULES: &str = "ssl.principal.mapping.rules";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 pub(super) const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 /// Kafka's default before 1.0, which applies no mapping rules.
@@ -30,7 +30,7 @@ const ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEng
 pub(super) const CANNOT_LOAD: &str = "this Java class cannot be loaded and running without it would let through what it should stop: remove the line";
 
 /// The key that is set for this listener, or else the one for all.
-fn effective_key_name(settings: &Settings, listener: &str, key: &str) -> String {
+pub(super) fn effective_key_name(settings: &Settings, listener: &str, key: &str) -> String {
     let own = format!("listener.name.{}.{key}", listener.to_lowercase());
     match settings.protection_text(&own) {
         Some(_) => own,

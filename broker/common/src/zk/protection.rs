@@ -12,8 +12,11 @@ use proto_security::kafka::ssl::{self, SslError};
 use proto_security::tls::{Connector, HostRule, Revocation, Settings, TlsError, Usage};
 
 use super::paths;
+use crate::config::node::Node;
+use crate::config::quorum_security::QuorumSecurity;
 use crate::config::zookeeper_properties::{self, PropertyError};
-use crate::config::{ConfigError, KafkaConfig, TlsKeyError};
+use crate::config::{ConfigError, KafkaConfig, SecurityError, TlsKeyError};
+use crate::node::{FileError, voter_config};
 
 /// Only the broker reads what is below them (ZkData.SensitiveRootPaths).
 const SECRETS: [&str; 3] = ["/config/users", "/config/brokers", "/delegation_token/tokens"];
@@ -44,6 +47,10 @@ pub enum ProtectionError {
     JavaOptions(#[from] PropertyError),
     #[error(transparent)]
     TlsKey(#[from] TlsKeyError),
+    #[error(transparent)]
+    ControllerListener(#[from] SecurityError),
+    #[error(transparent)]
+    NodeSecret(#[from] FileError),
     /// No single key of the broker is at fault.
     #[error("{place}: {error}")]
     BrokerTls { place: String, error: Box<TlsError> },
@@ -92,6 +99,11 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionErr
         client.silence = None;
     }
 
+    if let Some(node) = &config.node {
+        protect_for_node(&mut client, config, node)?;
+        return Ok(client);
+    }
+
     client.tls = tls_connector(config)?.map(Arc::new);
     log_in(&mut client)?;
     let settings = &config.settings;
@@ -109,6 +121,23 @@ pub fn client_config(config: &KafkaConfig) -> Result<ClientConfig, ProtectionErr
         client.acls = Some(acl_for_path);
     }
     Ok(client)
+}
+
+/// Gives a client of a node's quorum the TLS and the login of the controller's listener. The keys `zookeeper.*` do not count.
+fn protect_for_node(
+    client: &mut ClientConfig,
+    config: &KafkaConfig,
+    node: &Node,
+) -> Result<(), ProtectionError> {
+    let security = QuorumSecurity::new(config, node);
+    security.check_keys()?;
+    client.tls = security.connector()?;
+    client.login = if security.admits_only_this_node()? {
+        voter_config::read_own_login(node)?
+    } else {
+        security.login()?
+    };
+    Ok(())
 }
 
 /// A line for each fault that ZooKeeper will find in the certificate of this client.

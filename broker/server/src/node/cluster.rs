@@ -10,7 +10,9 @@ use broker_common::zk::json::{self, ClusterId};
 use broker_common::zk::protection::client_config;
 use broker_common::zk::{access, paths};
 use proto::zk::ErrorCode;
+use proto_client::wrong_port;
 use proto_client::zk_client::{States, ZkClient};
+use proto_security::tls::Connector;
 use tracing::warn;
 
 use crate::replication::topic_ids::new_topic_id;
@@ -31,8 +33,9 @@ pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
 
     loop {
         let client_config = client_config(&formatted.config).map_err(to_start_error)?;
+        let tls = client_config.tls.clone();
         let (client, _events) = ZkClient::connect(client_config).map_err(to_start_error)?;
-        wait_for_quorum(formatted, &client, deadline).await?;
+        wait_for_quorum(formatted, &client, tls.as_deref(), deadline).await?;
 
         let found = find_cluster(formatted, &client, deadline).await;
         let has_expired = !client.state().is_alive();
@@ -50,6 +53,7 @@ pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
 async fn wait_for_quorum(
     formatted: &FormattedNode,
     client: &ZkClient,
+    tls: Option<&Connector>,
     deadline: Option<Instant>,
 ) -> Result<(), StartError> {
     let mut pause = FIRST_WARNING;
@@ -65,6 +69,11 @@ async fn wait_for_quorum(
             return Err(StartError(format!("{place}: the quorum refuses this node ({failures})")));
         }
 
+        // A voter logs such a peer itself, and may still get a quorum of the others.
+        if formatted.node.controller.is_none() {
+            refuse_kafka_servers(formatted, tls).await?;
+        }
+
         let missing = format!(
             "{place}: no quorum answers at {} ({failures}): start more than half of the controllers",
             formatted.node.connect_string()
@@ -75,6 +84,30 @@ async fn wait_for_quorum(
         warn!("{missing}");
         pause = WARNING_INTERVAL;
     }
+}
+
+/// Names the Kafka servers at the voters' addresses. Ends the start if no other address is left.
+async fn refuse_kafka_servers(
+    formatted: &FormattedNode,
+    tls: Option<&Connector>,
+) -> Result<(), StartError> {
+    let addresses = formatted.node.connect_string();
+    let found = wrong_port::find_kafka_servers(&addresses, tls).await;
+    if found.is_empty() {
+        return Ok(());
+    }
+
+    let problem = format!(
+        "{}: a Kafka server answers at {}, such as a controller of Apache Kafka, and this node cannot join it, because it does \
+         not speak KRaft",
+        addresses_place(formatted),
+        found.join(" and ")
+    );
+    if found.len() == addresses.split(',').count() {
+        return Err(StartError(problem));
+    }
+    warn!("{problem}");
+    Ok(())
 }
 
 async fn find_cluster(

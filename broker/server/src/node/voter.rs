@@ -57,7 +57,8 @@ impl Voter {
         let lock = lock(&folder).await?;
 
         check_voter_ids(formatted, &folder)?;
-        for file in voter_config::files(formatted, &folder) {
+        let files = voter_config::files(formatted, &folder, new_secret()?);
+        for file in files.map_err(to_start_error)? {
             node::write_private(&folder.join(file.name), &file.text).map_err(to_start_error)?;
         }
 
@@ -89,6 +90,12 @@ impl Voter {
             warn!("{PROGRAM} has not ended within {} s, and is killed", STOP_TIMEOUT.as_secs());
         }
     }
+}
+
+fn new_secret() -> Result<String, StartError> {
+    let mut random = [0; 24];
+    getrandom::fill(&mut random).map_err(to_start_error)?;
+    Ok(proto::sasl::nonce(&random))
 }
 
 fn find_program() -> Result<PathBuf, StartError> {

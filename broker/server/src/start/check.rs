@@ -45,11 +45,12 @@ fn check_security(
     config: &KafkaConfig,
     warnings: &mut Vec<Problem>,
 ) -> Result<Vec<String>, Problem> {
+    let kind = ProblemKind::Security;
     if let Some(node) = &config.node {
-        broker_common::node::voter_config::check(config, node)?;
+        let checked = broker_common::node::voter_config::check_with_files(config, node);
+        checked.map_err(|why| kind.in_scope(why.scope(), why))?;
     }
 
-    let kind = ProblemKind::Security;
     let protection = check_protection(config).map_err(|why| stored::explain_check(config, why))?;
     config.check_java_restrictions().map_err(|why| kind.on_machine(why))?;
     let zookeeper = client_config(config).map_err(|why| kind.on_machine(why))?;

@@ -27,7 +27,8 @@ pub(super) async fn run_node(
 ) -> Result<(), StartError> {
     let mut stop_events = StopEvents::listen(lifetime)?;
     let formatted = FormattedNode::read(config, node).map_err(to_start_error)?;
-    voter_config::check(&formatted.config, &formatted.node).map_err(to_start_error)?;
+    voter_config::check_with_files(&formatted.config, &formatted.node).map_err(to_start_error)?;
+    formatted.config.check_java_restrictions().map_err(to_start_error)?;
 
     warn_of(&formatted.config, lifetime);
     info!(

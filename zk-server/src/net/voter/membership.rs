@@ -47,8 +47,8 @@ pub(in crate::net) enum RoleError {
 
 /// Whether a client has created a znode. Damaged files count as data, because their content is not known.
 fn has_data(database: &Database) -> bool {
-    /// The root, and `/zookeeper` with its two children.
-    const BUILT_IN_ZNODES: usize = 4;
+    /// The root, which counts twice as in Java, and `/zookeeper` with its two children.
+    const BUILT_IN_ZNODES: usize = 5;
     database.last_zxid() == Zxid::NONE || database.tree().node_count() > BUILT_IN_ZNODES
 }
 
@@ -126,7 +126,7 @@ impl Voter {
             return Err(RoleError::Changing);
         }
 
-        // Premise: the id of existing data is never replaced.
+        // The id of existing data is never replaced.
         if self.history_with(&stored)?.data_of.is_some_and(|own| own != leader.quorum) {
             return Err(Mismatch::OtherQuorum.into());
         }

@@ -3,6 +3,8 @@
 
 mod guards;
 mod processes;
+mod quorum;
+mod security;
 mod temporary;
 
 use std::collections::BTreeMap;

@@ -50,6 +50,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
     "proto/status/src/scrub.rs",
+    "zk-server/src/store/membership.rs",
     "zk-server/src/threads/scrub/mod.rs",
     "zk-server/src/tools/control/mod.rs",
     "zk-server/src/tools/scrub/mod.rs",

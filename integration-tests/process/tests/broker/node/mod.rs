@@ -4,6 +4,8 @@
 mod guards;
 mod operate;
 mod processes;
+mod quorum;
+mod security;
 mod temporary;
 
 use std::collections::BTreeMap;

@@ -22,6 +22,8 @@ pub enum Extension {
     /// In DescribeLogDirs: the request has a [`Question`](proto_status::findings::damage::Question) about damage, and each
     /// directory of the response has its status. Both are JSON.
     Scrub = tags::SCRUB,
+    /// In DescribeLogDirs: the state of a node's voters as JSON.
+    Quorum = tags::QUORUM,
 }
 
 impl Extension {

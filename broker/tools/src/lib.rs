@@ -34,6 +34,7 @@ mod reassign;
 mod recover;
 mod security_migration;
 pub mod shared;
+mod storage;
 pub mod topics;
 mod transactions;
 mod verifiable;
@@ -130,6 +131,13 @@ static TOOLS: &[Tool] = &[
         classes: &["org.apache.kafka.tools.ClusterTool", "kafka.tools.ClusterTool"],
         command: cluster::command,
         run: |args| Box::pin(cluster::run(args)),
+    },
+    Tool {
+        script: storage::SCRIPT,
+        summary: "Format or inspect the folders of a node with process.roles",
+        classes: &["kafka.tools.StorageTool"],
+        command: storage::command,
+        run: |args| Box::pin(storage::run(args)),
     },
     Tool {
         script: "kafka-streams-application-reset.sh",

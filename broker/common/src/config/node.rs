@@ -247,7 +247,7 @@ impl Node {
     }
 }
 
-pub(super) fn is_node(settings: &Settings) -> bool {
+pub fn is_node(settings: &Settings) -> bool {
     split_list(text(settings, ROLES)).next().is_some()
 }
 

@@ -85,7 +85,7 @@ impl NewCredential {
     }
 }
 
-pub(super) fn new_salt() -> Result<Vec<u8>, Failure> {
+pub(crate) fn new_salt() -> Result<Vec<u8>, Failure> {
     let mut salt = vec![0; 24];
     getrandom::fill(&mut salt).map_err(|error| Failure::new(error.to_string()))?;
     Ok(salt)

@@ -2,7 +2,7 @@
 //! clients and addresses, and the passwords of users (Java: `ConfigCommand` of 2.7 and 3.9).
 #![allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 
-mod credentials;
+pub(crate) mod credentials;
 pub(super) mod options;
 mod quotas;
 mod zk_quotas;

@@ -1,5 +1,6 @@
 //! Parts that several tools use.
 
+pub(crate) mod argparse;
 pub(crate) mod configs;
 pub(crate) mod consuming;
 pub(crate) mod date_format;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::proc::{Port, Process, binary, wait_until};
+use crate::proc::{Finished, Port, Process, binary, run, wait_until};
 
 /// A cluster id from public tutorials. It is not canonical base64.
 pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
@@ -89,9 +89,15 @@ impl NodeConfig {
     /// Formats the log directory for [`CLUSTER_ID`].
     #[track_caller]
     pub fn format(&self) {
-        let text = format!("version=quorum-1\ncluster.id={CLUSTER_ID}\nnode.id={}\n", self.id);
-        std::fs::create_dir_all(self.log_dir()).expect("the log directory can be made");
-        std::fs::write(self.log_dir().join("meta.properties"), text).expect("meta.properties");
+        self.storage(&["format", "--cluster-id", CLUSTER_ID]).success();
+    }
+
+    /// Runs `kafka-storage.sh` with these arguments and the node's file.
+    #[track_caller]
+    pub fn storage(&self, args: &[&str]) -> Finished {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.arg("kafka-storage").args(args).arg("--config").arg(self.file());
+        run(command, b"")
     }
 
     /// Starts the node with an empty log, and waits for nothing.

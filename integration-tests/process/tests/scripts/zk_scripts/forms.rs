@@ -153,6 +153,7 @@ const OWN_FORMS: &[(&str, &str)] = &[
     ("sh bin/kafka-share-groups.sh $AT --list --timeout 60000", "true"),
     ("bin/kafka-reassign-partitions.sh --bootstrap $BROKER --list", "prints 'No partition'"),
     ("! bin/kafka-acls.sh --bootstrap-controller $BROKER --list", "prints 'only KRaft'"),
+    ("sh bin/kafka-storage.sh info -c 1.properties", "prints broker.id=1"),
     ("sh bin/kafka-clients.sh $AT", "prints adminclient"),
     ("sh bin/kafka-doctor.sh $AT --restart 9 || true", "prints 'broker 9 is not registered'"),
     ("sh bin/kafka-why.sh --config 1.properties --topic t", "prints metrics.http.port"),

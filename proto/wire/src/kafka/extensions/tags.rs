@@ -33,6 +33,8 @@ tags! {
     FETCH_NOTES = 10_040 in Fetch;
     /// A question about damage, and the status of each log directory.
     SCRUB = 10_041 in DescribeLogDirs;
+    /// The voters of a node's quorum, for `kafka-metadata-quorum`.
+    QUORUM = 10_060 in DescribeLogDirs;
 }
 
 #[cfg(test)]

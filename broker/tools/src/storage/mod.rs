@@ -1,0 +1,127 @@
+//! `kafka-storage`: formats and inspects the folders of a node with `process.roles` (Java: `StorageTool`).
+//!
+//! `format` and `info` are the commands. `scram` reads the users of a format, and `features` its versions.
+
+mod features;
+mod format;
+mod info;
+mod scram;
+
+use std::path::Path;
+
+use broker_common::config::Settings;
+use broker_common::node::read_if_exists;
+use clap::{ArgAction, Command};
+use proto::java::properties::Properties;
+use proto::kafka::Uuid;
+
+use crate::errors::Failure;
+use crate::shared::argparse::{self, Arguments, option, switch};
+use crate::shared::options::on_standard_error;
+
+pub(super) const SCRIPT: &str = "kafka-storage.sh";
+
+const CONFIG: &str = "config";
+const CLUSTER_ID: &str = "cluster-id";
+const ADD_SCRAM: &str = "add-scram";
+const IGNORE_FORMATTED: &str = "ignore-formatted";
+const RELEASE_VERSION: &str = "release-version";
+const FEATURE: &str = "feature";
+const STANDALONE: &str = "standalone";
+const NO_INITIAL_CONTROLLERS: &str = "no-initial-controllers";
+const INITIAL_CONTROLLERS: &str = "initial-controllers";
+
+const VOTER_OPTIONS: [&str; 3] = [STANDALONE, NO_INITIAL_CONTROLLERS, INITIAL_CONTROLLERS];
+/// Commands of Kafka 4 about the versions of KRaft's metadata log.
+const KRAFT_COMMANDS: [&str; 2] = ["version-mapping", "feature-dependencies"];
+
+pub(super) fn command(name: &'static str) -> Command {
+    let help = "Print the state of a node's folders, format them, or print a new cluster id";
+    argparse::tool(name, help, &["info", "format", "random-uuid"]).args([
+        option(CONFIG, "FILE", "The node's server.properties").short('c'),
+        option(CLUSTER_ID, "ID", "With format: the id that all nodes of the cluster share").short('t'),
+        option(
+            ADD_SCRAM,
+            "CREDENTIAL",
+            "With format: a user that the cluster begins with, as 'SCRAM-SHA-256=[name=alice,password=SECRET]'. May be repeated",
+        )
+        .short('S')
+        .action(ArgAction::Append),
+        switch(IGNORE_FORMATTED, "With format: skip the folders that are formatted already").short('g'),
+        option(RELEASE_VERSION, "VERSION", "With format: a release of Kafka. It is checked, and has no effect")
+            .short('r'),
+        option(FEATURE, "NAME=LEVEL", "With format: a feature of KRaft. It is checked, and has no effect")
+            .short('f')
+            .action(ArgAction::Append),
+        switch(STANDALONE, "With format: make this controller the only voter").short('s'),
+        switch(NO_INITIAL_CONTROLLERS, "With format: name no voters").short('N'),
+        option(
+            INITIAL_CONTROLLERS,
+            "VOTERS",
+            "With format: all voters, as ID@HOST:PORT:DIRECTORY_ID and separated by commas. Each controller needs the same list",
+        )
+        .short('I'),
+    ])
+}
+
+pub(super) async fn run(args: Vec<String>) -> i32 {
+    if let Some(name) = args.first().filter(|first| KRAFT_COMMANDS.contains(&first.as_str())) {
+        return on_standard_error(&format!(
+            "{name} describes the metadata log of KRaft, and these nodes keep their metadata in ZooKeeper servers instead."
+        ));
+    }
+    let arguments = match parse(&args) {
+        Ok(arguments) => arguments,
+        Err(code) => return code,
+    };
+
+    let result = match arguments.command() {
+        "info" => info::run(&arguments),
+        "format" => format::run(&arguments).map(|()| 0),
+        _ => {
+            println!("{}", random_id());
+            Ok(0)
+        }
+    };
+    result.unwrap_or_else(|failure| on_standard_error(&failure.0))
+}
+
+fn parse(args: &[String]) -> Result<Arguments, i32> {
+    let arguments = Arguments::parse(command(SCRIPT), args)?;
+    match arguments.command() {
+        "info" => arguments.check(&[CONFIG], &[])?,
+        "format" => {
+            let others = [ADD_SCRAM, IGNORE_FORMATTED, RELEASE_VERSION, FEATURE];
+            arguments.check(&[CONFIG, CLUSTER_ID], &[&others[..], &VOTER_OPTIONS].concat())?;
+            arguments.check_exclusive(&VOTER_OPTIONS)?;
+        }
+        _ => arguments.check(&[], &[])?,
+    }
+    Ok(arguments)
+}
+
+/// Returns an id that a command line does not take for an option.
+fn random_id() -> Uuid {
+    loop {
+        let id = Uuid(uuid::Uuid::new_v4().into_bytes());
+        if !id.to_string().starts_with('-') {
+            return id;
+        }
+    }
+}
+
+/// Returns the file of `--config` as it is written.
+fn read_file(arguments: &Arguments) -> Result<Properties, Failure> {
+    let name = arguments.value(CONFIG).unwrap_or_default();
+    let bytes = read_if_exists(Path::new(name)).map_err(to_failure)?;
+    let bytes = bytes.ok_or_else(|| Failure(format!("{name} does not exist")))?;
+    Properties::parse(name, &bytes).map_err(to_failure)
+}
+
+fn to_settings(file: Properties) -> Result<Settings, Failure> {
+    Settings::new(file, &[]).and_then(Settings::expand_variables).map_err(to_failure)
+}
+
+fn to_failure(error: impl ToString) -> Failure {
+    Failure(error.to_string())
+}

@@ -120,15 +120,23 @@ impl RunningServer {
         value.map(str::to_owned)
     }
 
-    /// Returns the configured id of a broker. An `--override` outranks the file.
     pub(super) fn broker_id(&self) -> Option<String> {
+        self.configured_value(&ID_KEYS)
+    }
+
+    pub(super) fn roles(&self) -> Option<String> {
+        self.configured_value(&["process.roles"])
+    }
+
+    /// Returns the value of any of these synonyms. An `--override` outranks the file.
+    fn configured_value(&self, keys: &[&str]) -> Option<String> {
         let mut overrides = self.arguments.overrides.iter().filter_map(|text| text.split_once('='));
-        if let Some((_, id)) = overrides.rfind(|(key, _)| ID_KEYS.contains(&key.trim())) {
-            return Some(id.trim().to_owned());
+        if let Some((_, value)) = overrides.rfind(|(key, _)| keys.contains(&key.trim())) {
+            return Some(value.trim().to_owned());
         }
 
         let properties = read_properties(self.config_file()?.to_str()?).ok()?;
-        ID_KEYS.iter().find_map(|key| properties.trimmed_value(key)).map(str::to_owned)
+        keys.iter().find_map(|key| properties.trimmed_value(key)).map(str::to_owned)
     }
 
     /// Sends a signal. `None` only tests the permission. A server that has ended meanwhile is not an error.

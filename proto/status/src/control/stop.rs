@@ -8,7 +8,7 @@ use proto_runtime::process::console::env_var;
 use proto_runtime::process::runner::Service;
 
 use super::process::{RunningServer, is_same_file};
-use super::selection::Selection;
+use super::selection::{Selection, fits_roles};
 use super::unit::DeployedUnit;
 
 /// Returns whether a server was asked to stop.
@@ -28,11 +28,14 @@ pub(super) fn stop_servers(service: Service, home: &Path, words: &[String]) -> b
     let running = servers.len();
     let selection = Selection::parse(words, running, |word| Path::new(word).is_file());
     servers.retain(|server| is_selected(server, &selection));
+    servers.retain(|server| fits_roles(words, server.roles().as_deref()));
 
     // systemd has its own signal.
     if signal_name.is_none() {
         let unit = DeployedUnit::find(service, home);
-        let is_stopped = unit.is_some_and(|unit| stop_unit(&unit, &selection, &mut servers));
+        // The unit of deploy.sh runs a server without process.roles.
+        let names_all = selection == Selection::All && fits_roles(words, None);
+        let is_stopped = unit.is_some_and(|unit| stop_unit(&unit, names_all, &mut servers));
         if is_stopped && servers.is_empty() {
             return true;
         }
@@ -62,7 +65,6 @@ fn parse_signal(name: &str) -> nix::Result<Option<Signal>> {
 fn is_selected(server: &RunningServer, selection: &Selection<'_>) -> bool {
     match selection {
         Selection::All => true,
-        Selection::Nothing => false,
         Selection::Id(id) => server.broker_id().as_deref() == Some(id),
         Selection::Files(files) => server
             .config_file()
@@ -71,15 +73,11 @@ fn is_selected(server: &RunningServer, selection: &Selection<'_>) -> bool {
 }
 
 /// Stops the unit if it is selected, and removes its process from `servers`. Returns whether it was stopped.
-fn stop_unit(
-    unit: &DeployedUnit,
-    selection: &Selection<'_>,
-    servers: &mut Vec<RunningServer>,
-) -> bool {
+fn stop_unit(unit: &DeployedUnit, names_all: bool, servers: &mut Vec<RunningServer>) -> bool {
     let pid = unit.main_pid();
 
     // A unit may be between two starts, and then has no process.
-    let is_named = *selection == Selection::All || servers.iter().any(|one| Some(one.pid) == pid);
+    let is_named = names_all || servers.iter().any(|one| Some(one.pid) == pid);
     if !is_named || !unit.stop() {
         return false;
     }

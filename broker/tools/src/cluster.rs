@@ -10,7 +10,8 @@ use proto_security::secrets::shown_value;
 
 use crate::errors::{self, Failure};
 use crate::shared::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, NO_CONTROLLERS, Tool, connect, on_standard_error,
+    parse_with_words,
 };
 
 const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
@@ -190,7 +191,8 @@ async fn refuse_controllers(servers: &str, options: &Options) -> Failure {
         Ok(response) => {
             errors::exception_with_reason(response.error_code, response.error_message.as_ref())
         }
-        Err(failure) => failure.0,
+        // The port of a node's controller takes no requests of Kafka.
+        Err(_) => return Failure::new(NO_CONTROLLERS),
     };
     Failure(format!(
         "{why}\nThis tool works with brokers alone: name them with --bootstrap-server."

@@ -27,7 +27,9 @@ pub mod errors;
 mod get_offsets;
 pub mod groups;
 mod internal;
+mod kraft_only;
 mod log_dirs;
+mod metadata_quorum;
 pub mod producer;
 mod producer_perf;
 mod reassign;
@@ -134,10 +136,32 @@ static TOOLS: &[Tool] = &[
     },
     Tool {
         script: storage::SCRIPT,
-        summary: "Format or inspect the folders of a node with process.roles",
+        summary: "Format, inspect or convert the folders of a node with process.roles",
         classes: &["kafka.tools.StorageTool"],
         command: storage::command,
         run: |args| Box::pin(storage::run(args)),
+    },
+    Tool {
+        script: metadata_quorum::SCRIPT,
+        summary: "Print the leader and the members of the quorum of nodes with process.roles",
+        classes: &["org.apache.kafka.tools.MetadataQuorumCommand"],
+        command: metadata_quorum::command,
+        run: |args| Box::pin(metadata_quorum::run(args)),
+    },
+    // These two have no classes, so that kafka-run-class.sh still runs Apache's where they are installed.
+    Tool {
+        script: "kafka-metadata-shell.sh",
+        summary: "Explain that these brokers have no metadata log of KRaft",
+        classes: &[],
+        command: kraft_only::command,
+        run: |args| Box::pin(kraft_only::refuse(kraft_only::METADATA_SHELL, args)),
+    },
+    Tool {
+        script: "kafka-features.sh",
+        summary: "Explain that these brokers have no feature levels of KRaft",
+        classes: &[],
+        command: kraft_only::command,
+        run: |args| Box::pin(kraft_only::refuse(kraft_only::FEATURES, args)),
     },
     Tool {
         script: "kafka-streams-application-reset.sh",

@@ -30,6 +30,7 @@ use proto_runtime::process::clock::now_ms;
 use super::errors;
 use crate::errors::Failure;
 use crate::shared::listing::list_coordinators;
+use crate::shared::listing::print_table;
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
@@ -160,21 +161,6 @@ async fn execute(command: &str, options: &Options) -> Result<(), Failure> {
 /// Java: `printErrorAndExit`, but for the advice at its end.
 fn failure_with_cause(what: &str, why: impl std::fmt::Display) -> Failure {
     Failure(format!("{what}: {why}"))
-}
-
-/// Java: `ToolsUtils.prettyPrintTable`.
-fn print_table(headers: &[&str], rows: &[Vec<String>]) {
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.chain([headers[column].len()]).max().unwrap_or_default()
-    };
-    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
-    let headers = headers.iter().map(|header| (*header).to_owned()).collect();
-    for row in std::iter::once(&headers).chain(rows) {
-        let cells = row.iter().zip(&widths);
-        let line: String = cells.map(|(cell, width)| format!("{cell:width$}\t")).collect();
-        println!("{line}");
-    }
 }
 
 /// Of all brokers, each with those that it coordinates.

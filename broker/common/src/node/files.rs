@@ -61,7 +61,7 @@ fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 }
 
 /// Creates a folder and those above it, so that they outlast a power cut.
-fn create_folder(folder: &Path) -> io::Result<()> {
+pub fn create_folder(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
     }

@@ -2,15 +2,16 @@
 //! role is the ordinary broker.
 //!
 //! `storage` formats and inspects the folders, `voter_config` has the configuration of the ZooKeeper server, and `files`
-//! writes the small files of both.
+//! writes the small files of both. `quorum_report` is the state of the voters, as a broker reports it.
 
 mod files;
+pub mod quorum_report;
 pub mod storage;
 pub mod voter_config;
 
 use std::path::PathBuf;
 
-pub use files::{FileError, read_if_exists, write_private, write_public};
+pub use files::{FileError, create_folder, read_if_exists, write_private, write_public};
 
 use crate::config::node::Node;
 

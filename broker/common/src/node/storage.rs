@@ -18,6 +18,8 @@ use crate::meta_properties::{FILE_NAME, MetaError, MetaProperties, Owner};
 pub const INSTANCE_ID: &str = "cluster.instance.id";
 /// Key of `meta.properties` with [`InitialVoters`].
 pub const INITIAL_VOTERS: &str = "initial.voters";
+/// Key of `meta.properties` with the folder to which `kafka-storage.sh convert` moves the quorum's data.
+pub const CONVERTED_TO: &str = "converted.to";
 const DIRECTORY_ID: &str = "directory.id";
 
 /// The folder of the metadata log that Apache Kafka has in KRaft mode.
@@ -57,6 +59,10 @@ pub enum StorageError {
          in the place of {BOOTSTRAP_SERVERS}"
     )]
     NoVoters,
+    #[error(
+        "the conversion of this node is unfinished: run kafka-storage.sh convert again, with --to {0} and --execute"
+    )]
+    Converting(String),
 }
 
 /// A folder of a node.
@@ -184,13 +190,25 @@ impl FormattedNode {
     /// Reads the folders of a node, and changes nothing.
     pub fn read(config: &KafkaConfig, node: &Node) -> Result<Self, StorageError> {
         let folders = read_formatted(config, node)?;
+        if let Some(target) = folders.iter().find_map(|(_, meta)| meta.get(CONVERTED_TO)) {
+            return Err(StorageError::Converting(target.to_owned()));
+        }
+        Self::from_folders(config, node, &folders)
+    }
+
+    /// Checks that folders agree. The first is the metadata directory.
+    pub fn from_folders(
+        config: &KafkaConfig,
+        node: &Node,
+        folders: &[(PathBuf, MetaProperties)],
+    ) -> Result<Self, StorageError> {
         let (first_dir, first) = &folders[0];
         let Some(cluster_id) = first.cluster_id.clone() else {
             return Err(StorageError::Incomplete { dir: first_dir.clone(), key: "cluster.id" });
         };
 
         let mut instance_id: Option<String> = None;
-        for (dir, meta) in &folders {
+        for (dir, meta) in folders {
             check_ids(dir, meta, node, &cluster_id)?;
 
             let Some(found) = meta.get(INSTANCE_ID).map(str::to_owned) else { continue };

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
+use broker_common::recovery::to_tags;
 use broker_common::security::Operation;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{LogDir, LogInDir, MoveRefused};
@@ -26,7 +27,7 @@ use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
 use super::{Call, Handled, recovery};
-use crate::service::inquiry;
+use crate::service::{inquiry, quorum};
 
 /// Longest name that a file system takes.
 const MAX_FILE_NAME_BYTES: usize = 255;
@@ -40,6 +41,11 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
         if Extension::RecoveryReport.read(&request.unknown_tags).is_some() {
             let unknown_tags = recovery::report(&call).await;
+            return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
+        }
+        if Extension::Quorum.read(&request.unknown_tags).is_some() {
+            let report = quorum::report(&call.broker).await;
+            let unknown_tags = report.map(|it| to_tags(Extension::Quorum, &it)).unwrap_or_default();
             return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
         }
         // The permission for this request also lists the users and their ACLs.

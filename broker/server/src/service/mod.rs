@@ -15,6 +15,7 @@
 //! | `repairs` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
 //! | `recovery` | the report for `kafka-recover.sh`, and its orders |
+//! | `quorum` | the state of a node's voters, for `kafka-metadata-quorum.sh` |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
 //! | `share/` | the driver of share groups, and its calls to their coordinators |
@@ -40,6 +41,7 @@ mod isr_report;
 pub(crate) mod isr_sender;
 pub(crate) mod local_logs;
 mod metadata_report;
+pub(crate) mod quorum;
 pub(crate) mod recovery;
 pub(crate) mod repairs;
 pub(crate) mod share;

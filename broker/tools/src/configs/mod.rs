@@ -76,6 +76,9 @@ impl<E: Into<Failure>> From<E> for End {
 }
 
 async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Result<(), End> {
+    if options.bootstrap_controller.is_some() {
+        return Err(End::Refused(crate::shared::options::NO_CONTROLLERS.to_owned()));
+    }
     if let Some(hosts) = &options.zookeeper {
         println!(
             "Warning: --zookeeper is deprecated and will be removed in a future version of Kafka."

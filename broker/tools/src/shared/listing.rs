@@ -134,3 +134,18 @@ pub(crate) async fn list_all_groups(
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }
+
+/// Java: `ToolsUtils.prettyPrintTable`.
+pub(crate) fn print_table(headers: &[&str], rows: &[Vec<String>]) {
+    let width = |column: usize| {
+        let cells = rows.iter().map(|row| row[column].chars().count());
+        cells.chain([headers[column].len()]).max().unwrap_or_default()
+    };
+    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
+    let headers = headers.iter().map(|header| (*header).to_owned()).collect();
+    for row in std::iter::once(&headers).chain(rows) {
+        let cells = row.iter().zip(&widths);
+        let line: String = cells.map(|(cell, width)| format!("{cell:width$}\t")).collect();
+        println!("{line}");
+    }
+}

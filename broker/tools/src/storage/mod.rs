@@ -1,7 +1,8 @@
-//! `kafka-storage`: formats and inspects the folders of a node with `process.roles` (Java: `StorageTool`).
+//! `kafka-storage`: formats, inspects and converts the folders of a node with `process.roles` (Java: `StorageTool`).
 //!
-//! `format` and `info` are the commands. `scram` reads the users of a format, and `features` its versions.
+//! `format`, `info` and `convert` are the commands. `scram` reads the users of a format, and `features` its versions.
 
+mod convert;
 mod features;
 mod format;
 mod info;
@@ -30,14 +31,19 @@ const FEATURE: &str = "feature";
 const STANDALONE: &str = "standalone";
 const NO_INITIAL_CONTROLLERS: &str = "no-initial-controllers";
 const INITIAL_CONTROLLERS: &str = "initial-controllers";
+const TO: &str = "to";
+const PEER_PORTS: &str = "peer-ports";
+const ALLOW_OPEN_ZOOKEEPER: &str = "allow-open-zookeeper";
+const EXECUTE: &str = "execute";
 
 const VOTER_OPTIONS: [&str; 3] = [STANDALONE, NO_INITIAL_CONTROLLERS, INITIAL_CONTROLLERS];
 /// Commands of Kafka 4 about the versions of KRaft's metadata log.
 const KRAFT_COMMANDS: [&str; 2] = ["version-mapping", "feature-dependencies"];
 
 pub(super) fn command(name: &'static str) -> Command {
-    let help = "Print the state of a node's folders, format them, or print a new cluster id";
-    argparse::tool(name, help, &["info", "format", "random-uuid"]).args([
+    let help = "Print the state of a node's folders, format them, print a new cluster id, or turn a stopped node into an ordinary \
+                broker and ZooKeeper server";
+    argparse::tool(name, help, &["info", "format", "random-uuid", "convert"]).args([
         option(CONFIG, "FILE", "The node's server.properties").short('c'),
         option(CLUSTER_ID, "ID", "With format: the id that all nodes of the cluster share").short('t'),
         option(
@@ -61,6 +67,15 @@ pub(super) fn command(name: &'static str) -> Command {
             "With format: all voters, as ID@HOST:PORT:DIRECTORY_ID and separated by commas. Each controller needs the same list",
         )
         .short('I'),
+        option(TO, "DIR", "With convert: the folder for ZooKeeper's data, zoo.cfg and the new server.properties"),
+        option(
+            PEER_PORTS,
+            "PORTS",
+            "With convert: two free ports for each of several voters, in the order of their ids, as 2888:3888,2889:3889,2890:3890. \
+             Each controller needs the same list",
+        ),
+        switch(ALLOW_OPEN_ZOOKEEPER, "With convert: accept that ZooKeeper does not get the protection of the controllers"),
+        switch(EXECUTE, "With convert: carry out the plan, which is otherwise only printed"),
     ])
 }
 
@@ -78,6 +93,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
     let result = match arguments.command() {
         "info" => info::run(&arguments),
         "format" => format::run(&arguments).map(|()| 0),
+        "convert" => convert::run(&arguments).map(|()| 0),
         _ => {
             println!("{}", random_id());
             Ok(0)
@@ -94,6 +110,9 @@ fn parse(args: &[String]) -> Result<Arguments, i32> {
             let others = [ADD_SCRAM, IGNORE_FORMATTED, RELEASE_VERSION, FEATURE];
             arguments.check(&[CONFIG, CLUSTER_ID], &[&others[..], &VOTER_OPTIONS].concat())?;
             arguments.check_exclusive(&VOTER_OPTIONS)?;
+        }
+        "convert" => {
+            arguments.check(&[CONFIG, TO], &[PEER_PORTS, ALLOW_OPEN_ZOOKEEPER, EXECUTE])?
         }
         _ => arguments.check(&[], &[])?,
     }

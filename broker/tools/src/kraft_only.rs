@@ -1,0 +1,22 @@
+//! The tools for KRaft's metadata log and its features. Lessons call them, so each says why it cannot work here.
+
+use broker_common::arguments::print_version;
+use clap::Command;
+
+use crate::shared::options::on_standard_error;
+
+pub(super) const METADATA_SHELL: &str = "kafka-metadata-shell.sh reads the metadata log of KRaft, and these brokers keep their \
+    metadata in ZooKeeper servers, which zookeeper-shell.sh reads.";
+pub(super) const FEATURES: &str = "kafka-features.sh manages the feature levels of KRaft, and these brokers keep their metadata \
+    in ZooKeeper servers, so they have no metadata.version to show or change.";
+
+pub(super) fn command(name: &'static str) -> Command {
+    Command::new(name).disable_help_flag(true)
+}
+
+pub(super) async fn refuse(reason: &str, args: Vec<String>) -> i32 {
+    if args == ["--version"] {
+        return print_version();
+    }
+    on_standard_error(reason)
+}

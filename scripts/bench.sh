@@ -13,7 +13,7 @@
 # With one of these options the pages stay as they are:
 #
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
-#                    security, disk, groups, scrub, tails, scale (each of the last four alone writes its own results)
+#                    security, disk, groups, scrub, tails, temporary, scale (each of the last five alone writes its own results)
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
 #   --apache-only    only Apache's servers

@@ -5,11 +5,15 @@ mod queue;
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::Round;
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
+use proto::kafka::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
+use proto::kafka::messages::sync_group::SyncGroupRequest;
+use proto::kafka::{ErrorCode, Str};
 
 use crate::installation::Single;
 use crate::measure::{Kind, Measured, compare, wait_for};
@@ -78,4 +82,32 @@ fn run_queue(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result
 fn await_coordinator(load: &mut KafkaLoad, group: &str) -> Result<()> {
     let find = FindCoordinatorRequest { key: group.into(), ..FindCoordinatorRequest::default() };
     wait_for("a coordinator", || Ok(load.call(3, &find)?.error_code == ErrorCode::NONE))
+}
+
+/// Forms a classic group with one member.
+pub(crate) fn join_alone(
+    coordinator: &mut KafkaLoad,
+    group: &Str,
+    session_timeout_ms: i32,
+) -> Result<JoinGroupResponse> {
+    let join = JoinGroupRequest {
+        group_id: group.clone(),
+        session_timeout_ms,
+        rebalance_timeout_ms: 10_000,
+        protocol_type: "bench".into(),
+        protocols: vec![JoinGroupRequestProtocol { name: "all".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    let joined = coordinator.call(3, &join)?;
+    ensure!(joined.error_code == ErrorCode::NONE, "the join is refused: {:?}", joined.error_code);
+
+    let sync = SyncGroupRequest {
+        group_id: group.clone(),
+        generation_id: joined.generation_id,
+        member_id: joined.member_id.clone(),
+        ..Default::default()
+    };
+    let code = coordinator.call(2, &sync)?.error_code;
+    ensure!(code == ErrorCode::NONE, "the assignment is refused: {code:?}");
+    Ok(joined)
 }

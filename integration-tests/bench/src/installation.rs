@@ -41,7 +41,7 @@ const JAVA_OPTIONS: [&str; 10] = [
 ];
 
 const CLUSTER_ID: &str = "YmVuY2htYXJrLWtyYWZ0IQ";
-const CONTROLLER_ID: i32 = 100;
+pub(crate) const CONTROLLER_ID: i32 = 100;
 
 /// Starts what coordinates the brokers of a program: a controller for KRaft, and else a `zk-server`. Its cost never counts.
 pub(crate) fn start_coordinator(plan: &Plan, program: Program, dir: &Path) -> Result<Side> {
@@ -58,7 +58,7 @@ pub(crate) fn start_coordinator(plan: &Plan, program: Program, dir: &Path) -> Re
     Side::start(command, &dir, addr, |addr| TcpStream::connect(addr).is_ok())
 }
 
-fn kraft_lines(role: &str, id: i32, controller: SocketAddr) -> String {
+pub(crate) fn kraft_lines(role: &str, id: i32, controller: SocketAddr) -> String {
     format!(
         "process.roles={role}\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
          controller.quorum.voters={CONTROLLER_ID}@{controller}\n\
@@ -68,7 +68,13 @@ fn kraft_lines(role: &str, id: i32, controller: SocketAddr) -> String {
 }
 
 /// Writes `server.properties`, and returns the command that serves it.
-fn command(plan: &Plan, program: Program, dir: &Path, id: i32, lines: &str) -> Result<Command> {
+pub(crate) fn command(
+    plan: &Plan,
+    program: Program,
+    dir: &Path,
+    id: i32,
+    lines: &str,
+) -> Result<Command> {
     let (config, logs) = (dir.join("server.properties"), dir.join("logs"));
     fs::create_dir_all(dir)?;
     fs::write(&config, format!("log.dirs={}\n{LINES}\n{lines}\n", logs.display()))?;

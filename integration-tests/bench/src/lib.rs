@@ -33,6 +33,7 @@ mod steady;
 mod summary;
 mod system_calls;
 mod tails;
+mod temporary;
 mod warm_up;
 mod watch_fanout;
 mod wear;
@@ -46,7 +47,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 22] = [
+const RUNS: [(&str, Run); 23] = [
     ("three brokers at a steady rate", steady::three),
     ("allocations", steady::allocations),
     ("one zk-server", zookeeper::on_disk),
@@ -68,6 +69,7 @@ const RUNS: [(&str, Run); 22] = [
     ("bytes written", disk::run),
     ("the wear of one sensor", wear::run),
     ("the scrub", scrub::run),
+    ("a node for tests", temporary::run),
     ("large installations", scale::run),
 ];
 

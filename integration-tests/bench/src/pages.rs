@@ -15,7 +15,7 @@ use proto_runtime::process::clock::now_ms;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::Report;
-use crate::summary::{Bound, GOALS, GROUP_GOALS, Goal, HEADLINES, SCRUB_GOALS};
+use crate::summary::{Bound, GOALS, GROUP_GOALS, Goal, HEADLINES, SCRUB_GOALS, TEMPORARY_GOALS};
 use crate::{chart, scale, tails};
 
 /// Paths in the repository.
@@ -56,18 +56,37 @@ pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
 
 /// Writes the sections on Kafka 4's groups: the values into the manual, and the goals next to the method.
 pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let other = Program::Kraft.title();
-    let mut values = format!("| load | metric | ours | {other} |\n|{}\n", " --- |".repeat(4));
+    let values = table_next_to_kraft(report, GROUP_GOALS.map(|(load, metric, _)| (load, metric)));
     let mut goals = GOALS_HEADER.to_owned();
     for (load, metric, bound) in GROUP_GOALS {
-        if let Some(row) = report.row(load, metric) {
-            let cells = [Program::Ours, Program::Kraft].map(|program| row.cell(program, ""));
-            let _ = writeln!(values, "| {load} | {metric} | {} |", cells.join(" | "));
-        }
         goals += &goal_line(report, load, metric, Some(Program::Kraft), bound);
     }
     write_section(root, MANUAL, "groups", &format!("{values}\n{}", describe_run(plan)))?;
     write_section(root, METHOD, "groups", &format!("{goals}\n{}", describe_build(plan)))
+}
+
+/// Writes the sections on a node for tests: the values into the manual, and the goals next to the method.
+pub fn write_temporary(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+    let values = table_next_to_kraft(report, TEMPORARY_GOALS.map(|goal| (goal.load, goal.metric)));
+    let run =
+        format!("Measured on {}, in {} rounds.\n{}", today(), plan.rounds, describe_machine());
+    write_section(root, MANUAL, "temporary", &format!("{values}\n{run}"))?;
+
+    let goals = goal_table(report, &TEMPORARY_GOALS);
+    write_section(root, METHOD, "temporary", &format!("{goals}\n{}", describe_build(plan)))
+}
+
+/// Returns a table with a row for each load and metric.
+fn table_next_to_kraft<const N: usize>(report: &Report, rows: [(&str, &str); N]) -> String {
+    let other = Program::Kraft.title();
+    let mut table = format!("| load | metric | ours | {other} |\n|{}\n", " --- |".repeat(4));
+    for (load, metric) in rows {
+        if let Some(row) = report.row(load, metric) {
+            let cells = [Program::Ours, Program::Kraft].map(|program| row.cell(program, ""));
+            let _ = writeln!(table, "| {load} | {metric} | {} |", cells.join(" | "));
+        }
+    }
+    table
 }
 
 /// Writes the goals of the scrub next to the method.
@@ -234,6 +253,8 @@ mod tests {
             (METHOD, "build"),
             (METHOD, "groups"),
             (METHOD, "scrub"),
+            (MANUAL, "temporary"),
+            (METHOD, "temporary"),
             (MANUAL, "tails"),
             (METHOD, "scale, ours"),
             (METHOD, "scale, Apache's"),

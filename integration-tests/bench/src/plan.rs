@@ -23,6 +23,7 @@ pub enum Group {
     Disk,
     Scrub,
     Tails,
+    Temporary,
     Scale,
 }
 

@@ -3,7 +3,7 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, RESIDENT};
-use crate::{groups, scrub, steady, tails, wear, zookeeper};
+use crate::{groups, scrub, steady, tails, temporary, wear, zookeeper};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -81,6 +81,13 @@ pub(crate) const SCRUB_GOALS: [Goal; 4] = [
     goal(scrub::LOAD, scrub::P99_RATIO, None, 1.0),
     goal(scrub::LOAD, scrub::DAILY_WRITES, None, 1.0),
     goal(scrub::LOAD, scrub::MEMORY_RATIO, None, 1.05),
+];
+
+/// `--loads temporary` measures these.
+pub(crate) const TEMPORARY_GOALS: [Goal; 3] = [
+    goal(temporary::LOAD, temporary::TOPIC_TIME, None, 100.0),
+    goal(temporary::LOAD, temporary::GROUP_TIME, None, 300.0),
+    goal(temporary::LOAD, temporary::MEMORY, None, 35.0),
 ];
 
 /// Load, metric and the bound on ours as a multiple of Kafka 4.4's. `--loads groups` measures them.

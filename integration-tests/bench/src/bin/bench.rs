@@ -72,7 +72,7 @@ fn main() -> Result<()> {
     println!("{}", table_header());
     let mut report = Report::default();
     let failed = bench::run(&plan, dir.path(), &mut report);
-    if !matches!(plan.groups[..], [Group::Scrub | Group::Scale]) {
+    if !matches!(plan.groups[..], [Group::Scrub | Group::Scale | Group::Temporary]) {
         println!("\n{}", pages::goals(&report));
     }
     if plan.groups.contains(&Group::Scrub) {
@@ -104,6 +104,7 @@ fn record(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
         [Group::Groups] if is_whole => pages::write_groups(root, plan, report),
         [Group::Scrub] if is_whole => pages::write_scrub(root, plan, report),
         [Group::Tails] if is_whole => pages::write_tails(root, plan, report),
+        [Group::Temporary] if is_whole => pages::write_temporary(root, plan, report),
         [Group::Scale] => pages::write_scale(root, plan, report),
         _ => Ok(()),
     }

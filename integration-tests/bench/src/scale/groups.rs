@@ -6,16 +6,15 @@ use anyhow::{Context, Result, anyhow};
 use harness::load::kafka_load::KafkaLoad;
 use proto::kafka::Str;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
-use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use proto::kafka::messages::sync_group::SyncGroupRequest;
 
 use super::jobs::{self, PARTITIONS_PER_TOPIC};
 use super::meter::{Deadline, Meter};
 use super::site::{Site, check_codes, numbered};
 use super::topics;
+use crate::groups::join_alone;
 
 const CLIENTS: usize = 20;
 /// The longest that brokers allow by default. The members stay for the later jobs, without heartbeats.
@@ -63,24 +62,7 @@ fn form_groups(site: &Site, topics: &[Str], groups: &[Str], deadline: Deadline) 
 }
 
 fn form_group(coordinator: &mut KafkaLoad, topic: &Str, group: &Str) -> Result<()> {
-    let join = JoinGroupRequest {
-        group_id: group.clone(),
-        session_timeout_ms: SESSION_TIMEOUT_MS,
-        rebalance_timeout_ms: 10_000,
-        protocol_type: "bench".into(),
-        protocols: vec![JoinGroupRequestProtocol { name: "all".into(), ..Default::default() }],
-        ..Default::default()
-    };
-    let joined = coordinator.call(3, &join)?;
-    check_codes(1, [joined.error_code])?;
-
-    let sync = SyncGroupRequest {
-        group_id: group.clone(),
-        generation_id: joined.generation_id,
-        member_id: joined.member_id.clone(),
-        ..Default::default()
-    };
-    check_codes(1, [coordinator.call(2, &sync)?.error_code])?;
+    let joined = join_alone(coordinator, group, SESSION_TIMEOUT_MS)?;
 
     let offsets = (0..PARTITIONS_PER_TOPIC as i32).map(|index| OffsetCommitRequestPartition {
         partition_index: index,

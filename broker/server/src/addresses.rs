@@ -170,7 +170,8 @@ pub(crate) async fn check_advertised(
     let mut doubtful = Vec::new();
     let (key, place) = advertised_key(config);
     for point in advertised_end_points(config, net)? {
-        let is_for_brokers = point.name == config.inter_broker_listener;
+        // A node in KRaft mode never connects to itself, so a lone one may advertise only a forwarded port.
+        let is_for_brokers = point.name == config.inter_broker_listener && config.node.is_none();
         let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
             Ok(addresses) => addresses,
             // A container's name may get its address only after the start, or once the container is ready.

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use harness::broker::RawKafka;
 use harness::broker::node::{CLUSTER_ID, NodeConfig, controller_pid, is_running};
-use harness::proc::wait_until;
+use harness::proc::{Port, wait_until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use proto::kafka::messages::metadata::MetadataRequest;
@@ -87,6 +87,18 @@ fn taken_port_of_the_controller_is_named() {
     let last = log.lines().last().unwrap();
     assert!(last.contains("the controller did not start"), "{last}");
     assert!(last.contains(&node.controller_addr().port().to_string()), "{last}");
+}
+
+#[test]
+fn lone_node_may_advertise_a_port_that_only_its_clients_reach() {
+    let dir = tempfile::tempdir().unwrap();
+    let forwarded = Port::reserve();
+    let advertised = format!("advertised.listeners=PLAINTEXT://{}", forwarded.addr());
+    let node = NodeConfig::single(dir.path(), &[&advertised]);
+    node.format();
+
+    let _process = node.start();
+    write_first_record(node.addr(), 1);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! clients and addresses, and the passwords of users (Java: `ConfigCommand` of 2.7 and 3.9).
 #![allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 
-mod credentials;
+pub(crate) mod credentials;
 pub(super) mod options;
 mod quotas;
 mod zk_quotas;
@@ -76,6 +76,9 @@ impl<E: Into<Failure>> From<E> for End {
 }
 
 async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Result<(), End> {
+    if options.bootstrap_controller.is_some() {
+        return Err(End::Refused(crate::shared::options::NO_CONTROLLERS.to_owned()));
+    }
     if let Some(hosts) = &options.zookeeper {
         println!(
             "Warning: --zookeeper is deprecated and will be removed in a future version of Kafka."

@@ -72,7 +72,7 @@ pub(super) const KEYS: &[Key] = &[
         "Longest wait between login tries."),
     key("sasl.login.retry.backoff.ms", Long, Some("100"), Any, Low, ReadOnly, Since28, Protection,
         "First wait between login tries."),
-    key("sasl.mechanism.controller.protocol", Str, Some("GSSAPI"), Any, High, ReadOnly, Since28, Protection,
+    key("sasl.mechanism.controller.protocol", Str, Some("GSSAPI"), Any, High, ReadOnly, Since28, Node,
         "SASL mechanism towards the controllers of a file with process.roles."),
     key("sasl.mechanism.inter.broker.protocol", Str, Some("GSSAPI"), Any, Medium, PerBroker, Both, Protection,
         "SASL mechanism among brokers."),

@@ -144,7 +144,9 @@ fn voters_may_come_from_the_format() {
     let nodes = format_cluster(dir.path(), &[&CONTROLLERS[..], &[(4, "broker")]].concat(), &[]);
     let bootstrap = format!("controller.quorum.bootstrap.servers={}", nodes[0].controller_addr());
     for node in &nodes {
-        node.configure("", &[&bootstrap]);
+        let voters = format!("controller.quorum.voters={}", NodeConfig::voters(&nodes));
+        let text = fs::read_to_string(node.file()).unwrap();
+        fs::write(node.file(), text.replace(&voters, &bootstrap)).unwrap();
     }
     for controller in &nodes[..3] {
         let file = controller.log_dir().join("meta.properties");

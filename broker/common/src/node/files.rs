@@ -1,9 +1,9 @@
 //! Reads and replaces the small files of a node.
 #![allow(clippy::disallowed_methods, reason = "reads and writes a node's own files")]
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::folders;
@@ -26,7 +26,11 @@ pub fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
 
 /// Replaces a file that may have secrets.
 pub fn write_private(path: &Path, text: &str) -> Result<(), FileError> {
-    write(path, text, 0o600)
+    write(path, text, 0o600)?;
+
+    // An unchanged file is not replaced, and the owner of a volume may have widened its mode. Some file systems have no modes.
+    let _ = fs::set_permissions(path, Permissions::from_mode(0o600));
+    Ok(())
 }
 
 /// Replaces a file that the umask alone protects.

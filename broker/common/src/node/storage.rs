@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use proto::kafka::Uuid;
 
-use super::{FileError, quorum_dir, read_if_exists, write_private, write_public};
+use super::{FileError, QUORUM_FOLDER, quorum_dir, read_if_exists, write_private, write_public};
 use crate::config::node::{BOOTSTRAP_SERVERS, InitialVoters, Node, VOTERS};
 use crate::config::{ConfigError, KafkaConfig};
 use crate::meta_properties::{FILE_NAME, MetaError, MetaProperties, Owner};
@@ -60,6 +60,11 @@ pub enum StorageError {
     )]
     NoVoters,
     #[error(
+        "Found unexpected metadata location {}: the controller would start without this data, so name {} in metadata.log.dir",
+        .0.join(QUORUM_FOLDER).display(), .0.display()
+    )]
+    MisplacedQuorum(PathBuf),
+    #[error(
         "the conversion of this node is unfinished: run kafka-storage.sh convert again, with --to {0} and --execute"
     )]
     Converting(String),
@@ -94,6 +99,16 @@ pub fn read_folder(path: &Path) -> Result<Folder, StorageError> {
         return Err(MetaError::KRaft(kraft_log.display().to_string()).into());
     }
     Ok(Folder { path: path.to_owned(), meta })
+}
+
+/// Refuses a voter's data outside the metadata directory, as after a change of the order in `log.dirs`.
+fn check_quorum_location(config: &KafkaConfig, node: &Node) -> Result<(), StorageError> {
+    let metadata_dir = node.metadata_dir.canonicalize().ok();
+    let is_misplaced = |path: &PathBuf| {
+        path.join(QUORUM_FOLDER).exists() && path.canonicalize().ok() != metadata_dir
+    };
+    let misplaced = folder_paths(config, node).into_iter().find(is_misplaced);
+    misplaced.map_or(Ok(()), |path| Err(StorageError::MisplacedQuorum(path)))
 }
 
 /// Checks that a formatted folder belongs to this node of this cluster.
@@ -131,6 +146,8 @@ impl Format {
         node: &Node,
         mut new_id: impl FnMut() -> Uuid,
     ) -> Result<Vec<PathBuf>, StorageError> {
+        check_quorum_location(config, node)?;
+
         let mut blank = Vec::new();
         let mut first_formatted = None;
         for path in folder_paths(config, node) {
@@ -182,13 +199,14 @@ pub struct FormattedNode {
     pub config: KafkaConfig,
     pub node: Node,
     pub cluster_id: String,
-    /// [`INSTANCE_ID`], once the broker has joined the cluster
+    /// [`INSTANCE_ID`], once the node has joined the cluster
     pub instance_id: Option<String>,
 }
 
 impl FormattedNode {
     /// Reads the folders of a node, and changes nothing.
     pub fn read(config: &KafkaConfig, node: &Node) -> Result<Self, StorageError> {
+        check_quorum_location(config, node)?;
         let folders = read_formatted(config, node)?;
         if let Some(target) = folders.iter().find_map(|(_, meta)| meta.get(CONVERTED_TO)) {
             return Err(StorageError::Converting(target.to_owned()));
@@ -231,6 +249,14 @@ impl FormattedNode {
             return Err(StorageError::NoVoters);
         }
         Ok(Self { config, node, cluster_id, instance_id })
+    }
+
+    /// Stores [`INSTANCE_ID`] in the metadata directory. The broker does that in the log directories.
+    pub fn store_instance_id(&self, id: &str) -> Result<(), StorageError> {
+        let Folder { path, meta } = read_folder(&self.node.metadata_dir)?;
+        let Some(mut meta) = meta else { return Err(StorageError::Unformatted(path)) };
+        meta.set(INSTANCE_ID, id);
+        Ok(write_public(&path.join(FILE_NAME), &meta.to_text())?)
     }
 
     /// Returns the users that the format was given.

@@ -302,7 +302,14 @@ impl ClusterMembership {
 
     /// Returns an obstacle if ZooKeeper has got another cluster's data since this broker's start. Java checks only at a start.
     async fn check_cluster_id(&self) -> Option<Seen> {
-        let (data, _) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()??;
+        let Some((data, _)) = access::get(&self.client, paths::CLUSTER_ID, false).await.ok()?
+        else {
+            // Controllers that were formatted again are about to found another cluster.
+            let why =
+                "the quorum has lost this broker's cluster, and its next start says what to do";
+            return self.cluster.instance_id.is_some().then(|| Seen::Refused(why.to_owned()));
+        };
+
         let cluster = json::ClusterId::decode(&data).ok()?;
         let found = cluster.unique();
         let own = self.cluster.unique();

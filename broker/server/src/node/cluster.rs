@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use broker_common::config::node::Node;
 use broker_common::names;
+use broker_common::node::QUORUM_FOLDER;
 use broker_common::node::storage::{FormattedNode, INSTANCE_ID};
 use broker_common::zk::json::{self, ClusterId};
 use broker_common::zk::protection::client_config;
@@ -41,7 +42,7 @@ pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
         let has_expired = !client.state().is_alive();
         client.close().await;
         match found {
-            Ok(cluster) => return check_cluster(formatted, &cluster),
+            Ok(cluster) => return adopt_cluster(formatted, &cluster),
             Err(error) if has_expired && client.state() != States::AuthFailed => {
                 warn!("{error}; retrying");
             }
@@ -165,7 +166,8 @@ async fn found_cluster(formatted: &FormattedNode, client: &ZkClient) -> Result<(
     }
 }
 
-fn check_cluster(formatted: &FormattedNode, cluster: &ClusterId) -> Result<(), StartError> {
+/// Checks that the cluster is that of the folders, and stores its second id.
+fn adopt_cluster(formatted: &FormattedNode, cluster: &ClusterId) -> Result<(), StartError> {
     if cluster.id != formatted.cluster_id {
         return Err(StartError(format!(
             "{}: the quorum has the cluster {}, and this node was formatted for the cluster {}: all nodes of a cluster are \
@@ -177,29 +179,36 @@ fn check_cluster(formatted: &FormattedNode, cluster: &ClusterId) -> Result<(), S
     }
 
     // An ordinary ZooKeeper server has no second id, and its brokers would not know that this one is a node.
-    if cluster.instance_id.is_none() {
+    let Some(instance_id) = &cluster.instance_id else {
         return Err(StartError(format!(
             "{}: the cluster at {} was founded by brokers with zookeeper.connect, so this broker needs that key too",
             addresses_place(formatted),
             formatted.node.connect_string()
         )));
-    }
+    };
 
-    if formatted.instance_id.is_some() && formatted.instance_id != cluster.instance_id {
-        return Err(lost_quorum_error(formatted, "has a new cluster with the same id"));
+    match &formatted.instance_id {
+        None => formatted.store_instance_id(instance_id).map_err(to_start_error),
+        Some(stored) if stored == instance_id => Ok(()),
+        Some(_) => Err(lost_quorum_error(formatted, "has a new cluster with the same id")),
     }
-    Ok(())
 }
 
 fn lost_quorum_error(formatted: &FormattedNode, state: &str) -> StartError {
+    let has_own_copy = formatted.node.controller.is_some() && formatted.node.voters.len() > 1;
+    let first_remedy = if has_own_copy {
+        "One controller with its data is enough, and this node may be one: stop the nodes that were formatted again, give them new \
+         folders, and start them after this one. Otherwise mount"
+    } else {
+        "Mount"
+    };
     StartError(format!(
-        "{}: the quorum {state}, but log.dirs have the data of cluster {}: bring back the controllers' folders {}, by mounting \
-         their disks or restoring a backup. Only if they are lost for good, remove the line {INSTANCE_ID} from meta.properties \
-         in each of log.dirs. The broker then joins the new cluster and keeps the old logs. When you create a topic again, its \
+        "{}: the quorum {state}, but this node's folders belong to an earlier cluster {}. {first_remedy} the controllers' disks, or \
+         restore a backup. Only if no controller's {QUORUM_FOLDER} has the data any more, remove the line {INSTANCE_ID} from each \
+         meta.properties of this node. It then joins the new cluster and keeps the old logs. When you create a topic again, its \
          log says how to get the records back",
         addresses_place(formatted),
-        formatted.cluster_id,
-        broker_common::node::QUORUM_FOLDER
+        formatted.cluster_id
     ))
 }
 

@@ -65,6 +65,7 @@ pub(super) async fn resolve_identity(
     info!("Cluster ID = {}", cluster.id);
     log_dirs
         .check_cluster_id(&cluster.id, stat.ctime)
+        .and_then(|()| log_dirs.check_instance_id(cluster.instance_id.as_deref()))
         .map_err(error_at(config.settings.location_of("zookeeper.connect")))?;
 
     let former = config.broker_id_former;

@@ -309,6 +309,19 @@ impl LogDirs {
         self.offline.is_empty()
     }
 
+    /// Compares the second id of a cluster that nodes have founded with ZooKeeper's.
+    pub fn check_instance_id(&self, of_cluster: Option<&str>) -> Result<(), StartError> {
+        let stored =
+            self.common_value(INSTANCE_ID, |_, meta| meta.get(INSTANCE_ID).map(str::to_owned))?;
+        if stored.is_none() || stored.as_deref() == of_cluster {
+            return Ok(());
+        }
+        Err(StartError::Meta(format!(
+            "these servers have another cluster with the same id, because its {INSTANCE_ID} is not the one in meta.properties: \
+             name only the servers that have this broker's cluster, or bring their data back"
+        )))
+    }
+
     /// Stores the cluster's second id in the directories of a node that do not have it yet.
     pub fn store_instance_id(&mut self, id: &str) -> io::Result<()> {
         for (path, meta) in &mut self.dirs {

@@ -17,7 +17,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::config::node::Node;
 use broker_common::meta_properties::{FILE_NAME, MetaError, MetaProperties, Owner};
 use broker_common::node::storage::{
-    self, CONVERTED_TO, FormattedNode, INITIAL_VOTERS, INSTANCE_ID, StorageError,
+    self, CONVERTED_TO, FormattedNode, INITIAL_VOTERS, StorageError,
 };
 use broker_common::node::{self, read_if_exists};
 use nix::unistd::geteuid;
@@ -229,7 +229,6 @@ impl Conversion {
         for (path, meta) in self.folders.iter().rev() {
             let mut meta = MetaProperties { owner: Owner::Broker, ..meta.clone() };
             meta.remove(INITIAL_VOTERS);
-            meta.remove(INSTANCE_ID);
             self.write_meta(path, meta)?;
         }
         Ok(())

@@ -1,10 +1,11 @@
 //! A node opens only its own data, in the quorum that the data belongs to.
 
 use std::fs;
+use std::process::Command;
 
 use harness::broker::BrokerConfig;
 use harness::broker::node::{CLUSTER_ID, NodeConfig, await_started};
-use harness::proc::wait_until;
+use harness::proc::{Process, binary, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 
 use super::{TOPIC, count_records, read_tree, write_first_record};
@@ -104,6 +105,65 @@ fn lost_quorum_is_noticed_and_can_be_brought_back() {
     fs::rename(&away, node.quorum_dir()).unwrap();
     let _process = node.start();
     assert_eq!(count_records(node.addr()), 1);
+}
+
+#[test]
+fn controller_without_a_broker_notices_its_lost_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = NodeConfig::cluster(dir.path(), &[(1, "controller")], &[]).remove(0);
+    node.format();
+    node.start().stop();
+
+    fs::remove_dir_all(node.quorum_dir()).unwrap();
+    assert!(node.refusal().contains("the quorum is empty"));
+}
+
+#[test]
+fn quorum_outside_the_metadata_directory_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = NodeConfig::single(dir.path(), &[]);
+    node.format();
+    node.start().stop();
+
+    let new_disk = dir.path().join("new");
+    let line = format!("log.dirs={},{}", new_disk.display(), node.log_dir().display());
+    node.configure(&node.voter(), &[&line]);
+    assert!(refusal_without_change(&node).contains("Found unexpected metadata location"));
+}
+
+#[test]
+fn running_broker_does_not_register_in_an_empty_quorum() {
+    let dir = tempfile::tempdir().unwrap();
+    let lines = ["zookeeper.session.timeout.ms=6000"];
+    let nodes = NodeConfig::cluster(dir.path(), &[(1, "controller"), (2, "broker")], &lines);
+    nodes.iter().for_each(NodeConfig::format);
+    let mut controller = nodes[0].start();
+    let broker = nodes[1].start();
+
+    // This server stands for a quorum in which no controller has founded a cluster yet.
+    controller.stop();
+    let addr = nodes[0].controller_addr();
+    let empty = dir.path().join("empty");
+    fs::create_dir(&empty).unwrap();
+    let file = empty.join("zoo.cfg");
+    let text = format!(
+        "dataDir={}\nclientPortAddress={}\nclientPort={}\nadmin.enableServer=false\n",
+        empty.display(),
+        addr.ip(),
+        addr.port()
+    );
+    fs::write(&file, text).unwrap();
+    let mut command = Command::new(binary("zk-server"));
+    command.arg(file);
+    let _empty = Process::spawn("zk-server", command, &empty.join("out"));
+
+    wait_until("the broker to notice", || {
+        // The server accepts the broker once it has had as many transactions as the old one.
+        if let Ok(client) = ZkClient::connect(addr, 6_000) {
+            client.close();
+        }
+        broker.log().contains("the quorum has lost this broker's cluster")
+    });
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(super) enum PeerRefusal {
 #[derive(Debug)]
 pub(super) enum Incoming {
     Socket(TcpStream),
-    /// It has passed the TLS, the login and the greeting of a voter's port.
+    /// A connection that has passed the TLS, the login and the greeting of a voter's port.
     Greeted(Box<Duplex>),
 }
 

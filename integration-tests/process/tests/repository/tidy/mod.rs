@@ -246,9 +246,9 @@ const BROKER_COMMON_LAYERS: [&str; 20] = [
     "security",
     "quota",
     "config",
-    "zk",
     "meta_properties",
     "node",
+    "zk",
     "assign",
 ];
 

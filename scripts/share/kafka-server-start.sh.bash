@@ -23,7 +23,7 @@ _kafka__server__start.sh() {
 
     case "${cmd}" in
         kafka__server__start.sh)
-            opts="--override --check --json --help -daemon --version"
+            opts="--override --check --json --temporary --help -daemon --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

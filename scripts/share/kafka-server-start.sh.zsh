@@ -18,6 +18,7 @@ _kafka-server-start.sh() {
 '*--override=[Property that replaces the one in server.properties. May be repeated]:KEY=VALUE:' \
 '*--check[Read the file as a start does, print the effective settings and all warnings, and start nothing]' \
 '*--json[With --check\: print the problems and the effective settings as JSON]' \
+'*--temporary[In the place of a file\: start a node for tests, print its address, and remove it when standard input ends]' \
 '*--help[Print usage information]' \
 '-daemon[Run in the background, with the output in the folder LOG_DIR]' \
 '--version[Print the version]' \

@@ -190,9 +190,6 @@ impl FormattedNode {
     /// Reads the folders of a node, and changes nothing.
     pub fn read(config: &KafkaConfig, node: &Node) -> Result<Self, StorageError> {
         let folders = read_formatted(config, node)?;
-        if let Some(target) = folders.iter().find_map(|(_, meta)| meta.get(CONVERTED_TO)) {
-            return Err(StorageError::Converting(target.to_owned()));
-        }
         Self::from_folders(config, node, &folders)
     }
 
@@ -249,11 +246,15 @@ fn read_formatted(
 ) -> Result<Vec<(PathBuf, MetaProperties)>, StorageError> {
     let mut folders = Vec::new();
     for path in folder_paths(config, node) {
-        match read_folder(&path) {
+        let folder = match read_folder(&path) {
             // The broker runs without a log directory whose disk has failed, and reports it.
-            Err(StorageError::File(_)) if path != node.metadata_dir => {}
-            folder => folders.push(folder?),
+            Err(StorageError::File(_)) if path != node.metadata_dir => continue,
+            folder => folder?,
+        };
+        if let Some(target) = folder.meta.as_ref().and_then(|meta| meta.get(CONVERTED_TO)) {
+            return Err(StorageError::Converting(target.to_owned()));
         }
+        folders.push(folder);
     }
 
     // Foreign data in any folder is reported first, because the advice to format does not apply to it.

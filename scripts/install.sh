@@ -126,7 +126,12 @@ keep "$source_dir/conf/server.properties" "$kafka/config/server.properties"
 for name in zookeeper producer consumer; do
   keep "$source_dir/conf/$name.properties" "$kafka/config/$name.properties"
 done
-mkdir -p "$kafka/config/monitoring"
+mkdir -p "$kafka"/config/{kraft,monitoring}
+for name in server broker controller; do
+  keep "$source_dir/conf/kraft/$name.properties" "$kafka/config/kraft/$name.properties"
+done
+# The quickstart of Kafka 3.9 names this file.
+keep "$source_dir/conf/kraft/server.properties" "$kafka/config/kraft/reconfig-server.properties"
 for file in "$source_dir"/conf/monitoring/*; do
   keep "$file" "$kafka/config/monitoring/$(basename "$file")"
 done

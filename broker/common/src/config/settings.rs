@@ -374,6 +374,12 @@ impl Settings {
             let why = "ACLs are read through zookeeper.connect";
             return Some((Setting, format!("{name} has no effect: {why}")));
         }
+        if name.starts_with(SHARE_STATE_TOPIC) && node::is_node(self) {
+            // Kafka 4 ships a file with the value 1, which asks for nothing that any topic does not have.
+            let asks_for_more = self.text(name).is_some_and(|(text, _)| trim(text) != "1");
+            let why = "share groups keep their states in __consumer_offsets, with the keys offsets.topic.*";
+            return asks_for_more.then(|| (Setting, format!("{name} has no effect: {why}")));
+        }
 
         let hidden = self.file.get(name).and_then(|property| {
             let key = intended_key(property)?;
@@ -435,6 +441,9 @@ impl Settings {
         shown.chain(of_authorizer).collect()
     }
 }
+
+/// Prefix of the keys of Kafka 4 for the topic `__share_group_state`.
+const SHARE_STATE_TOPIC: &str = "share.coordinator.state.topic.";
 
 /// Keys of which operators want to know the default.
 const DEFAULTS: &[&str] = &[

@@ -14,6 +14,7 @@ mod cluster;
 mod confluent;
 mod lab;
 mod manual;
+mod nodes;
 mod programs;
 mod single_node;
 mod zookeeper;

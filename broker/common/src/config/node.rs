@@ -376,8 +376,9 @@ mod tests {
 
     #[test]
     fn standalone_voter_has_the_address_of_its_file() {
-        let lines = "controller.quorum.voters=\ncontroller.quorum.bootstrap.servers=b:1";
-        let settings = read(lines).unwrap().settings.with_initial_voters(InitialVoters::Standalone);
+        let text = COMBINED.replace("voters=1@", "bootstrap.servers=");
+        let settings = Settings::new(Properties::parse("f", text.as_bytes()).unwrap(), &[]);
+        let settings = settings.unwrap().with_initial_voters(InitialVoters::Standalone);
         assert_eq!(KafkaConfig::new(settings).unwrap().zookeeper_connect, "localhost:9093");
     }
 

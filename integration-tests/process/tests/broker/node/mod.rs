@@ -1,20 +1,27 @@
 //! Nodes that start from a file with `process.roles`.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod apache;
+mod convert;
 mod examples;
 mod guards;
+mod metadata_quorum;
 mod processes;
 mod quorum;
 mod security;
+mod storage;
 mod temporary;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use harness::broker::node::NodeConfig;
 use harness::broker::{RawKafka, create_on};
 use harness::load::kafka_load;
+use harness::proc::{Finished, binary, run};
 use proto::kafka::ErrorCode;
 
 const TOPIC: &str = "lessons";
@@ -36,6 +43,21 @@ fn count_records(addr: SocketAddr) -> usize {
     let mut client = RawKafka::connect(addr).unwrap();
     client.await_leaders(TOPIC);
     client.read_to_end(TOPIC, 0).len()
+}
+
+/// Writes a node's file again, with the address of `controller` in the place of the voters.
+fn configure_without_voters(node: &NodeConfig, controller: &NodeConfig, lines: &[&str]) {
+    node.configure(&controller.controller_addr().to_string(), lines);
+    let text = fs::read_to_string(node.file()).unwrap();
+    fs::write(node.file(), text.replace("quorum.voters=", "quorum.bootstrap.servers=")).unwrap();
+}
+
+/// Runs one of our tools. Blanks separate the words of `line`, and the first names the tool.
+#[track_caller]
+fn tool(line: &str, input: &str) -> Finished {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(line.split(' '));
+    run(command, input.as_bytes())
 }
 
 /// Returns each folder and file below `dir`, the files with their bytes.

@@ -1,4 +1,4 @@
-//! The same files and command lines go to Apache's 4.4.0 and to our node, and neither side opens the other's data.
+//! Gives the same files and command lines to Apache's 4.4.0 and to our node. Neither side opens the other's data.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -174,7 +174,7 @@ fn convert_protected_node(java: Option<Java>) {
         &format!("kafka-topics {secure} --command-config {login} --delete --topic {TOPIC}"),
         "",
     );
-    assert!(format!("{denied:?}").contains("Authorization"), "{denied:?}");
+    assert!(denied.stdout.to_lowercase().contains("authorization"), "{denied:?}");
 }
 
 #[test]

@@ -96,6 +96,7 @@ zookeeper_files() { # tree
     var/lib/zookeeper zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data conf logs etc/zookeeper/secrets
     opt/bitnami/zookeeper/conf
   )
+  link_to "$1" /opt/container/start etc/confluent/docker/run
   # Confluent's image of ZooKeeper has Kafka's scripts.
   install -m 644 scripts/kafka-env.sh "$1/opt/zookeeper/bin/"
   for script in zookeeper-shell zookeeper-server-start; do
@@ -113,6 +114,10 @@ kafka_files() { # tree
   ports=(9092/tcp)
   volumes=(/var/lib/kafka/data)
   writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
+  # Testcontainers' modules write into the working folder, run ZooKeeper next to the broker, and edit Confluent's scripts.
+  writable+=(opt/kafka var/lib/zookeeper etc/confluent/docker)
+  editable=(etc/confluent/docker/{configure,ensure,launch,run})
+  install -D -m 775 -t "$1/etc/confluent/docker" scripts/package/image/confluent/*
   # The entry point compares the sample in a volume with its own.
   install -m 644 conf/server.properties "$1/opt/container/"
   install -D -m 644 -t "$1/etc/kafka" conf/{server,zookeeper,producer,consumer}.properties
@@ -128,7 +133,8 @@ kafka_files() { # tree
   link_to "$1" kafka opt/kafka_2.13-2.8.1
 }
 
-# Lays out the files of service $1 in the tree $2. Sets variables, ports, volumes and writable.
+# Lays out the files of service $1 in the tree $2. Sets variables, ports and volumes, the folders in writable and the
+# files in editable.
 # Compose passes an anonymous volume to a new container only if its image declares it. So a volume stays once it is released.
 service_files() {
   local service=$1 tree=$2 script
@@ -153,8 +159,7 @@ service_files() {
   writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
 
   # Commands and health checks in users' files call the paths of the other images.
-  link_to "$tree" /opt/container/start {entrypoint,docker-entrypoint,run}.sh etc/confluent/docker/run \
-    "opt/bitnami/scripts/$service"/{entrypoint,run}.sh
+  link_to "$tree" /opt/container/start {entrypoint,docker-entrypoint,run}.sh "opt/bitnami/scripts/$service"/{entrypoint,run}.sh
   link_to "$tree" "/opt/$service/bin" "opt/bitnami/$service/bin"
   for script in "$tree/opt/$service/bin"/*; do
     [ ! -x "$script" ] || link_to "$tree" "${script#"$tree"}" "usr/bin/${script##*/}"
@@ -164,7 +169,7 @@ service_files() {
 }
 
 image() { # program service
-  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable editable=()
   local platform layer blob layers= digests= files= config manifest
   service_files "$2" "$tree"
   # proto/container/src/claim.rs has the limits of this program.
@@ -176,7 +181,7 @@ image() { # program service
   mkdir -p "$layout/blobs/sha256"
   cp "$debian_layer" "$work/layer1"
   pack_layer "$tree" 0 . > "$work/layer2"
-  pack_layer "$tree" "$image_user" --no-recursion "${writable[@]}" > "$work/layer3"
+  pack_layer "$tree" "$image_user" --no-recursion "${writable[@]}" "${editable[@]}" > "$work/layer3"
   # The layers are not compressed, so the digest of each is also its diff ID.
   for layer in "$work"/layer{1,2,3}; do
     blob=$(add_blob "$layout" "$layer" layer.v1.tar)

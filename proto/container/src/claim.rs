@@ -9,6 +9,7 @@
 //! - It follows no link, enters no other volume, and passes no folder that the user cannot enter.
 //! - It takes a folder only if that has the data of a server, or else only folders and [`PLACEHOLDERS`]. A folder that the
 //!   user cannot read must have nothing but data. In the image's own files a folder without data must be empty.
+//! - It takes no folder with the metadata log of KRaft.
 //! - Below a folder it takes only the data of a server, and only what the user can read already.
 #![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
 
@@ -113,6 +114,11 @@ fn select_data(entries: Entries, is_on_volume: bool, is_readable: bool) -> Resul
     let has = |wanted: &str, kind| {
         entries.iter().any(|(name, found)| name == wanted && kind_of(found) == kind)
     };
+    // No server of these images can use such data, and Apache's broker must still be able to write it.
+    if has("__cluster_metadata-0", FileType::Directory) {
+        return Err(Errno::NOTEMPTY);
+    }
+
     let is_of_broker = has("meta.properties", FileType::RegularFile);
     let has_data =
         is_of_broker || has("version-2", FileType::Directory) || has("myid", FileType::RegularFile);
@@ -276,6 +282,7 @@ mod tests {
             ("lost+found/", [true, true]),
             ("myid version-2/", [true, true]),
             ("meta.properties t-0/", [true, true]),
+            ("meta.properties __cluster_metadata-0/", [false, false]),
             ("myid key", [true, false]),
             (".gitkeep other/", [true, false]),
             (".profile", [false, false]),

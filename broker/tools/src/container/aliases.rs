@@ -71,10 +71,17 @@ const OF_DEBEZIUM: [(&str, &str); 8] = [
 ];
 
 /// Variables with a shell command, each with the variable that gets its output.
-const COMMANDS: [(&str, &str); 3] = [
+const COMMANDS: [(&str, &str); 7] = [
     ("KAFKA_BROKER_ID_COMMAND", "KAFKA_BROKER_ID"),
     ("BROKER_ID_COMMAND", "KAFKA_BROKER_ID"),
     ("RACK_COMMAND", "KAFKA_BROKER_RACK"),
+    ("KAFKA_NODE_ID_COMMAND", "KAFKA_NODE_ID"),
+    ("KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND", "KAFKA_CONTROLLER_QUORUM_VOTERS"),
+    (
+        "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS_COMMAND",
+        "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS",
+    ),
+    ("KAFKA_INITIAL_CONTROLLERS_COMMAND", "KAFKA_INITIAL_CONTROLLERS"),
 ];
 
 /// Rewrites the variables of a family as those that all images share.
@@ -174,7 +181,7 @@ fn rename(variables: &mut Variables, names: &[(&str, &str)]) {
     }
 }
 
-fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
+pub(super) fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
     // That image overwrites these two, so its data is where they have no effect.
     variables.remove("KAFKA_BROKER_ID");
     variables.remove("KAFKA_LOG_DIRS");

@@ -9,6 +9,10 @@ pub(super) const CREATE_TOPICS: &str = "--create-topics";
 pub(super) enum Action {
     /// Starts the broker with these further arguments.
     Serve(Vec<String>),
+    /// The first half of a start, as Confluent's script `configure`: writes the configuration.
+    Configure,
+    /// The second half, as Confluent's script `launch`: starts the broker with that configuration.
+    Launch,
     CreateTopics {
         connect: String,
         topics: Vec<String>,
@@ -30,6 +34,8 @@ pub(super) fn choose(arguments: &[String], variables: &Variables) -> Result<Acti
     };
     Ok(match (first.as_str(), rest) {
         ("start", []) => Action::Serve(Vec::new()),
+        ("--configure", []) => Action::Configure,
+        ("--launch", []) => Action::Launch,
         (CREATE_TOPICS, [connect, topics @ ..]) => {
             Action::CreateTopics { connect: connect.clone(), topics: topics.to_vec() }
         }

@@ -8,6 +8,10 @@ use super::former::{self, Cluster};
 
 const CONFLUENT: &str = "/var/lib/kafka/data";
 const BITNAMI: &str = "/bitnami/kafka/data";
+/// The folder of Apache's image without variables, and of confluent-local.
+const COMBINED: &str = "/tmp/kraft-combined-logs";
+/// The default of `log.dir`.
+const KAFKA_DEFAULT: &str = "/tmp/kafka-logs";
 
 pub(super) fn has_data(host: &dyn Host, folder: &str) -> bool {
     host.exists(&format!("{folder}/meta.properties"))
@@ -36,7 +40,12 @@ pub(super) fn choose(
     let folders = list.unwrap_or_default().split(',').map(str::trim);
     // The broker fills in the variables of its providers.
     let folders = folders.filter(|folder| !folder.is_empty() && !folder.contains("${"));
-    let folders: Vec<String> = folders.map(str::to_owned).collect();
+    let mut folders: Vec<String> = folders.map(str::to_owned).collect();
+    if let (Some(_), Some(quorum)) = (config.get("process.roles"), config.get("metadata.log.dir")) {
+        folders.retain(|folder| folder != quorum);
+        folders.push(quorum.to_owned());
+    }
+
     if !folders.iter().any(|folder| has_data(host, folder)) {
         let others = all_with_data(host).into_iter();
         notes.extend(others.map(|other| {
@@ -51,7 +60,7 @@ fn all_with_data(host: &dyn Host) -> Vec<String> {
     let below = |parent: &'static str| {
         host.list(parent).into_iter().map(move |name| format!("{parent}/{name}"))
     };
-    let fixed = [CONFLUENT, BITNAMI].map(str::to_owned).into_iter();
+    let fixed = [CONFLUENT, BITNAMI, COMBINED].map(str::to_owned).into_iter();
     let all = fixed.chain(below("/kafka")).chain(below("/kafka/data"));
     all.filter(|folder| has_data(host, folder) && !is_in_use(host, folder)).collect()
 }
@@ -72,6 +81,12 @@ fn choose_default(
         return Ok(Some(used.to_owned()));
     }
 
+    if config.get("process.roles").is_some() {
+        let debezium = format!("/kafka/data/{}", config.get("node.id").unwrap_or("1"));
+        let others = [&debezium, COMBINED, KAFKA_DEFAULT];
+        return Ok(choose_among(config, &others, &others, host));
+    }
+
     let id = config.get("broker.id").filter(|id| *id != "-1");
     let debezium = format!("/kafka/data/{}", id.unwrap_or("1"));
     let wurstmeister = former::choose_folder(id, cluster, host)?;
@@ -79,11 +94,20 @@ fn choose_default(
         Family::Debezium => (debezium, wurstmeister),
         _ => (wurstmeister, debezium),
     };
-    let known = [&first, &second, "/tmp/kafka-logs"];
-    let used = known.into_iter().find(|folder| has_data(host, folder));
 
-    // No image keeps new data in /tmp/kafka-logs.
-    let mut mounted = [BITNAMI, CONFLUENT, &first, &second].into_iter();
+    // No image keeps new data of a broker with ZooKeeper in Kafka's default folder.
+    Ok(choose_among(config, &[&first, &second, KAFKA_DEFAULT], &[&first, &second], host))
+}
+
+/// Returns the first folder of `known` that has data, or else a folder on a volume: Bitnami's, Confluent's or one of `fresh`.
+fn choose_among(
+    config: &Config,
+    known: &[&str],
+    fresh: &[&str],
+    host: &dyn Host,
+) -> Option<String> {
+    let used = known.iter().copied().find(|folder| has_data(host, folder));
+    let mut mounted = [BITNAMI, CONFLUENT].iter().chain(fresh).copied();
     let mounted = mounted.find(|folder| host.is_on_volume(folder));
     let chosen = match config.get("log.dir") {
         Some(named) if has_data(host, named) => None,
@@ -91,5 +115,5 @@ fn choose_default(
         Some(_) => used.or(mounted),
         None => used.or(mounted).or(Some(CONFLUENT)),
     };
-    Ok(chosen.map(str::to_owned))
+    chosen.map(str::to_owned)
 }

@@ -1,10 +1,11 @@
 //! The pure mapping from the variables of Apache's, Confluent's, Bitnami's, wurstmeister's and Debezium's images to a start.
 
-use proto_container::{Host, Plan, Result, Variables, refuse};
+use proto_container::{Host, Plan, Result, Variables};
 
 use super::aliases::{self, Family};
 use super::config::Config;
 use super::former::Cluster;
+use super::node::{self, Format};
 use super::security::{Scram, Security};
 use super::{folders, keys, listeners, topics};
 
@@ -16,38 +17,41 @@ pub(super) struct Start {
     pub(super) options: Vec<String>,
     pub(super) scram: Scram,
     pub(super) topics: Vec<String>,
+    /// `None`: the broker has the address of ZooKeeper.
+    pub(super) format: Option<Format>,
 }
 
 pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) -> Result<Start> {
     variables.read_secret_files(host)?;
-    let family = Family::find(&variables, host);
+    let mut family = Family::find(&variables, host);
     aliases::resolve(&mut variables, family, host)?;
     let mut plan = Plan { is_one_folder_enough: true, ..Plan::default() };
     let mut config =
         Config::new(keys::read(&variables, &mut plan.notes), &variables, family, host)?;
-    if config.get("process.roles").is_some()
-        || variables.is_on("KAFKA_ENABLE_KRAFT")?
-        || family == Family::Debezium && variables.has("CLUSTER_ID")
-    {
-        return refuse(
-            "This broker has no KRaft mode: remove the variables for PROCESS_ROLES, CONTROLLER and KRAFT, and name a \
-             ZooKeeper in KAFKA_ZOOKEEPER_CONNECT.",
-        );
-    }
 
-    if config.get("zookeeper.connect").is_none() {
-        return refuse(
-            "Set KAFKA_ZOOKEEPER_CONNECT to the ZooKeeper servers, for example to zookeeper:2181.",
-        );
+    let mut format = None;
+    if node::is_wanted(&config, &variables, family)? {
+        family = node::find_family(family, &variables, host);
+        if family == Family::Debezium {
+            aliases::resolve_debezium(&mut variables, host);
+            config.settings = keys::read(&variables, &mut Vec::new());
+        }
+
+        // Files for Apache's image often have this variable, and create the same topics with a command.
+        if variables.remove("KAFKA_CREATE_TOPICS").is_some() {
+            plan.notes
+                .push("KAFKA_CREATE_TOPICS has no effect here: set CREATE_TOPICS.".to_owned());
+        }
+        format = Some(node::complete(&mut config, &variables, family, &mut plan.notes)?);
+    } else {
+        let has_default_port =
+            family == Family::Debezium || variables.has("KAFKA_CFG_ADVERTISED_LISTENERS");
+        listeners::follow_advertised(&mut config, has_default_port);
     }
 
     for folder in folders::choose(&mut config, family, cluster, host, &mut plan.notes)? {
         plan.add_data_folder(host, &folder);
     }
-
-    let has_default_port =
-        family == Family::Debezium || variables.has("KAFKA_CFG_ADVERTISED_LISTENERS");
-    set_listeners(&mut config, has_default_port);
 
     if config.mounted.is_none() {
         // Bitnami's other variables also stand in files for Confluent's image.
@@ -75,27 +79,8 @@ pub(super) fn map(mut variables: Variables, cluster: &Cluster, host: &dyn Host) 
         java_options,
         scram,
         topics,
+        format,
     })
-}
-
-/// Bitnami's and Debezium's images listen on the default port, whichever port is published.
-fn set_listeners(config: &mut Config, has_default_port: bool) {
-    let Some(advertised) = config.settings.get("advertised.listeners") else {
-        return;
-    };
-
-    let has_default =
-        has_default_port && advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
-    let list = if has_default {
-        format!(
-            "PLAINTEXT://{}:{}",
-            config.get("host.name").unwrap_or(""),
-            config.get("port").unwrap_or("9092")
-        )
-    } else {
-        listeners::on_all_interfaces(advertised)
-    };
-    config.set_default("listeners", &list);
 }
 
 /// Bitnami's, wurstmeister's and Debezium's images start from Apache's sample file, in which internal topics have one replica.

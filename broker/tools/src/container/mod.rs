@@ -10,14 +10,18 @@ mod former;
 mod keys;
 mod listeners;
 mod mapping;
+mod node;
 mod security;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod topics;
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use proto_container::driver::{self, Container};
+use proto_container::mounts::Mounts;
 use proto_container::variables::is_yes;
 use proto_container::{Host, Refusal, Result, Settings, Variables, refuse};
 use proto_status::check::Report;
@@ -33,6 +37,8 @@ pub(crate) const NAME: &str = "container";
 const CONFIG_DIR: &str = "/dev/shm/kafka";
 const CONFIG_FILE: &str = "/dev/shm/kafka/server.properties";
 const BITNAMI_CONFIG_DIR: &str = "/opt/bitnami/kafka/config";
+/// The file that Confluent's image writes.
+const CONFLUENT_CONFIG_FILE: &str = "/etc/kafka/kafka.properties";
 const BROKER: &str = "/opt/kafka/libs/broker";
 const TOOLS: &str = "/opt/kafka/libs/kafka-tools";
 
@@ -62,51 +68,96 @@ pub(crate) async fn run(arguments: Vec<String>) -> i32 {
 async fn dispatch(arguments: &[String]) -> Result<()> {
     let variables = driver::read_variables();
     match commands::choose(arguments, &variables)? {
-        Action::Serve(options) => serve(variables, &options).await,
+        Action::Serve(options) => {
+            let mut start = map(variables, options).await?;
+            let in_effect = configure(&mut start).await?;
+            launch(&start, &in_effect).await
+        }
+        Action::Configure => configure(&mut map(variables, Vec::new()).await?).await.map(drop),
+        Action::Launch => {
+            let mut start = map(variables, Vec::new()).await?;
+            // The user's steps may have added lines to the file.
+            let in_effect = if Path::new(CONFIG_FILE).exists() {
+                check(&start).await?
+            } else {
+                configure(&mut start).await?
+            };
+            launch(&start, &in_effect).await
+        }
         Action::CreateTopics { connect, topics } => topics::create(&connect, &topics).await,
         Action::Run(words) => Err(driver::exec(Command::new(&words[0]).args(&words[1..]))),
     }
 }
 
-async fn serve(variables: Variables, options: &[String]) -> Result<()> {
+async fn map(variables: Variables, options: Vec<String>) -> Result<Start> {
     let host = Container::inspect();
     link_mounted_files(&variables, &host);
     let cluster = former::Cluster::read(&variables, &host).await;
     let mut start = mapping::map(variables, &cluster, &host)?;
-    let options = [&start.options, options].concat();
+    start.options.extend(options);
+    Ok(start)
+}
+
+/// Prepares the folders and writes the files. Returns the values in effect.
+async fn configure(start: &mut Start) -> Result<Report> {
+    storage::check_folders(start)?;
     driver::prepare_folders(&mut start.plan, CONFIG_DIR, "meta.properties")?;
     driver::create_private_folder(CONFIG_DIR)?;
     driver::write_files(&start.plan, CONFIG_DIR)?;
 
-    // A mistake ends the start here, with the broker's own sentence.
-    let mut check = tokio::process::Command::from(command(&start, BROKER));
-    let checked = check.args(["--check", "--json", CONFIG_FILE]).args(&options).output().await;
+    // A read-only root and the user's own volume stay without the link.
+    if Mounts::read().covering(CONFLUENT_CONFIG_FILE).is_none() {
+        let _ = driver::create_link(CONFIG_FILE, CONFLUENT_CONFIG_FILE);
+    }
+
+    let in_effect = check(start).await?;
+    for note in &start.plan.notes {
+        driver::print_note(note);
+    }
+    Ok(in_effect)
+}
+
+/// Ends a start that has a mistake, with the broker's own sentence. Returns the values in effect.
+async fn check(start: &Start) -> Result<Report> {
+    let mut check = tokio::process::Command::from(command(start, BROKER));
+    let checked =
+        check.args(["--check", "--json", CONFIG_FILE]).args(&start.options).output().await;
     let checked = checked.map_err(|error| Refusal(format!("{BROKER} cannot be run: {error}.")))?;
     // A wrong option gives no report.
     let Some(in_effect) = Report::parse(&checked.stdout) else {
         return refuse(String::from_utf8_lossy(&checked.stderr).trim().replace('\n', " "));
     };
-    if let Some(error) = in_effect.errors.first() {
-        return refuse(error.message.replace('\n', " "));
+    match in_effect.errors.first() {
+        Some(error) => refuse(error.message.replace('\n', " ")),
+        None => Ok(in_effect),
     }
-    for note in &start.plan.notes {
-        driver::print_note(note);
-    }
-    let health = listeners::health_address(&in_effect);
+}
+
+/// Becomes the broker.
+async fn launch(start: &Start, in_effect: &Report) -> Result<()> {
+    let health = listeners::health_address(in_effect);
     driver::write_file(&format!("{CONFIG_DIR}/health"), health.as_bytes())?;
 
-    let connect = in_effect.value("zookeeper.connect").unwrap_or_default();
-    let has_tls = in_effect.value("zookeeper.ssl.client.enable").is_some_and(is_yes);
-    store_scram_users(&start, connect, has_tls).await?;
+    let connect = if let Some(format) = &start.format {
+        let config = storage::read_config(&start.options)?;
+        storage::format(&config, format, &start.scram)?;
+        config.zookeeper_connect
+    } else {
+        let connect = in_effect.value("zookeeper.connect").unwrap_or_default();
+        let has_tls = in_effect.value("zookeeper.ssl.client.enable").is_some_and(is_yes);
+        store_scram_users(start, connect, has_tls).await?;
+        connect.to_owned()
+    };
+
     if !start.topics.is_empty() {
-        let mut creator = command(&start, TOOLS);
-        creator.args([NAME, commands::CREATE_TOPICS, connect]);
+        let mut creator = command(start, TOOLS);
+        creator.args([NAME, commands::CREATE_TOPICS, &connect]);
         let spawned = creator.args(&start.topics).stdin(Stdio::null()).spawn();
         spawned.map_err(|error| Refusal(format!("{TOOLS} cannot be run: {error}.")))?;
     }
-    Err(driver::exec(
-        command(&start, BROKER).args(["--as-java", "kafka.Kafka", CONFIG_FILE]).args(options),
-    ))
+
+    let mut broker = command(start, BROKER);
+    Err(driver::exec(broker.args(["--as-java", "kafka.Kafka", CONFIG_FILE]).args(&start.options)))
 }
 
 fn command(start: &Start, program: &str) -> Command {
@@ -128,7 +179,7 @@ fn link_mounted_files(variables: &Variables, host: &dyn Host) {
         if host.mounts().covering(&link).is_some() {
             continue;
         }
-        if std::path::Path::new(&link).is_symlink() {
+        if Path::new(&link).is_symlink() {
             let _ = std::fs::remove_file(&link);
         }
         let _ = driver::create_link(&format!("{folder}/{name}"), &link);

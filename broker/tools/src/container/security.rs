@@ -14,7 +14,7 @@ use super::listeners::{self, Listener};
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
-/// Credentials that are stored in ZooKeeper before the broker starts.
+/// Credentials that are stored before the broker starts: in ZooKeeper, or by the format of a node.
 #[derive(Default)]
 pub(super) struct Scram {
     pub(super) logins: Vec<Login>,
@@ -32,10 +32,10 @@ impl Security<'_> {
     /// Returns the users for SCRAM, and the value of `KAFKA_OPTS`.
     pub(super) fn configure(mut self) -> Result<(Scram, String)> {
         self.read_secrets()?;
-        let map = self.config.get("listener.security.protocol.map");
-        let all = listeners::parse(self.config.get("listeners"), map);
+        let all = listeners::read_with_quorum(self.config);
         let has_login = all.iter().any(Listener::has_login);
-        let mut stores_users = self.variables.is_on("KAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS")?;
+        let mut stores_users = self.variables.is_on("KAFKA_ZOOKEEPER_BOOTSTRAP_SCRAM_USERS")?
+            || self.variables.is_on("KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS")?;
 
         // The user's own file describes its listeners completely.
         if self.config.settings.get("listeners").is_some() {
@@ -44,7 +44,9 @@ impl Security<'_> {
                 if listener.has_tls() {
                     self.add_tls(listener)?;
                 }
-                if listener.has_login() {
+                if listener.has_login() && listener.is_controller {
+                    self.add_controller_login(listener);
+                } else if listener.has_login() {
                     self.add_logins(listener)?;
                 }
             }
@@ -220,18 +222,39 @@ impl Security<'_> {
         };
 
         for mechanism in self.mechanisms() {
-            let entry = match mechanism.as_str() {
-                "PLAIN" => format!("plain.PlainLoginModule required{own}{};", server_options(&all)),
-                name if name.starts_with("SCRAM-") => {
-                    format!("scram.ScramLoginModule required{own};")
-                }
-                _ => continue,
-            };
-            let key = format!("listener.name.{}.{mechanism}.sasl.jaas.config", listener.name);
-            let entry = format!("org.apache.kafka.common.security.{entry}");
-            self.config.set_default(&key.to_ascii_lowercase(), &entry);
+            self.add_entry(listener, &mechanism, &own, &all);
         }
         Ok(())
+    }
+
+    /// The quorum's listener accepts only the nodes' own user.
+    fn add_controller_login(&mut self, listener: &Listener) {
+        let password = self.variables.get("KAFKA_CONTROLLER_PASSWORD");
+        let is_of_bitnami = password.is_some() || self.find_file("kafka_jaas.conf").is_some();
+        // The broker reports a missing mechanism.
+        let Some(mechanism) = self.config.get("sasl.mechanism.controller.protocol") else { return };
+        let mechanism = mechanism.to_owned();
+        if is_of_bitnami {
+            let key = format!("listener.name.{}.{MECHANISMS}", listener.name.to_ascii_lowercase());
+            self.config.set_default(&key, &mechanism);
+        }
+
+        let Some(password) = password else { return };
+        let user = self.variables.get("KAFKA_CONTROLLER_USER").unwrap_or("controller_user");
+        let own = Login { user: user.to_owned(), password: password.to_owned() };
+        self.add_entry(listener, &mechanism, &own.client_options(), &[own]);
+    }
+
+    /// Sets the JAAS entry of a mechanism. `own` has the options with which this broker logs in.
+    fn add_entry(&mut self, listener: &Listener, mechanism: &str, own: &str, accepted: &[Login]) {
+        let entry = match mechanism {
+            "PLAIN" => format!("plain.PlainLoginModule required{own}{};", server_options(accepted)),
+            name if name.starts_with("SCRAM-") => format!("scram.ScramLoginModule required{own};"),
+            _ => return,
+        };
+        let key = format!("listener.name.{}.{mechanism}.sasl.jaas.config", listener.name);
+        let entry = format!("org.apache.kafka.common.security.{entry}");
+        self.config.set_default(&key.to_ascii_lowercase(), &entry);
     }
 
     /// Returns `KAFKA_OPTS` with Bitnami's JAAS file in front, so that the user's own option wins.

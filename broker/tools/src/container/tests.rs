@@ -13,9 +13,15 @@ use super::mapping::{self, Start};
 
 const CONNECT: &str = "KAFKA_ZOOKEEPER_CONNECT=z:2181";
 
-/// Returns the variables of `lines`, with a ZooKeeper unless they name one.
+/// A first line that leaves ZooKeeper out.
+const ALONE: &str = "# alone\n";
+
+/// Returns the variables of `lines`, with a ZooKeeper unless they name one or begin with [`ALONE`].
 fn variables(lines: &str) -> Variables {
-    if lines.contains("ZOOKEEPER_CONNECT=") || lines.contains("_2181_TCP=") {
+    if lines.starts_with(ALONE)
+        || lines.contains("ZOOKEEPER_CONNECT=")
+        || lines.contains("_2181_TCP=")
+    {
         Variables::from_lines(lines)
     } else {
         Variables::from_lines(&format!("{CONNECT}\n{lines}"))
@@ -337,4 +343,116 @@ fn health_check_prefers_a_listener_without_tls() {
     assert_eq!(address(&[("port", "7")]), "PLAINTEXT localhost 7\n");
     let map = ("listener.security.protocol.map", "A:SSL, B:SASL_PLAINTEXT");
     assert_eq!(address(&[("listeners", "A://:1,b://[::1]:2"), map]), "SASL_PLAINTEXT ::1 2\n");
+
+    let roles = ("process.roles", "controller");
+    let names = ("controller.listener.names", "C");
+    assert_eq!(address(&[roles, names, ("listeners", "C://:1,SSL://:2")]), "SSL localhost 2\n");
+    assert_eq!(address(&[roles, names, ("listeners", "C://:1")]), "QUORUM localhost 1\n");
+    assert_eq!(address(&[names, ("listeners", "C://:1")]), "C localhost 1\n");
+}
+
+#[test]
+fn node_gets_the_keys_that_its_image_would_set() {
+    for (lines, expected) in [
+        (
+            "",
+            "process.roles=broker,controller node.id=1 listeners=PLAINTEXT://:9092,CONTROLLER://localhost:9093
+             advertised.listeners=PLAINTEXT://localhost:9092 controller.quorum.voters=1@localhost:9093",
+        ),
+        (
+            "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://k:9093,PLAINTEXT_HOST://localhost:1,\nKAFKA_REST_HOST_NAME=r",
+            "listeners=PLAINTEXT://0.0.0.0:9093,PLAINTEXT_HOST://0.0.0.0:1,CONTROLLER://localhost:9094 rest.host.name
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
+        ),
+        (
+            "KAFKA_PROCESS_ROLES=controller\nKAFKA_BROKER_ID=2\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2\nKAFKA_PORT=3",
+            "node.id=2 listeners=CONTROLLER://:2 advertised.listeners port",
+        ),
+        ("KAFKA_PROCESS_ROLES=broker\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2", "node.id listeners=PLAINTEXT://:9092"),
+        ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1", "controller.quorum.voters"),
+        ("KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1,b:1", "controller.quorum.voters"),
+        (
+            "KAFKA_CFG_PROCESS_ROLES=controller\nKAFKA_NODE_ID_COMMAND=echo 0\nKAFKA_CFG_LISTENERS=CONTROLLER://a:1
+             KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1\nKAFKA_CLUSTER_ID=c",
+            "node.id=0 controller.quorum.voters=0@a:1 cluster.id",
+        ),
+        (
+            "KAFKA_CFG_NODE_ID=1\nKAFKA_INITIAL_CONTROLLERS=1@a:1:x,2@b:2:y",
+            "controller.quorum.voters=1@a:1,2@b:2 initial.controllers",
+        ),
+        (
+            "NODE_ID=2\nCLUSTER_ID=c\nKAFKA_CONTROLLER_QUORUM_VOTERS=2@k:9093\nKAFKA_LOG_DIRS=/l\nKAFKA_DATA=/d",
+            "process.roles=broker,controller node.id=2 log.dirs=/d/2 listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+             advertised.listeners=PLAINTEXT://192.0.2.7:9092 advertised.host.name",
+        ),
+        ("NODE_ROLE=controller\nCONTROLLER_PORT=5", "process.roles=controller listeners=CONTROLLER://:5"),
+    ] {
+        assert_keys(&format!("{ALONE}{lines}"), &FakeHost::default(), expected);
+    }
+}
+
+#[test]
+fn variables_for_zookeeper_never_start_a_quorum() {
+    let host = FakeHost::default();
+    for (lines, sentence) in [
+        ("KAFKA_ZOOKEEPER_CONNECT=", "Set KAFKA_ZOOKEEPER_CONNECT"),
+        ("KAFKA_ZOOKEPER_CONNECT=z", "Set KAFKA_ZOOKEEPER_CONNECT"),
+        ("KAFKA_ENABLE_KRAFT=no", "Set KAFKA_ZOOKEEPER_CONNECT"),
+        ("KAFKA_ADVERTISED_HOST_NAME=a", "Set KAFKA_ZOOKEEPER_CONNECT"),
+        ("KAFKA_ZOOKEEPER_CONNECT=z\nKAFKA_PROCESS_ROLES=broker", "both ZooKeeper and KRaft"),
+        ("KAFKA_ZOOKEEPER_CONNECT=z\nKAFKA_ENABLE_KRAFT=yes", "both ZooKeeper and KRaft"),
+        ("ZOOKEEPER_CONNECT=z\nCLUSTER_ID=c", "both ZooKeeper and KRaft"),
+    ] {
+        let refusal = map(Variables::from_lines(lines), &host).err().unwrap();
+        assert!(refusal.0.contains(sentence), "{lines}: {refusal}");
+    }
+
+    let file = "zookeeper.connect=z\nbroker.id=5";
+    let host = host.with_file("/mnt/shared/config/server.properties", file);
+    assert_keys(&format!("{ALONE}BROKER_ID=1"), &host, "broker.id=5 process.roles");
+}
+
+#[test]
+fn each_image_has_its_variable_for_the_cluster_id() {
+    let read = |lines: &str| {
+        let format = start(&format!("{ALONE}{lines}"), &FakeHost::default()).format.unwrap();
+        (format.cluster_id.unwrap_or_default(), format.is_strict)
+    };
+    assert_eq!(read("CLUSTER_ID=a\nKAFKA_CLUSTER_ID=b"), ("a".to_owned(), true));
+    assert_eq!(read("KAFKA_CLUSTER_ID=b"), (String::new(), true));
+    assert_eq!(read("KAFKA_CFG_NODE_ID=1\nKAFKA_KRAFT_CLUSTER_ID=c"), ("c".to_owned(), false));
+}
+
+#[test]
+fn node_finds_the_volumes_of_all_images() {
+    for folder in
+        ["/tmp/kraft-combined-logs", "/tmp/kafka-logs", "/bitnami/kafka/data", "/kafka/data/1"]
+    {
+        let anonymous = || FakeHost::default().with_anonymous_volume("/var/lib/kafka/data");
+        let with_data = anonymous().with_file(&format!("{folder}/meta.properties"), "");
+        for host in [anonymous().with_volume(folder), with_data] {
+            assert_eq!(start(ALONE, &host).plan.data_folders, [folder]);
+        }
+    }
+
+    let lines = format!("{ALONE}KAFKA_LOG_DIRS=/a\nKAFKA_METADATA_LOG_DIR=/b");
+    assert_eq!(start(&lines, &FakeHost::default()).plan.data_folders, ["/a", "/b"]);
+}
+
+#[test]
+fn listener_of_the_quorum_accepts_no_clients() {
+    for (roles, listeners) in
+        [("broker,controller", "A://:1,CONTROLLER://:2"), ("broker", "A://:1")]
+    {
+        let lines = format!(
+            "{ALONE}KAFKA_CFG_PROCESS_ROLES={roles}\nKAFKA_CFG_LISTENERS={listeners}
+             KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT
+             KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL=PLAIN\nKAFKA_CONTROLLER_USER=c\nKAFKA_CONTROLLER_PASSWORD=d
+             KAFKA_CLIENT_USERS=a\nKAFKA_CLIENT_PASSWORDS=b"
+        );
+        let file = file_of(&start(&lines, &FakeHost::default()));
+        let entry = file.value("listener.name.controller.plain.sasl.jaas.config").unwrap();
+        assert!(entry.ends_with(r#" required username="c" password="d" user_c="d";"#), "{entry}");
+        assert_eq!(file.value("listener.name.controller.sasl.enabled.mechanisms"), Some("PLAIN"));
+    }
 }

@@ -30,6 +30,8 @@ pub(crate) struct Service {
     pub(crate) user: Option<String>,
     /// Whether the container has an engine's default privileges, and not the restrictions of `conf/compose.yaml`.
     pub(crate) is_unrestricted: bool,
+    /// Whether the container can change its root, as by default in an engine.
+    pub(crate) is_writable: bool,
 }
 
 impl Service {
@@ -50,6 +52,11 @@ impl Service {
 
     pub(crate) fn unrestricted(mut self) -> Self {
         self.is_unrestricted = true;
+        self
+    }
+
+    pub(crate) fn writable(mut self) -> Self {
+        self.is_writable = true;
         self
     }
 
@@ -154,6 +161,7 @@ impl Engine {
         command.args(["--name", name, "--hostname", &service.hostname]);
         command.args(self.network.run_options(service.host()));
         command.args(NO_PRIVILEGES.iter().filter(|_| !service.is_unrestricted));
+        command.args((!service.is_writable).then_some("--read-only"));
         command.args(service.tmpfs.iter().map(|one| format!("--tmpfs={one}")));
         command.args(service.user.iter().map(|user| format!("--user={user}")));
         command.args(service.variables().map(|one| format!("--env={one}")));
@@ -173,6 +181,7 @@ impl Engine {
         let user = service.user.as_deref().or(config["User"].as_str()).unwrap();
         let mut command = Command::new(repo_root().join("integration-tests/packages/container"));
         command.args(service.is_unrestricted.then_some("--unrestricted"));
+        command.args(service.is_writable.then_some("--writable"));
         command.arg(&image.root).args([&service.hostname, user]);
         command.arg(config["WorkingDir"].as_str().unwrap());
         // An engine gives an anonymous volume a name of 64 hexadecimal digits.

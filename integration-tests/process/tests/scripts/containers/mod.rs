@@ -10,8 +10,10 @@
 mod engine;
 mod folders;
 mod images;
+mod nodes;
 mod other_images;
 mod runtime;
+mod testcontainers;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -61,6 +63,28 @@ fn compose_services() -> [Service; 6] {
             ..Service::default()
         }
     })
+}
+
+fn with_command(service: Service, words: &[&str]) -> Service {
+    let command = words.iter().map(|word| (*word).to_owned()).collect();
+    Service { command, ..service }
+}
+
+/// Writes a record to a new topic, and reads it in a group.
+#[track_caller]
+fn pass_record(broker: &Container, server: &str) {
+    let topic = format!("--bootstrap-server {server} --topic t");
+    broker.exec(&format!("kafka-topics --create {topic}"), "").success();
+    broker.exec(&format!("kafka-console-producer {topic} --sync"), "kept\n").success();
+    assert_eq!(read_in_group(broker, server, "g"), "kept\n");
+}
+
+#[track_caller]
+fn read_in_group(broker: &Container, server: &str, group: &str) -> String {
+    let consume =
+        format!("kafka-console-consumer --bootstrap-server {server} --topic t --group {group}");
+    let consumed = broker.exec(&format!("{consume} --from-beginning --max-messages 1"), "");
+    consumed.success()
 }
 
 fn start_healthy(engine: &Engine, services: &[Service]) -> Vec<Container> {
@@ -394,14 +418,10 @@ fn failed_starts_end_with_one_sentence() {
     fill(&engine.volume("conf"), &[("zoo.cfg", ZOO_CFG)]);
     for (service, sentence) in [
         (
-            service("kafka1", "KAFKA_PROCESS_ROLES=broker\nKAFKA_NODE_ID=1"),
-            "This broker has no KRaft mode: ",
+            service("kafka1", connect).with("KAFKA_PROCESS_ROLES=broker"),
+            "The settings ask for both ZooKeeper and KRaft: ",
         ),
-        (
-            service("kafka1", "KAFKA_CFG_PROCESS_ROLES=controller,broker"),
-            "This broker has no KRaft mode: ",
-        ),
-        (service("kafka1", ""), "Set KAFKA_ZOOKEEPER_CONNECT "),
+        (service("kafka1", "KAFKA_ZOOKEEPER_CONNECT="), "Set KAFKA_ZOOKEEPER_CONNECT "),
         (
             service("kafka1", connect).with("KAFKA_SSL_KEY_CREDENTIALS=none"),
             "KAFKA_SSL_KEY_CREDENTIALS needs the file /etc/kafka/secrets/none",

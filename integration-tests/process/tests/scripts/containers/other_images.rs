@@ -6,25 +6,14 @@ use std::os::unix::fs::MetadataExt;
 use harness::proc::wait_until;
 
 use super::engine::{Container, Engine, Service};
-use super::{client_file, fill, is_served, service, start_healthy, stop_all};
-
-fn with_command(service: Service, words: &[&str]) -> Service {
-    let command = words.iter().map(|word| (*word).to_owned()).collect();
-    Service { command, ..service }
-}
+use super::{
+    client_file, fill, is_served, read_in_group, service, start_healthy, stop_all, with_command,
+};
 
 #[track_caller]
 fn wait_for_topic(broker: &Container, server: &str, topic: &str, text: &str) {
     let describe = format!("kafka-topics --bootstrap-server {server} --describe --topic {topic}");
     wait_until(text, || broker.exec(&describe, "").stdout.contains(text));
-}
-
-#[track_caller]
-fn read_in_group(broker: &Container, server: &str, group: &str) -> String {
-    let consume =
-        format!("kafka-console-consumer --bootstrap-server {server} --topic t --group {group}");
-    let consumed = broker.exec(&format!("{consume} --from-beginning --max-messages 1"), "");
-    consumed.success()
 }
 
 #[test]

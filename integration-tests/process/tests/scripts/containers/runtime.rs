@@ -16,14 +16,8 @@ use super::images::process_dir;
 pub(crate) const NO_PRIVILEGES: [&str; 2] = ["--cap-drop=ALL", "--security-opt=no-new-privileges"];
 
 /// podman's default limits are higher than some machines allow.
-const RUN_OPTIONS: [&str; 6] = [
-    "--rm",
-    "--pull=never",
-    "--read-only",
-    "--ulimit=nofile=4096",
-    "--ulimit=nproc=4096",
-    "--stop-timeout=0",
-];
+const RUN_OPTIONS: [&str; 5] =
+    ["--rm", "--pull=never", "--ulimit=nofile=4096", "--ulimit=nproc=4096", "--stop-timeout=0"];
 
 pub(crate) enum Runtime {
     Podman { storage: PathBuf, state: PathBuf },
@@ -50,7 +44,7 @@ impl Runtime {
     /// Starts a program without an archive, so that a faulty archive is not taken for a faulty runtime.
     fn can_run(&self, root: &Path) -> bool {
         let mut probe = self.run_command();
-        probe.args(["--network=none", "--rootfs"]);
+        probe.args(["--read-only", "--network=none", "--rootfs"]);
         let probed = probe.arg(root).arg("/usr/bin/true").output();
         probed.is_ok_and(|probed| probed.status.success())
     }

@@ -116,7 +116,7 @@ kafka_files() { # tree
   writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
   # Testcontainers' modules write into the working folder, run ZooKeeper next to the broker, and edit Confluent's scripts.
   writable+=(opt/kafka var/lib/zookeeper etc/confluent/docker)
-  editable=(etc/confluent/docker/{configure,ensure,launch,run})
+  editable=(etc/confluent/docker/{bash-config,configure,ensure,launch,run})
   install -D -m 775 -t "$1/etc/confluent/docker" scripts/package/image/confluent/*
   # The entry point compares the sample in a volume with its own.
   install -m 644 conf/server.properties "$1/opt/container/"

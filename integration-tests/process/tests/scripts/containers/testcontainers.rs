@@ -85,6 +85,16 @@ fn steps_for_go_and_python_format_the_node_themselves() {
     }
 }
 
+/// Compose files have such steps too.
+#[test]
+fn variable_that_is_appended_to_bash_config_applies() {
+    let Some(engine) = Engine::new() else { return };
+    let append = format!("echo export CLUSTER_ID=appended >> {CONFLUENT}/bash-config");
+    let node =
+        start(&engine, &[ROLES], &[ADVERTISE, &append, "/etc/confluent/docker/run"], STARTED);
+    node.exec("grep cluster.id=appended /var/lib/kafka/data/meta.properties", "").success();
+}
+
 #[test]
 fn steps_for_node_add_a_user_and_wait_for_the_health_check() {
     let Some(engine) = Engine::new() else { return };

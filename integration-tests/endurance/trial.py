@@ -57,8 +57,8 @@ def drain(journal):
 def start_cluster(plan, machines, order, settings, journal):
     """Returns the running servers, and the class of their rounds."""
     if plan.has_nodes():
-        # Few clients leave room for several plans at a time.
-        os.environ["CLIENT_COPIES"] = "1"
+        # Few and slow clients leave room for several plans at a time.
+        os.environ.update(CLIENT_COPIES="1", CLIENT_SLOWDOWN="2")
         return nodes.start_nodes(machines, order["servers"]["broker"], settings["broker"], journal), nodes.NodeRound
 
     servers = cluster.start_servers(machines, order.get("former_servers", order["servers"]), plan.tick_ms, settings, journal)

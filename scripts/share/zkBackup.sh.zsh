@@ -15,7 +15,7 @@ _zkBackup.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
-'--config=[Folder of zoo.cfg, which names the server'\''s data folders. Must be the first option]:DIR:_files -/' \
+'--config=[Folder of zoo.cfg, which names the server'\''s data folders, or the server.properties of a Kafka node. Must be the first option]:DIR:_files -/' \
 '--from=[Read this backup or data folder instead]:DIR:_files -/' \
 '--to=[Add the new snapshots and transactions to DIR/version-2]:DIR:_files -/' \
 '--keep=[With --to, remove all but the newest COUNT snapshots (3 or more) and their logs]:COUNT:' \

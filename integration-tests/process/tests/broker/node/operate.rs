@@ -1,4 +1,5 @@
 //! The operator's tools find a node, its voters and its folders by themselves.
+#![allow(clippy::print_stdout, reason = "a failed test shows the findings")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -69,9 +70,24 @@ impl Site {
         run(command, b"")
     }
 
+    /// Waits until a line prints this text. A server writes its events a moment later.
+    #[track_caller]
+    fn await_output(&self, line: &str, text: &str) {
+        wait_until(&format!("{line} to print {text:?}"), || {
+            self.run(line).success().contains(text)
+        });
+    }
+
+    /// Waits until the doctor finds nothing. On a busy machine, a sound server may miss the doctor's time for an answer.
+    #[track_caller]
+    fn await_no_findings(&self) {
+        wait_until("the doctor to find nothing", || self.ask_doctor("").is_empty());
+    }
+
     /// Returns the doctor's findings, each as `ID: SENTENCE; COMMAND`.
     fn ask_doctor(&self, options: &str) -> Vec<String> {
         let finished = self.run(&format!("kafka-doctor.sh --json {options}"));
+        println!("{}", finished.stdout);
         let answer = serde_json::from_str(&finished.stdout);
         list_findings(&answer.unwrap_or_else(|_| panic!("{finished:?}")))
     }
@@ -126,9 +142,9 @@ fn doctor_and_why_find_one_node() {
     let file = nodes[0].file();
     let mut processes = site.start(&nodes);
     write_first_record(nodes[0].addr(), 1);
-    assert_eq!(site.ask_doctor(""), [""; 0]);
+    site.await_no_findings();
 
-    assert_contains(&site.run("kafka-why.sh --controller").success(), &["broker 1"]);
+    site.await_output("kafka-why.sh --controller", "broker 1");
     assert_contains(&site.run("zkWhy.sh --znode /cluster/id").success(), &["created"]);
 
     // The folders still have the former id.
@@ -155,14 +171,18 @@ fn assert_lost_voter_is_noticed(site: &Site, nodes: &[NodeConfig], broker: usize
     let page = add_page(&nodes[broker]);
     nodes.iter().for_each(NodeConfig::format);
     let mut processes = site.start(nodes);
-    wait_until("a sound cluster", || list_findings(&read_page(&page)).is_empty());
-    assert_eq!(site.ask_doctor(""), [""; 0]);
+    site.await_no_findings();
 
-    let voters = read_page(&page)["tables"]["servers"]["rows"].clone();
+    let mut sound = Value::Null;
+    wait_until("a page without findings", || {
+        sound = read_page(&page);
+        list_findings(&sound).is_empty()
+    });
+    let voters = &sound["tables"]["servers"]["rows"];
     let column = |name| Vec::from_iter(voters.as_array().unwrap().iter().map(|row| &row[name]));
     assert_eq!(column("server"), ["1", "2", "3"]);
     assert_eq!(column("role").into_iter().filter(|role| *role == "leader").count(), 1);
-    assert_contains(&site.run("zkWhy.sh --leader").success(), &["leader"]);
+    site.await_output("zkWhy.sh --leader", "leader");
 
     processes[2].kill();
     let down = "server-down: Voter 3 (127.0.0.1) is down.; kafka-server-start.sh";

@@ -45,6 +45,12 @@ pub struct LoadOptions {
 /// Gets the bytes that recovery has checked since the last call, and says whether it is to go on.
 pub type Observer<'a> = &'a dyn Fn(u64) -> bool;
 
+/// Returns the base offsets of the data files among `names`.
+fn segment_bases(names: &[String]) -> BTreeSet<i64> {
+    let data_files = names.iter().filter(|name| name.ends_with(".log"));
+    data_files.filter_map(|name| base_offset_of(name)).collect()
+}
+
 impl Log {
     /// Opens the log in `dir`, which exists; an empty directory becomes an empty log.
     pub fn load(dir: &Path, options: LoadOptions) -> Result<Self, LogError> {
@@ -92,14 +98,23 @@ impl Log {
             sole_isr: SoleIsr::default(),
             shared: SharedStart::find(&names),
             start: RecordedStart::find(&names),
-            damage: LogDamage::default(),
+            damage: LogDamage::find(&names),
             flush_asked: 0,
             flush_jobs: Vec::new(),
             flush_times: None,
         };
 
+        // Recovery has to know of lost segments, because it derives state from the batches after them.
+        let bases = segment_bases(&names);
+        if let Some(first_base) = bases.first() {
+            log.find_lost_start(*first_base, stored_epochs.earliest());
+        }
+
+        // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
+        let has_no_producers = clean && !log.producers.has_snapshot();
+
         let recovery = Recovery { stored_epochs: stored_epochs.entries(), now_ms, observer };
-        log.open_segments(&names, clean, &recovery)?;
+        log.open_segments(&names, &bases, clean, &recovery)?;
         if !clean {
             remove_unfinished_cut(dir);
             log.recover_unflushed(whole, &recovery)?;
@@ -122,10 +137,10 @@ impl Log {
         log.flush_asked = log.recovery_point;
         log.log_start = log_start.max(log.segments[0].base_offset);
         log.high_watermark = log.log_start;
-        log.find_lost_start(log_start, stored_epochs.earliest());
 
         log.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
-        log.restore_producers(clean, now_ms)?;
+        log.restore_producers(clean, has_no_producers, now_ms)?;
+        log.cut_unread(log_end);
 
         log.active_segment().create_files()?;
         log.set_cleaned_to(cleaned_to);
@@ -161,7 +176,12 @@ impl Log {
     }
 
     /// Brings the producer state to the end of the recovered log.
-    fn restore_producers(&mut self, clean: bool, now_ms: i64) -> Result<(), LogError> {
+    fn restore_producers(
+        &mut self,
+        clean: bool,
+        has_no_producers: bool,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
         let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base_offset).collect();
         // The batches that recovery has just read need not be read again, unless some of them are deleted.
         let is_built_by_recovery = !clean
@@ -171,11 +191,16 @@ impl Log {
 
         if !is_built_by_recovery {
             self.producers.forget_all();
-            return self.rebuild_producers(self.log_start, self.log_end, clean, now_ms);
+            return self.rebuild_producers(
+                self.first_offset(),
+                self.log_end,
+                has_no_producers,
+                now_ms,
+            );
         }
 
         self.producers.forget_unreplicated();
-        self.producers.truncate_and_reload(self.log_start, self.log_end)?;
+        self.producers.truncate_and_reload(self.first_offset(), self.log_end)?;
         self.producers.init_last_seen(now_ms, self.config.producer_id_expiration_ms);
         Ok(())
     }
@@ -184,14 +209,10 @@ impl Log {
     fn open_segments(
         &mut self,
         names: &[String],
+        bases: &BTreeSet<i64>,
         clean: bool,
         recovery: &Recovery<'_>,
     ) -> Result<(), LogError> {
-        let bases: BTreeSet<i64> = names
-            .iter()
-            .filter(|n| n.ends_with(".log"))
-            .filter_map(|n| base_offset_of(n))
-            .collect();
         for name in names {
             let is_index = [".index", ".timeindex", ".txnindex"].iter().any(|s| name.ends_with(s));
             if is_index && base_offset_of(name).is_some_and(|base| !bases.contains(&base)) {
@@ -203,7 +224,7 @@ impl Log {
             }
         }
 
-        for &base in &bases {
+        for &base in bases {
             let mut segment = Segment::open(&self.dir, base, recovery.now_ms)?;
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
             let next = bases.range(base + 1..).next();

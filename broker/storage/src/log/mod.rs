@@ -30,7 +30,7 @@
 //!
 //! - Indexes grow as ordinary files, and are not mapped: a page fault would stall all partitions of the shard. A crash loses
 //!   only entries past the recovery point, which are rebuilt. After a roll or a close the bytes are Java's.
-//! - After a kill, recovery reads headers and compares only the last checksum, since the kernel still has all that was
+//! - After a kill, recovery reads headers and compares few checksums, since the kernel still has all that was
 //!   written. After a reboot or an unplugged disk it checks everything past the recovery point. So it keeps no torn batch.
 //! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. That batch
 //!   is repaired, and the acknowledged records after it stay.
@@ -49,6 +49,7 @@ mod decompression_memory;
 mod epoch;
 mod error;
 pub mod file;
+mod header_walk;
 mod index;
 mod known_producers;
 mod limit;

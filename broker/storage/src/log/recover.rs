@@ -4,9 +4,10 @@
 //! been written is damage instead. The batches after it stay, and the segment becomes suspect.
 
 use std::io;
+use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::log_files::{Continuity, EpochEntry, Flaw};
+use broker_common::log_files::{Continuity, EpochEntry, Flaw, first_offset};
 use proto::records::{BatchHeader, EndTxnMarker};
 
 use super::append::marker_of;
@@ -14,6 +15,7 @@ use super::checkpoint::PARTITION_METADATA;
 use super::damage::shows_compaction;
 use super::error::LogError;
 use super::file;
+use super::header_walk::Sequences;
 use super::load::Observer;
 use super::partition_log::Log;
 use super::scan::{Judged, Step};
@@ -67,18 +69,19 @@ fn read_intact(
     segment: &mut Segment,
     position: u64,
     continuity: &mut Continuity<'_>,
+    sequences: &mut Sequences,
     written: Written,
 ) -> io::Result<(Vec<Checked>, Option<Step>)> {
     // In the page cache only the last batch may be torn. A read checks the others before it serves them.
-    let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
-        written != Written::Cached || following.is_none() || header.is_control()
+    let mut needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
+        written != Written::Cached || following.is_none() || sequences.needs_checksum(header)
     };
 
     let mut scanner = segment.scan(position);
     let mut found = Vec::new();
     while found.len() < MAX_BATCHES_PER_CHECK && scanner.position() < position + MAX_BYTES_PER_CHECK
     {
-        let judged = match scanner.judge_next(continuity, needs_checksum)? {
+        let judged = match scanner.judge_next(continuity, &mut needs_checksum)? {
             Step::Intact(judged) => judged,
             last => return Ok((found, Some(last))),
         };
@@ -112,22 +115,27 @@ impl Log {
         // a power cut may have brought back snapshots that were removed
         if written != Written::Cached || self.producers.map_end_offset() != base {
             self.producers.forget_all();
-            self.rebuild_producers(self.log_start, base, false, recovery.now_ms)?;
+            self.rebuild_producers(self.first_offset(), base, false, recovery.now_ms)?;
         }
-        self.damage.replayed_from = self.damage.replayed_from.min(base);
         segment.reset_indexes()?;
 
         let max_end = base + i64::from(i32::MAX) + 1;
         let mut continuity = Continuity::new(base, max_end).with_epochs(recovery.stored_epochs);
         let mut end = SoundEnd { position: 0, offset: base, flaw: None, has_gaps: false };
+        let mut sequences = Sequences::default();
         let mut position = 0;
         loop {
-            let (found, mut last_step) = read_intact(segment, position, &mut continuity, written)?;
+            let (found, mut last_step) =
+                read_intact(segment, position, &mut continuity, &mut sequences, written)?;
             let begin = position;
             for Checked { judged, marker } in found {
                 if self.is_unconfirmed(&judged, &end, next_base) {
                     last_step = Some(Step::Flawed(Flaw::Offset));
                     break;
+                }
+                if judged.position > end.position {
+                    let hidden = end.offset..first_offset(&judged.header);
+                    self.pass_hidden(hidden, Some(judged.header.leader_epoch), recovery);
                 }
                 self.recover_batch(segment, &judged, marker)?;
                 end.has_gaps |= judged.has_gap_before && judged.position == end.position;
@@ -173,6 +181,23 @@ impl Log {
             self.producers.take_snapshot()?;
         }
         Ok(end)
+    }
+
+    /// Passes offsets that damage hides. `next_epoch` is the leader epoch of the batch after them.
+    fn pass_hidden(
+        &mut self,
+        offsets: Range<i64>,
+        next_epoch: Option<i32>,
+        recovery: &Recovery<'_>,
+    ) {
+        // Only the file has the epochs that have begun there. A repair refuses batches of any other epoch.
+        for entry in recovery.stored_epochs {
+            let is_outdated = next_epoch.is_some_and(|next| entry.epoch.get() > next);
+            if offsets.contains(&entry.start_offset) && !is_outdated {
+                self.epochs.recover(entry.epoch, entry.start_offset);
+            }
+        }
+        self.note_unread(offsets);
     }
 
     /// Returns whether a segment's last batch follows a gap that nothing explains. No later batch shows a damaged offset there.
@@ -333,6 +358,13 @@ impl Log {
             let has_lost_end = end.position == segment.size()
                 && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
+                let gap = end.offset..next_base;
+                let is_hidden = end.flaw.is_some() || self.is_end_lost(&segment, gap.clone())?;
+                if is_hidden && !gap.is_empty() {
+                    let next_epoch = rest[0].epoch_of_batch(next_base);
+                    self.pass_hidden(gap, next_epoch, recovery);
+                    segment.damage_mut().mark_suspect();
+                }
                 self.segments.push_back(segment);
                 continue;
             }

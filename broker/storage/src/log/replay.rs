@@ -3,12 +3,11 @@
 use std::io;
 use std::ops::Range;
 
-use broker_common::log_files::Continuity;
-
 use super::AbortedTxn;
 use super::append::marker_of;
 use super::error::LogError;
 use super::file::Disk;
+use super::header_walk::HeaderWalk;
 use super::partition_log::Log;
 use super::producer::CompletedTxn;
 
@@ -44,6 +43,10 @@ impl Log {
 
         let was_empty = self.producers.is_empty() && self.producers.map_end_offset() >= end;
         self.producers.truncate_and_reload(start, end)?;
+        if let Some(lost) = &self.damage.lost_start {
+            self.note_unread(self.producers.map_end_offset()..lost.offsets.end);
+        }
+
         // the snapshot may have one that has expired since, with a transaction that has ended behind it
         let has_no_producer = was_empty && self.producers.is_empty();
         if end > self.producers.map_end_offset() && !has_no_producer {
@@ -58,7 +61,8 @@ impl Log {
                 if bases.contains(&base) {
                     self.producers.take_snapshot()?;
                 }
-                self.replay_segment(index, at..end, now_ms)?;
+                let next_base = self.segments.get(index + 1).map_or(end, |next| next.base_offset);
+                self.replay_segment(index, at..next_base.min(end), now_ms)?;
             }
         }
 
@@ -69,49 +73,76 @@ impl Log {
         Ok(())
     }
 
-    /// Enters the batches of a segment with these offsets into the producer state. Returns the transactions that they abort.
+    /// Enters the batches of a segment into the producer state. `offsets` reach up to the segment's end. Returns the
+    /// transactions that the batches abort.
     fn replay_segment(
         &mut self,
         index: usize,
         offsets: Range<i64>,
         now_ms: i64,
     ) -> io::Result<Vec<AbortedTxn>> {
-        self.damage.replayed_from = self.damage.replayed_from.min(offsets.start);
-
         let segment = &mut self.segments[index];
-        let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
-        let mut scanner = segment.scan_from(offsets.start, Disk::Wait)?;
+        let base = segment.base_offset;
+        let mut walk =
+            HeaderWalk::new(segment.scan_from(offsets.start, Disk::Wait)?, base..offsets.end);
         let mut aborted = Vec::new();
-        while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
+        while let Some(judged) = walk.next_batch()? {
             let header = judged.header;
-            if header.offset >= offsets.end {
-                break;
-            }
             if header.last_offset() < offsets.start || !header.has_producer_id() {
                 continue;
             }
 
-            let batch = if header.is_control() { scanner.batch(&judged)? } else { None };
+            let batch = if header.is_control() { walk.scanner.batch(&judged)? } else { None };
             let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
             aborted.extend(self.producers.apply(&header, marker, now_ms).and_then(aborted_entry));
         }
+
+        let rest = walk.rest();
+        let mut hidden = walk.skipped;
+        if self.is_end_lost(&self.segments[index], rest.clone())? {
+            hidden.push(rest);
+        }
+        self.note_hidden(index, &hidden, offsets.start);
         Ok(aborted)
     }
 
-    /// Reads the producer state again from the segment `first` on, and corrects the indexes of aborted transactions.
+    /// Records that a replay from the offset `from` on has not found these offsets of a segment.
+    fn note_hidden(&mut self, index: usize, hidden: &[Range<i64>], from: i64) {
+        let mut wanted = hidden.iter().filter(|offsets| offsets.end > offsets.start.max(from));
+        let Some(first) = wanted.next() else {
+            return;
+        };
+        let last = wanted.next_back().unwrap_or(first);
+        self.note_unread(first.start.max(from)..last.end);
+
+        if !self.segments[index].damage().is_present() {
+            self.suspect(index);
+        }
+    }
+
+    /// Reads the producer state again from the segment `first` on, and corrects the indexes of aborted transactions. Returns
+    /// false if the disk has no room for an index.
     pub(super) fn replay_transactions(
         &mut self,
         first: usize,
         now_ms: i64,
-    ) -> Result<(), LogError> {
+    ) -> Result<bool, LogError> {
         self.producers.forget_all();
         let base = self.segments[first].base_offset;
         self.rebuild_producers(self.log_start.min(base), base, false, now_ms)?;
 
+        let mut are_indexes_stored = true;
         for index in first..self.segments.len() {
             let offsets = self.segments[index].base_offset..self.end_of_segment(index);
             let aborted = self.replay_segment(index, offsets.clone(), now_ms)?;
-            self.segments[index].replace_aborted(&aborted)?;
+            let stored = self.segments[index].replace_aborted(&aborted);
+            if self.is_out_of_room(&stored) {
+                self.free_space.is_full = true;
+                are_indexes_stored = false;
+            } else {
+                stored?;
+            }
+
             self.producers.set_map_end_offset(offsets.end);
             if index + 1 < self.segments.len() {
                 self.segments[index].close_handles();
@@ -122,6 +153,6 @@ impl Log {
         let expiration_ms = self.config.producer_id_expiration_ms;
         self.producers.init_last_seen(now_ms, expiration_ms);
         self.producers.on_high_watermark(self.high_watermark);
-        Ok(())
+        Ok(are_indexes_stored)
     }
 }

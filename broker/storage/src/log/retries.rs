@@ -56,7 +56,18 @@ impl Log {
         // A read first writes the staged batches, so it can fail like an append.
         let searched = self.find_original(batch);
         let original = self.check_append_result(searched, now_ms)?;
-        original.map_or(checked, |original| Ok(Some(original)))
+        if original.is_some() {
+            return Ok(original);
+        }
+
+        // Damage may hide the original, or the batches before this one. The producer retries until the repair shows that.
+        if self.expects_repair() {
+            return Err(LogError::Damaged(format!(
+                "This replica of {} is damaged, and can check the sequence number of producer {} only after its repair",
+                self.name, batch.producer_id
+            )));
+        }
+        checked
     }
 
     /// Searches backwards in growing steps, and then bisects. A producer's sequence numbers rise with their offsets.
@@ -92,7 +103,9 @@ impl Log {
         }
 
         // A refused producer retries for minutes, and must not cause this search each time.
-        self.producers.skip_in_searches(retry.producer_id, range.end);
+        if !self.has_damage() {
+            self.producers.skip_in_searches(retry.producer_id, range.end);
+        }
         Ok(None)
     }
 

@@ -88,8 +88,8 @@ impl Log {
         Ok(())
     }
 
-    /// Notices at a start that the oldest segments are gone. `checkpointed` is from `log-start-offset-checkpoint`.
-    pub(super) fn find_lost_start(&mut self, checkpointed: i64, first_epoch: Option<EpochEntry>) {
+    /// Notices at a start that the oldest segments are gone. The log's start is still that of `log-start-offset-checkpoint`.
+    pub(super) fn find_lost_start(&mut self, first_base: i64, first_epoch: Option<EpochEntry>) {
         // A log that a limit has shortened keeps its epochs further back.
         let is_shortened = self.shared.offset.is_some();
         let by_epochs =
@@ -99,7 +99,7 @@ impl Log {
         let Some(recorded) = self.start.marker.max(by_epochs) else {
             return;
         };
-        let offsets = recorded.max(checkpointed)..self.segments[0].base_offset;
+        let offsets = recorded.max(self.log_start)..first_base;
         if offsets.is_empty() || mutants::is_active(Mutant::OverlookLostStart) {
             return;
         }

@@ -90,7 +90,8 @@ impl Log {
         // The next records may have an earlier epoch. An outdated file would assign them to the epoch that was cut off.
         self.write_epochs_after_cut()?;
         self.free_space.written_end = offset;
-        self.rebuild_producers(self.log_start, offset, false, now_ms)?;
+        self.rebuild_producers(self.first_offset(), offset, false, now_ms)?;
+        self.cut_unread(offset);
 
         // The replay counts each transaction that it ends as unreplicated. This clears those below the high watermark.
         self.set_high_watermark(self.high_watermark.min(offset));
@@ -193,6 +194,7 @@ impl Log {
 
         let done = self.producers.truncate_fully(offset);
         self.poison_on_error(done)?;
+        self.set_unread(None);
         self.finish_set_aside(aside)
     }
 }

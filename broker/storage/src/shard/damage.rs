@@ -136,17 +136,15 @@ impl Partition {
             let log_dir = self.log.dir().parent().unwrap_or(self.log.dir());
             self.context.scrubber.add_repair(log_dir, &format!("{offsets} of {}", self.name));
         }
-        if !self.log.has_damage() {
-            self.context.cleaner.retry(&self.name);
-        }
         Ok(outcome)
     }
 
-    /// Takes a partition without damage off the board. Returns whether it has none.
+    /// Takes a partition without damage off the board, and lets the cleaner continue. Returns whether it has none.
     pub fn settle_damage(&mut self) -> bool {
         let is_whole = !self.log.has_damage();
         if is_whole {
             self.context.damage.remove(&self.name);
+            self.context.cleaner.retry(&self.name);
         }
         is_whole
     }

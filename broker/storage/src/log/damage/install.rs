@@ -7,7 +7,7 @@ use broker_common::set_aside::{Cause, Note};
 
 use super::rebuild::{RebuildError, Rebuilt};
 use super::repair::{RepairOutcome, RepairResult, Repaired, Target};
-use super::{DamagedRange, Hole, RepairState, describe_offsets, describe_ranges};
+use super::{DamagedRange, Hole, RepairState, describe_offsets, describe_ranges, overlap};
 use crate::log::error::LogError;
 use crate::log::file;
 use crate::log::partition_log::Log;
@@ -26,10 +26,6 @@ fn without(ranges: &[Range<i64>], others: &[Range<i64>]) -> Vec<Range<i64>> {
     }
     rest.retain(|range| !range.is_empty());
     rest
-}
-
-fn overlap(a: &Range<i64>, b: &Range<i64>) -> bool {
-    a.start < b.end && b.start < a.end
 }
 
 impl Repaired {
@@ -117,11 +113,22 @@ impl Log {
         repaired: &Repaired,
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
-        let Rebuilt { mut segment, end_offset, mut holes } = rebuilt;
+        let Rebuilt { mut segment, end_offset, mut holes, may_lack_aborts } = rebuilt;
         let base = segment.base_offset;
         let index = replaced.start;
 
+        // The index of a lost segment is lost too. After a restart, a hole within the new segment no longer shows that.
         let next_base = repaired.target.offsets.end;
+        let gap = repaired.target.damaged.last().filter(|gap| gap.end == next_base);
+        for offsets in holes.iter().map(|hole| &hole.range.offsets) {
+            if offsets.end < next_base && gap.is_some_and(|gap| overlap(gap, offsets)) {
+                self.note_unread(offsets.clone());
+            }
+        }
+        if may_lack_aborts {
+            self.note_unread(base..end_offset);
+        }
+
         let has_closing_hole = holes.last().is_some_and(|hole| hole.range.offsets.end == next_base);
         if end_offset < next_base && !has_closing_hole {
             let offsets = end_offset..next_base;
@@ -148,14 +155,8 @@ impl Log {
         self.report_repair(repaired, &missing, aside.as_ref());
         self.record_unsupplied(repaired)?;
 
-        // Offsets that were given up may have had markers, so the batches no longer show the state of the producers.
-        let was_replayed = repaired.has_producers && next_base > self.damage.replayed_from;
-        if was_replayed && repaired.accepted.is_empty() {
-            let due_from = self.damage.replay_due_from.map_or(base, |from| from.min(base));
-            self.damage.replay_due_from = Some(due_from);
-        }
-        self.replay_if_whole(now_ms)?;
-        if !self.has_damage() {
+        self.read_again_if_whole(now_ms)?;
+        if !self.has_damaged_files() {
             self.damage.inherited_gaps = None;
         }
 
@@ -274,44 +275,6 @@ impl Log {
             )),
             RepairState::Pending | RepairState::Accepted => {}
         }
-    }
-
-    /// Reads the state of the producers again once the log is whole, if it was read across the damage.
-    fn replay_if_whole(&mut self, now_ms: i64) -> Result<(), LogError> {
-        if self.has_damage() {
-            return Ok(());
-        }
-        let Some(offset) = self.damage.replay_due_from else {
-            return Ok(());
-        };
-
-        // A replay across damage that nobody has found yet would spoil the state again. Its repair leads back here.
-        let first = self.segment_index_of(offset).unwrap_or(0);
-        let snapshot = self.producers.latest_snapshot_until(self.segments[first].base_offset);
-        let first_read = snapshot.and_then(|offset| self.segment_index_of(offset)).unwrap_or(0);
-        if !self.inspect_now(first_read) {
-            return Ok(());
-        }
-
-        self.damage.replay_due_from = None;
-        match self.replay_transactions(first, now_ms) {
-            Err(LogError::Io(error)) => self.poison_on_error(Err(error)),
-            replayed => replayed,
-        }
-    }
-
-    /// Inspects the segments from the index `first` on, and returns whether the log has no damage.
-    fn inspect_now(&mut self, first: usize) -> bool {
-        for index in first..self.segments.len() {
-            let Some(inspection) = self.inspection_from(self.segments[index].base_offset) else {
-                break;
-            };
-            match inspection.run(&mut |_bytes| true) {
-                Ok(findings) => _ = self.apply_findings(findings),
-                Err(_) => self.suspect(index),
-            }
-        }
-        !self.has_damage()
     }
 }
 

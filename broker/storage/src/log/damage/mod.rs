@@ -8,6 +8,7 @@
 //! 3. The log records the findings as *holes*. A read in a hole fails, and a read after it begins where it ends (`checked_read.rs`).
 //! 4. A repair asks the other replicas for the holes (`search.rs`), and writes a new segment (`rebuild.rs`). The log swaps it in as
 //!    it does after a compaction, and sets the damaged file aside (`install.rs`).
+//! 5. If the damage has hidden batches from the state of the producers, the log derives that state again (`unread.rs`).
 //!
 //! Holes are not stored, because the files themselves show them. An empty file names each segment that has some, so that the
 //! next start inspects it again.
@@ -20,6 +21,7 @@ mod rebuild;
 mod repair;
 mod search;
 mod transactions;
+mod unread;
 
 use std::ops::Range;
 
@@ -31,6 +33,7 @@ use super::error::LogError;
 use super::file;
 use super::partition_log::Log;
 use super::segment::Segment;
+use unread::Unread;
 
 pub(crate) use checked_read::ReadLimits;
 pub(super) use checked_read::{CheckedRange, Span};
@@ -130,16 +133,13 @@ impl SegmentDamage {
 }
 
 /// The state of a log that concerns damage, apart from that of its segments.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct LogDamage {
     /// The offsets before the first segment, if its predecessors were lost.
     pub(super) lost_start: Option<DamagedRange>,
     /// Set when there is new work, until the log's owner has noticed it.
     has_news: bool,
-    /// The state of the producers was read from the batches from this offset on, so damage there may have spoiled it.
-    pub(super) replayed_from: i64,
-    /// The base offset of the first repaired segment that such a replay has covered.
-    replay_due_from: Option<i64>,
+    unread: Unread,
     /// The last repair has found that the next one must replace the compacted part of the log.
     is_prefix_due: bool,
     /// The span of the gaps that this log has taken over from its leader. They say nothing about its own disk.
@@ -150,29 +150,21 @@ pub(super) struct LogDamage {
     ends_at_ticks: [i64; 2],
 }
 
-impl Default for LogDamage {
-    fn default() -> Self {
-        Self {
-            lost_start: None,
-            has_news: false,
-            replayed_from: i64::MAX,
-            replay_due_from: None,
-            is_prefix_due: false,
-            inherited_gaps: None,
-            ticks: 0,
-            ends_at_ticks: [0; 2],
-        }
-    }
-}
-
 impl LogDamage {
+    /// Finds what an earlier run has stored. `names` are the files in the log's folder.
+    pub(super) fn find(names: &[String]) -> Self {
+        let unread = Unread::find(names);
+        Self { has_news: unread.is_present(), unread, ..Self::default() }
+    }
+
     pub(super) fn on_truncated(&mut self, log_end: i64) {
         self.ends_at_ticks = self.ends_at_ticks.map(|end| end.min(log_end));
     }
 
     /// The log has lost all its segments, and continues at `log_end`.
     pub(super) fn on_emptied(&mut self, log_end: i64) {
-        *self = Self { ends_at_ticks: [log_end; 2], ..Self::default() };
+        let unread = std::mem::take(&mut self.unread);
+        *self = Self { ends_at_ticks: [log_end; 2], unread, ..Self::default() };
     }
 
     pub(super) fn set_lost_start(&mut self, offsets: Range<i64>) {
@@ -180,6 +172,10 @@ impl LogDamage {
             Some(DamagedRange { offsets, flaw: Flaw::Missing, state: RepairState::Pending });
         self.has_news = true;
     }
+}
+
+fn overlap(a: &Range<i64>, b: &Range<i64>) -> bool {
+    a.start < b.end && b.start < a.end
 }
 
 /// Returns `offsets 5 to 9` or `offset 5`.
@@ -201,8 +197,18 @@ fn describe_ranges(ranges: &[Range<i64>]) -> String {
 }
 
 impl Log {
-    /// Returns whether any part of the log is damaged or suspect.
+    /// Returns whether any part of the log is damaged or suspect, or was derived from a damaged part.
     pub fn has_damage(&self) -> bool {
+        self.damage.unread.is_present() || self.has_damaged_files()
+    }
+
+    /// Returns whether the log has damage, and a repair may still bring back all records.
+    pub(super) fn expects_repair(&self) -> bool {
+        let is_lost = |range: &DamagedRange| range.state == RepairState::Lost;
+        self.has_damage() && !self.damage_report().ranges.iter().any(is_lost)
+    }
+
+    fn has_damaged_files(&self) -> bool {
         self.damage.lost_start.is_some()
             || self.segments.iter().any(|segment| segment.damage().is_present())
     }
@@ -225,6 +231,8 @@ impl Log {
             let has_only_other_work = damage.needs_repair() && report.ranges.len() == known_ranges;
             report.has_open_work |= damage.is_suspect || has_only_other_work;
         }
+
+        report.has_open_work |= self.damage.unread.is_present() && report.ranges.is_empty();
         report
     }
 
@@ -264,18 +272,33 @@ impl Log {
     ///
     /// Apache's cleaner and its followers leave such gaps. This broker leaves none, and notes that on each segment.
     pub(super) fn is_gap_lawful(&self, index: usize, end_offset: i64) -> bool {
-        let segment = &self.segments[index];
-        if self.end_of_segment(index) <= self.log_start {
+        self.may_end_early(&self.segments[index], end_offset..self.end_of_segment(index))
+    }
+
+    /// Returns whether damage explains that a segment ends before these offsets, also if no inspection has read it yet.
+    pub(super) fn is_end_lost(&self, segment: &Segment, gap: Range<i64>) -> std::io::Result<bool> {
+        if gap.is_empty() || self.may_end_early(segment, gap.clone()) {
+            return Ok(false);
+        }
+        if segment.has_end_note() {
+            return Ok(true);
+        }
+        let is_compacted = shows_compaction(&self.dir, segment.base_offset)?
+            || shows_compaction(&self.dir, gap.end)?;
+        Ok(!is_compacted)
+    }
+
+    fn may_end_early(&self, segment: &Segment, gap: Range<i64>) -> bool {
+        if gap.end <= self.log_start {
             return true;
         }
-        let is_compacted = self.may_be_compacted(end_offset) || segment.damage().shows_compaction;
+        let is_compacted = self.may_be_compacted(gap.start) || segment.damage().shows_compaction;
         is_compacted && !segment.has_end_note()
     }
 
     /// Finds the segments that have to be inspected after a start. `names` are the files in the log's folder.
     pub(super) fn find_suspects(&mut self, names: &[String]) -> Result<(), LogError> {
         let marked = names.iter().filter_map(|name| name.strip_prefix(MARKER_PREFIX)?.parse().ok());
-        let mut replayed_from = self.damage.replayed_from;
         for base in marked {
             let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
                 self.remove_marker(base);
@@ -283,8 +306,6 @@ impl Log {
             };
             self.segments[index].damage_mut().is_marked = true;
             self.suspect(index);
-            // An earlier start may have read the state of the producers across this damage.
-            replayed_from = replayed_from.min(base);
         }
 
         for index in 0..self.segments.len() - 1 {
@@ -299,16 +320,7 @@ impl Log {
             }
         }
 
-        // The next start must know of a replay across damage, even if this run ends before the inspection.
-        for index in 0..self.segments.len() {
-            let damage = self.segments[index].damage();
-            self.damage.has_news |= damage.is_suspect;
-            if damage.is_suspect && self.end_of_segment(index) > self.damage.replayed_from {
-                self.set_marker(index, true);
-            }
-        }
-
-        self.damage.replayed_from = replayed_from;
+        self.damage.has_news |= self.has_damaged_files();
         self.damage.ends_at_ticks = [self.log_end; 2];
         Ok(())
     }
@@ -403,10 +415,7 @@ impl Log {
 
     /// Creates or removes the marker of a segment. Without it the damage is found again by the next read or scrub.
     fn update_marker(&mut self, index: usize) {
-        self.set_marker(index, self.segments[index].damage().needs_repair());
-    }
-
-    fn set_marker(&mut self, index: usize, is_needed: bool) {
+        let is_needed = self.segments[index].damage().needs_repair();
         let base = self.segments[index].base_offset;
         if is_needed == self.segments[index].damage().is_marked {
             return self.segments[index].drop_empty_damage();
@@ -473,15 +482,20 @@ impl Log {
         read_offset: i64,
     ) -> Result<(), LogError> {
         let damage = self.segments[index].damage();
-        let was_reindexed = self.end_of_segment(index) > self.damage.replayed_from;
+        let end_offset = self.end_of_segment(index);
         let hides_markers = |range: &DamagedRange| {
-            let is_unindexed = was_reindexed || range.flaw == Flaw::Missing;
+            // A hole at the segment's end may reach over lost segments.
+            let is_unindexed = range.offsets.end == end_offset
+                || range.flaw == Flaw::Missing
+                || self.damage.unread.overlaps(&range.offsets);
             is_unindexed && range.offsets.start > read_offset
         };
         if let Some(hole) = damage.holes.iter().find(|hole| hides_markers(&hole.range)) {
             return Err(self.missing_error(&hole.range));
         }
-        if damage.is_suspect || damage.has_wrong_txn_index {
+
+        let is_index_outdated = self.damage.unread.overlaps(&(read_offset..end_offset));
+        if damage.is_suspect || damage.has_wrong_txn_index || is_index_outdated {
             return Err(self.uninspected_error(read_offset));
         }
         Ok(())
@@ -526,14 +540,18 @@ impl Log {
         for entry in epochs {
             self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
         }
+        self.note_unread(offsets.clone());
         let rolled = self.roll(end_offset, now_ms);
         if self.segments.len() - 1 > index {
             self.log_end = end_offset;
             self.free_space.written_end = end_offset;
-            self.damage.replayed_from = self.damage.replayed_from.min(offsets.start);
             self.add_gap(index, offsets);
         }
-        self.check_append_result(rolled, now_ms)
+        self.cut_unread(self.log_end);
+
+        // No batch shows the epochs of the gap to the recovery after a crash.
+        let stored = rolled.and_then(|()| self.epoch_file.write(&self.epochs));
+        self.check_append_result(stored, now_ms)
     }
 
     fn add_gap(&mut self, index: usize, offsets: Range<i64>) {

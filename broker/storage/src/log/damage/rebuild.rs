@@ -62,6 +62,8 @@ pub(super) struct Rebuilt {
     pub(super) end_offset: i64,
     /// The holes between its batches.
     pub(super) holes: Vec<Hole>,
+    /// See [`AbortedTxns::may_be_incomplete`].
+    pub(super) may_lack_aborts: bool,
 }
 
 /// The segment that is being written.
@@ -310,7 +312,7 @@ impl Rebuild {
                 let former = std::mem::take(&mut plan.aborted);
                 Writer {
                     output: Output::new(segment, plan.index_interval_bytes),
-                    txns: AbortedTxns::new(&plan.dir, earlier, base, former),
+                    txns: AbortedTxns::new(&plan.dir, earlier, plan.first_offset..base, former),
                     end_offset: base,
                     holes: Vec::new(),
                 }
@@ -347,7 +349,8 @@ impl Rebuild {
         }
         writer.output.write()?;
         let segment = writer.output.finish(modified_ms, true)?;
-        Ok(Some(Rebuilt { segment, end_offset: end, holes: writer.holes }))
+        let may_lack_aborts = writer.txns.may_be_incomplete;
+        Ok(Some(Rebuilt { segment, end_offset: end, holes: writer.holes, may_lack_aborts }))
     }
 }
 
@@ -357,6 +360,7 @@ impl Writer {
         let offsets = self.end_offset..end_offset;
         let start = self.output.size();
         self.output.aborted.extend(self.txns.former_in(offsets.clone()));
+        self.txns.pass_hole();
         self.output.write_zeros(V2_OVERHEAD)?;
 
         let range = DamagedRange { offsets, flaw, state: RepairState::Pending };

@@ -82,8 +82,6 @@ pub struct Repaired {
     pub(super) unsupplied: Vec<Range<i64>>,
     pub(super) state: RepairState,
     pub(super) accepted: Vec<Range<i64>>,
-    /// A restored batch has a producer id.
-    pub(super) has_producers: bool,
 }
 
 #[derive(Debug)]
@@ -137,8 +135,6 @@ pub struct Repair {
     widening: Widening,
     /// A replica has supplied offsets that this one is missing.
     has_filled_hole: bool,
-    /// A supplied batch has a producer id.
-    has_producers: bool,
     /// The segment has to be written even if no replica supplies a batch.
     needs_rewrite: bool,
     /// The offsets from this one on lie in a gap, which several segments may fill.
@@ -161,6 +157,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<Option<Repair>, LogError> {
         self.check_usable()?;
+        // Damage also ends without a repair, for example by retention.
+        self.read_again_if_whole(now_ms)?;
+
         if let Some(range) = self.damage.lost_start.clone() {
             if range.offsets.end > offset {
                 return self.plan_lost_start(range, peers).map(Some);
@@ -301,7 +300,6 @@ impl Log {
             attempts,
             successors: self.successors_of(&holes),
             widening,
-            has_producers: false,
             has_filled_hole: false,
             are_gaps_lawful: shows_compaction || self.may_be_compacted(start_offset),
             needs_rewrite: has_rewrite || has_junk || holes.iter().any(is_accepted),
@@ -538,7 +536,6 @@ impl Repair {
         let is_filled =
             |hole: &Range<i64>| hole.start < supply.next_offset && wanted.start < hole.end;
         self.has_filled_hole |= self.target.damaged.iter().any(is_filled);
-        self.has_producers |= supply.batches.iter().any(|batch| batch.header.has_producer_id());
 
         // A batch that holds the log's start begins before the wanted range.
         let first = supply.batches.first().map(|batch| first_offset(&batch.header));
@@ -604,7 +601,6 @@ impl Repair {
         Repaired {
             target: self.target,
             result,
-            has_producers: self.has_producers,
             sources: self.search.sources,
             unsupplied,
             state,

@@ -8,10 +8,11 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use broker_common::log_files::{AbortedTxn, Continuity, ProducerEntry};
+use broker_common::log_files::{AbortedTxn, ProducerEntry};
 use proto::records::{BatchHeader, EndTxnMarker};
 
 use crate::log::file;
+use crate::log::header_walk::HeaderWalk;
 use crate::log::segment::{Segment, file_name};
 
 #[derive(Debug)]
@@ -19,13 +20,18 @@ pub(super) struct AbortedTxns {
     dir: PathBuf,
     /// The base offsets of the segments before the new one.
     earlier_segments: Vec<i64>,
-    base_offset: i64,
+    /// The offsets of the log before the new segment.
+    earlier_offsets: Range<i64>,
     /// The entries of the replaced segments, by the offsets of their markers.
     former: BTreeMap<i64, AbortedTxn>,
     /// The first offset of each producer's open transaction. It is read when the first transactional batch needs it.
     open: Option<HashMap<i64, i64>>,
     /// The latest epoch of each transactional producer in the new segment.
     epochs: HashMap<i64, i16>,
+    /// Damage has hidden batches from `open`.
+    has_missed_batches: bool,
+    /// An abort marker without a former entry follows such batches, so its transaction may have begun among them.
+    pub(super) may_be_incomplete: bool,
 }
 
 impl AbortedTxns {
@@ -34,16 +40,18 @@ impl AbortedTxns {
     pub(super) fn new(
         dir: &Path,
         earlier_segments: Vec<i64>,
-        base_offset: i64,
+        earlier_offsets: Range<i64>,
         former: Vec<AbortedTxn>,
     ) -> Self {
         Self {
             dir: dir.to_owned(),
             earlier_segments,
-            base_offset,
+            earlier_offsets,
             former: former.into_iter().map(|txn| (txn.last_offset, txn)).collect(),
             open: None,
             epochs: HashMap::new(),
+            has_missed_batches: false,
+            may_be_incomplete: false,
         }
     }
 
@@ -54,6 +62,11 @@ impl AbortedTxns {
 
     pub(super) fn epoch_of(&self, producer_id: i64) -> i16 {
         self.epochs.get(&producer_id).copied().unwrap_or(0)
+    }
+
+    /// Passes offsets of the new segment that remain missing.
+    pub(super) fn pass_hole(&mut self) {
+        self.has_missed_batches = true;
     }
 
     /// Passes the next batch of the new segment, and returns its entry if it needs one.
@@ -80,6 +93,7 @@ impl AbortedTxns {
         }
         let former = self.former.get(&header.offset).copied();
         let former = former.filter(|txn| txn.producer_id == header.producer_id);
+        self.may_be_incomplete |= former.is_none() && self.has_missed_batches;
         let derived = first_offset.map(|first_offset| AbortedTxn {
             producer_id: header.producer_id,
             first_offset,
@@ -90,21 +104,26 @@ impl AbortedTxns {
     }
 
     /// Returns the transactions that are open where the new segment begins: from the last snapshot, then from the batches.
-    fn read_open(&self) -> io::Result<HashMap<i64, i64>> {
-        if let Some(open) = self.read_snapshot(self.base_offset) {
+    fn read_open(&mut self) -> io::Result<HashMap<i64, i64>> {
+        let end = self.earlier_offsets.end;
+        if let Some(open) = self.read_snapshot(end) {
             return Ok(open);
         }
 
         let mut snapshots = self.earlier_segments.iter().enumerate().rev();
         let newest = snapshots.find_map(|(index, base)| Some((index, self.read_snapshot(*base)?)));
+        let first_base = self.earlier_segments.first().copied().unwrap_or(end);
+        self.has_missed_batches |= newest.is_none() && self.earlier_offsets.start < first_base;
+
         let (first, mut open) = newest.unwrap_or_default();
-        for base in &self.earlier_segments[first..] {
+        for (index, base) in self.earlier_segments.iter().enumerate().skip(first) {
+            let next_base = self.earlier_segments.get(index + 1).copied().unwrap_or(end);
             let mut segment = Segment::to_read(&self.dir, *base)?;
-            let mut scanner = segment.scan(0);
-            let mut continuity = Continuity::new(*base, self.base_offset);
-            while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
+            let mut walk = HeaderWalk::new(segment.scan(0), *base..next_base);
+            while let Some(judged) = walk.next_batch()? {
                 track(&mut open, &judged.header);
             }
+            self.has_missed_batches |= !walk.skipped.is_empty() || !walk.rest().is_empty();
         }
         Ok(open)
     }

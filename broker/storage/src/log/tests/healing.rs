@@ -1,5 +1,6 @@
 //! Damaged replicas: they serve nothing wrong, know what they are missing, and heal each other.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -11,6 +12,7 @@ use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_ep
 
 use super::*;
 
+mod derived;
 mod lawful;
 mod random;
 mod starts;
@@ -24,6 +26,33 @@ struct History {
     batches: Vec<Vec<u8>>,
     end: i64,
     epoch: i32,
+    /// The next sequence number of each producer.
+    sequences: BTreeMap<i64, i32>,
+}
+
+/// Returns a producer's transactional batch of two records, whose values name the offsets from `offset` on.
+fn records_of(producer_id: i64, producer_epoch: i16, base_sequence: i32, offset: i64) -> Vec<u8> {
+    let options = BatchOptions {
+        producer_id,
+        producer_epoch,
+        base_sequence,
+        transactional: true,
+        ..BatchOptions::default()
+    };
+    two_records(options, offset)
+}
+
+fn two_records(options: BatchOptions, first_offset: i64) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(options);
+    for offset in first_offset..first_offset + 2 {
+        let value = format!("{offset:0100}");
+        builder.append(NOW + offset, Some(b"key"), Some(value.as_bytes()), std::iter::empty());
+    }
+    builder.build().unwrap()
+}
+
+fn base_offset(batch: &[u8]) -> i64 {
+    i64::from_be_bytes(*batch.first_chunk().unwrap())
 }
 
 impl History {
@@ -43,22 +72,18 @@ impl History {
 
     /// Adds two records, in a transaction if there is a producer.
     fn add_records(&mut self, producer: Option<i64>) {
-        let mut options = BatchOptions::default();
-        if let Some(producer_id) = producer {
-            options = BatchOptions {
-                producer_id,
-                producer_epoch: 0,
-                base_sequence: 0,
-                transactional: true,
-                ..options
-            };
-        }
-        let mut builder = BatchBuilder::new(options);
-        for offset in self.end..self.end + 2 {
-            let value = format!("{offset:0100}");
-            builder.append(NOW + offset, Some(b"key"), Some(value.as_bytes()), std::iter::empty());
-        }
-        self.add(builder.build().unwrap(), 2);
+        let Some(producer_id) = producer else {
+            return self.add(two_records(BatchOptions::default(), self.end), 2);
+        };
+        let sequence = self.sequences.get(&producer_id).copied().unwrap_or(0);
+        self.sequences.insert(producer_id, sequence + 2);
+        self.add(records_of(producer_id, 0, sequence, self.end), 2);
+    }
+
+    /// Returns the batches below an offset.
+    fn before(&self, end: i64) -> Self {
+        let batches = self.batches.iter().filter(|batch| base_offset(batch) < end);
+        Self { batches: batches.cloned().collect(), end, ..Self::default() }
     }
 
     fn add_marker(&mut self, producer_id: i64, commit: bool) {
@@ -82,7 +107,7 @@ impl Replica {
 
     fn catch_up(&mut self, history: &History) {
         for bytes in &history.batches {
-            if i64::from_be_bytes(*bytes.first_chunk().unwrap()) >= self.log.log_end() {
+            if base_offset(bytes) >= self.log.log_end() {
                 self.log.append_as_follower(&bytes.clone().into(), NOW).unwrap();
             }
         }
@@ -235,6 +260,14 @@ impl Replica {
             }
         }
         panic!("the repairs do not end: {:?}", self.log.damage_report());
+    }
+
+    /// Returns each producer's epoch, its last sequence number, and whether its transaction is open.
+    fn producers(&self) -> BTreeMap<i64, (i16, i32, bool)> {
+        let states = self.log.active_producers().map(|(id, one)| {
+            (id, (one.epoch, one.last_sequence(), one.txn_first_offset.is_some()))
+        });
+        states.collect()
     }
 
     fn damaged(&self) -> Vec<(Range<i64>, RepairState)> {

@@ -11,6 +11,7 @@ enum Fault {
     LostSegment,
     LostEnd,
     FlippedOffsetIndex,
+    GarbledIndexes,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -18,6 +19,8 @@ enum Restart {
     Never,
     Clean,
     Kill,
+    /// The recovery point is still at the log's start.
+    KillBeforeCheckpoint,
     PowerCut,
 }
 
@@ -33,13 +36,15 @@ fn faults() -> impl Strategy<Value = Vec<PlacedFault>> {
         Fault::LostSegment,
         Fault::LostEnd,
         Fault::FlippedOffsetIndex,
+        Fault::GarbledIndexes,
     ];
     let fault = (prop::sample::select(kinds.to_vec()), 0..100usize, 0..1_000_000u64);
     prop::collection::vec(fault, 1..4)
 }
 
 fn restart() -> impl Strategy<Value = Restart> {
-    prop::sample::select(vec![Restart::Never, Restart::Clean, Restart::Kill, Restart::PowerCut])
+    use Restart::*;
+    prop::sample::select(vec![Never, Clean, Kill, KillBeforeCheckpoint, PowerCut])
 }
 
 /// Returns records of three transactional producers and a plain one, in several epochs. No transaction stays open.
@@ -94,9 +99,14 @@ fn inflict(replica: &Replica, segments: &[usize], placed: PlacedFault) {
         Fault::LostEnd => file.set_len(position).unwrap(),
         Fault::FlippedOffsetIndex => {
             let index = replica.path(segment, ".index");
-            let len = std::fs::metadata(&index).unwrap().len();
+            let len = std::fs::metadata(&index).map_or(0, |metadata| metadata.len());
             if len > 0 {
                 flip_bit(&index, place % len, (place % 8) as u8);
+            }
+        }
+        Fault::GarbledIndexes => {
+            for suffix in [".index", ".timeindex"] {
+                std::fs::write(replica.path(segment, suffix), [0xff; 5]).unwrap();
             }
         }
     }
@@ -108,6 +118,8 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
     let mut replicas =
         sizes.map(|segment_bytes| Replica::new(&history, LogConfig { segment_bytes, ..config() }));
     let expected = replicas[0].rows();
+    let producers = replicas[0].producers();
+    let epochs = replicas[0].log.leader_epochs().to_vec();
 
     for (number, replica) in replicas.iter_mut().enumerate() {
         let third = history.end / 3;
@@ -126,6 +138,11 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         match restart {
             Restart::Clean => replica.restart(damage),
             Restart::Never => damage(replica),
+            Restart::KillBeforeCheckpoint => {
+                replica.log.take_flush_jobs().iter().for_each(|job| job.run().unwrap());
+                damage(replica);
+                replica.open_again(false, true);
+            }
             Restart::Kill | Restart::PowerCut => {
                 replica.log.flush(NOW).unwrap();
                 damage(replica);
@@ -149,6 +166,20 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         );
     }
 
+    // Each replica is stopped after its first repair, with or without further damage.
+    for _ in 0..3 {
+        let [first, second, third] = &mut replicas;
+        inspect_suspects(&mut first.log);
+        if let Some((repaired, _)) = first.fetch_repair(0, &mut [second, third]) {
+            first.log.finish_repair(repaired, NOW).unwrap();
+            assert!(expected.starts_with(&first.consume(0).0), "after a repair: {accidents:?}");
+            first.restart(|_| {});
+            inspect_suspects(&mut first.log);
+            assert!(expected.starts_with(&first.consume(0).0), "after a restart: {accidents:?}");
+        }
+        replicas.rotate_left(1);
+    }
+
     for _ in 0..6 {
         let [first, second, third] = &mut replicas;
         first.scrub();
@@ -161,6 +192,8 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         let rows = replica.rows();
         let difference = rows.iter().zip(&expected).position(|(row, expected)| row != expected);
         assert!(rows == expected, "replica {number}: row {difference:?} after {accidents:?}");
+        assert_eq!(replica.producers(), producers, "replica {number} after {accidents:?}");
+        assert_eq!(replica.log.leader_epochs(), epochs, "replica {number} after {accidents:?}");
         replica.restart(|_| {});
         assert_eq!(replica.scrub(), 0, "replica {number}");
         assert!(replica.rows() == expected, "replica {number} after a restart");

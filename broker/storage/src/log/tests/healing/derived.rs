@@ -1,0 +1,260 @@
+//! The state that a log derives from its batches: producers, aborted transactions and leader epochs. Damage can hide
+//! batches while that state is read.
+
+use super::*;
+
+/// Returns an aborted transaction with its records in the first segment and its marker in the second.
+fn aborted_across_segments() -> History {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    (0..8).for_each(|_| history.add_records(None));
+    history.add_marker(7, false);
+    (0..20).for_each(|_| history.add_records(None));
+    history
+}
+
+fn one_epoch_per_batch() -> History {
+    let mut history = History::default();
+    for _ in 0..20 {
+        history.epoch += 1;
+        history.add_records(None);
+    }
+    history
+}
+
+/// Requires that a consumer gets the first committed records and no others, and an error unless it gets all.
+fn assert_serves_nothing_wrong(replica: &mut Replica, expected: &[Row]) {
+    let (rows, error) = replica.consume(0);
+    assert!(expected.starts_with(&rows), "the rows begin at {:?}", rows.first().map(|row| row.0));
+    assert!(error.is_some() || rows == expected || replica.log.last_stable() == 0);
+}
+
+/// Returns a follower that has continued after a gap of its leader.
+fn follower_without(history: &History, gap: Range<i64>) -> Replica {
+    let mut follower = Replica::new(&history.before(gap.start), config());
+    follower.log.skip_missing(gap.end, &[], NOW).unwrap();
+    follower.catch_up(history);
+    follower
+}
+
+fn produce(replica: &mut Replica, epoch: i16, sequence: i32) -> Result<AppendInfo, ErrorCode> {
+    let bytes = records_of(7, epoch, sequence, 0).into();
+    let appended =
+        replica.log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
+    appended.map_err(|error| error.code())
+}
+
+#[test]
+fn transaction_that_begins_in_a_lost_oldest_segment_stays_aborted() {
+    let history = aborted_across_segments();
+    for loses_snapshot in [false, true] {
+        for kills in 1..=2 {
+            let [mut replica, mut peer] = pair(&history);
+            replica.log.take_flush_jobs().iter().for_each(|job| job.run().unwrap());
+            replica.remove_segment(0);
+            if loses_snapshot {
+                std::fs::remove_file(replica.path(1, ".snapshot")).unwrap();
+            }
+            (0..kills).for_each(|_| replica.open_again(false, true));
+            replica.restart(|_| {});
+
+            replica.heal(&mut [&mut peer]);
+            assert_eq!(replica.rows(), peer.rows(), "{loses_snapshot} {kills}");
+            assert!(!replica.log.has_damage());
+        }
+    }
+}
+
+#[test]
+fn restored_transaction_stays_hidden_while_other_damage_waits() {
+    let history = aborted_across_segments();
+    for restarts in [false, true] {
+        let mut peer = Replica::new(&history, config());
+        let expected = peer.rows();
+        let mut replica = follower_without(&history, 0..2);
+        replica.flip(41, 100);
+        replica.scrub();
+
+        let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
+        replica.log.finish_repair(repaired, NOW).unwrap();
+        if restarts {
+            replica.restart(|_| {});
+            inspect_suspects(&mut replica.log);
+        }
+        assert_serves_nothing_wrong(&mut replica, &expected);
+
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.rows(), expected, "{restarts}");
+    }
+}
+
+#[test]
+fn crash_after_the_swap_of_a_repair_still_corrects_the_transactions() {
+    let history = aborted_across_segments();
+    let mut peer = Replica::new(&history, config());
+    let expected = peer.rows();
+    for rename in 0.. {
+        let mut replica = follower_without(&history, 0..2);
+        replica.log.flush(NOW).unwrap();
+        let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
+
+        file::crash::at_rename(Some(rename));
+        let _ = replica.log.finish_repair(repaired, NOW);
+        let has_crashed = file::crash::at_rename(None);
+
+        replica.open_again(false, false);
+        assert_serves_nothing_wrong(&mut replica, &expected);
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.rows(), expected, "rename {rename}");
+        if !has_crashed {
+            break;
+        }
+    }
+}
+
+#[test]
+fn segment_that_is_repaired_before_an_earlier_hole_gets_all_its_aborts() {
+    let history = aborted_across_segments();
+    let [mut replica, mut peer] = pair(&history);
+    replica.flip(0, 16);
+    replica.restart(|replica| replica.remove_segment(1));
+    replica.scrub();
+
+    let mut damaged_peer = Replica::new(&history, config());
+    damaged_peer.flip(0, 100);
+    replica.heal(&mut [&mut damaged_peer]);
+    assert_eq!(replica.damaged(), [(0..2, RepairState::Lost)]);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}
+
+#[test]
+fn damaged_end_of_a_segment_may_hide_a_lost_segment_with_markers() {
+    let history = aborted_across_segments();
+    let [mut replica, mut peer] = pair(&history);
+    replica.flip(replica.base_of(1) - 1, 100);
+    replica.restart(|replica| replica.remove_segment(1));
+    replica.scrub();
+
+    assert_serves_nothing_wrong(&mut replica, &peer.rows());
+}
+
+#[test]
+fn transaction_ends_when_its_missing_marker_is_deleted() {
+    let history = aborted_across_segments();
+    let mut replica = follower_without(&history, 18..19);
+    assert_eq!(replica.log.last_stable(), 0);
+
+    replica.log.delete_on_request(19).unwrap();
+    replica.log.delete_old_segments(NOW).unwrap();
+    replica.restart(|_| {});
+    replica.heal(&mut []);
+    assert_eq!(replica.log.last_stable(), history.end);
+    assert!(!replica.log.has_damage());
+}
+
+#[test]
+fn producer_whose_last_batch_is_missing_retries_until_the_repair() {
+    let mut history = History::default();
+    history.add(records_of(7, 0, 0, 0), 2);
+    history.add_marker(7, true);
+    history.add(records_of(7, 1, 0, 3), 2);
+    (0..20).for_each(|_| history.add_records(None));
+    let mut peer = Replica::new(&history, config());
+    let mut replica = follower_without(&history, 3..5);
+
+    assert_eq!(produce(&mut replica, 1, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    replica.restart(|_| {});
+    assert_eq!(produce(&mut replica, 1, 2), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    append(&mut replica.log, &[b"another producer".to_vec()], NOW);
+
+    // Records that no replica has are a real gap.
+    replica.heal(&mut []);
+    assert_eq!(produce(&mut replica, 1, 2), Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+
+    replica.heal(&mut [&mut peer]);
+    assert!(produce(&mut replica, 1, 0).unwrap().duplicate);
+    assert!(!produce(&mut replica, 1, 2).unwrap().duplicate);
+    assert_eq!(produce(&mut replica, 1, 9), Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+}
+
+#[test]
+fn retry_of_a_damaged_batch_is_found_after_the_repair() {
+    let mut history = History::default();
+    (0..20).for_each(|_| history.add_records(Some(7)));
+    let [mut replica, mut peer] = pair(&history);
+    replica.flip(0, 16);
+    replica.scrub();
+
+    assert_eq!(produce(&mut replica, 0, 0), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    replica.heal(&mut [&mut peer]);
+    assert!(produce(&mut replica, 0, 0).unwrap().duplicate);
+}
+
+#[test]
+fn flipped_bit_in_a_header_does_not_stay_in_the_producers_state() {
+    let mut history = History::default();
+    (0..3).for_each(|_| history.add_records(Some(7)));
+    history.add_marker(7, true);
+    (0..20).for_each(|_| history.add_records(None));
+    let mut peer = Replica::new(&history, config());
+
+    // The bytes of the producer's id, its epoch and the sequence number.
+    for byte in 43..57 {
+        let mut replica = Replica::new(&history, config());
+        replica.flip(4, byte);
+        replica.open_again(false, true);
+        replica.restart(|_| {});
+
+        replica.scrub();
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.producers(), peer.producers(), "byte {byte}");
+    }
+}
+
+#[test]
+fn rebuilt_index_of_a_segment_without_its_end_keeps_the_producers() {
+    let mut history = History::default();
+    (0..20).for_each(|_| history.add_records(Some(7)));
+    let [mut replica, peer] = pair(&history);
+    replica.restart(|replica| {
+        let file = OpenOptions::new().write(true).open(replica.path(0, ".log")).unwrap();
+        file.set_len(history.batches[0].len() as u64).unwrap();
+    });
+
+    assert_eq!(replica.producers(), peer.producers());
+}
+
+#[test]
+fn recovery_keeps_the_epochs_of_missing_records() {
+    let history = one_epoch_per_batch();
+    for loses_segment in [false, true] {
+        let [mut replica, mut peer] = pair(&history);
+        replica.log.take_flush_jobs().iter().for_each(|job| job.run().unwrap());
+        if loses_segment {
+            replica.remove_segment(1);
+        } else {
+            replica.flip(18, 16);
+        }
+
+        replica.open_again(false, true);
+        assert_eq!(replica.log.leader_epochs(), peer.log.leader_epochs());
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.rows(), peer.rows());
+    }
+}
+
+#[test]
+fn kill_keeps_the_epochs_of_a_gap_of_the_leader() {
+    let history = one_epoch_per_batch();
+    let mut peer = Replica::new(&history, config());
+    let mut follower = Replica::new(&history.before(18), config());
+    let epochs = peer.log.epochs.entries_for(&(18..20)).to_vec();
+    follower.log.skip_missing(20, &epochs, NOW).unwrap();
+    follower.catch_up(&history);
+
+    follower.open_again(false, true);
+    follower.heal(&mut [&mut peer]);
+    assert_eq!(follower.rows(), peer.rows());
+}

@@ -68,7 +68,7 @@ pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Han
                 ..UpdateMetadataResponse::default()
             });
         }
-        call.answer(&call.broker.update_metadata(&request))
+        call.answer(&call.broker.update_metadata(&request).await)
     })
 }
 

@@ -10,7 +10,9 @@ use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrPartitionState, LeaderAndIsrRequest};
 use proto::kafka::messages::stop_replica::StopReplicaRequest;
-use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::messages::update_metadata::{
+    UpdateMetadataPartitionState, UpdateMetadataRequest,
+};
 use proto::kafka::{ErrorCode, Uuid};
 use tracing::warn;
 
@@ -29,7 +31,7 @@ pub struct HostedReplica {
     pub leads: bool,
 }
 
-/// The last assignment of a partition that has no role now.
+/// The last assignment of a partition.
 #[derive(Debug, Clone, Copy)]
 struct LastAssignment {
     leader_epoch: LeaderEpoch,
@@ -41,12 +43,11 @@ impl LastAssignment {
         Self { leader_epoch: assigned.state.leader_epoch, topic_id: assigned.topic_id }
     }
 
-    /// Whether `assigned` is an older assignment of the same topic. The epochs of a topic that was created again start at 0.
-    fn supersedes(self, assigned: &AssignedRole) -> bool {
-        let may_be_same_topic = self.topic_id.is_zero()
-            || assigned.topic_id.is_zero()
-            || self.topic_id == assigned.topic_id;
-        may_be_same_topic && assigned.state.leader_epoch < self.leader_epoch
+    /// Whether this is a later assignment of the same topic. The epochs of a topic that was created again start at 0.
+    fn is_later_than(self, topic_id: Uuid, leader_epoch: LeaderEpoch) -> bool {
+        let may_be_same_topic =
+            self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id;
+        may_be_same_topic && leader_epoch < self.leader_epoch
     }
 }
 
@@ -139,6 +140,29 @@ impl StopOrder {
         });
         v0.chain(v1).chain(v3).collect()
     }
+}
+
+/// Returns the partitions in an UpdateMetadata of any version, each with its topic's id and its state.
+fn listed_partitions(
+    request: &UpdateMetadataRequest,
+) -> impl Iterator<Item = (TopicPartition, Uuid, &UpdateMetadataPartitionState)> {
+    let ungrouped = request
+        .ungrouped_partition_states
+        .iter()
+        .map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
+    let grouped = request
+        .topic_states
+        .iter()
+        .map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
+
+    ungrouped.chain(grouped).flat_map(|(name, topic_id, states)| {
+        let topic: Arc<str> = (**name).into();
+        states.iter().map(move |state| {
+            let partition =
+                TopicPartition { topic: topic.clone(), partition: state.partition_index };
+            (partition, topic_id, state)
+        })
+    })
 }
 
 /// Partitions here that are being reassigned, with the replicas that they get.
@@ -236,7 +260,9 @@ impl Fence {
     fn check_unhosted(&self, assigned: &AssignedRole) -> Result<AssignmentAction, ErrorCode> {
         let deferred = self.waiting.get(&assigned.partition).map(LastAssignment::from_role);
         let last = deferred.or_else(|| self.stopped.get(&assigned.partition).copied());
-        if last.is_some_and(|last| last.supersedes(assigned)) {
+        if last
+            .is_some_and(|last| last.is_later_than(assigned.topic_id, assigned.state.leader_epoch))
+        {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
         if !assigned.state.replicas.contains(&self.id) {
@@ -319,22 +345,43 @@ impl Fence {
 
     /// Records the topic ids of the partitions that have a replica here. A controller lists a topic before it deletes it.
     pub fn record_topic_ids(&mut self, request: &UpdateMetadataRequest) {
-        let ungrouped = request
-            .ungrouped_partition_states
-            .iter()
-            .map(|state| (&state.topic_name, Uuid::ZERO, std::slice::from_ref(state)));
-        let grouped = request
-            .topic_states
-            .iter()
-            .map(|one| (&one.topic_name, one.topic_id, &one.partition_states[..]));
-
-        for (name, topic_id, states) in ungrouped.chain(grouped) {
-            let topic: Arc<str> = (**name).into();
-            for state in states.iter().filter(|state| state.replicas.contains(&self.id.get())) {
-                let partition =
-                    TopicPartition { topic: topic.clone(), partition: state.partition_index };
+        for (partition, topic_id, state) in listed_partitions(request) {
+            if state.replicas.contains(&self.id.get()) {
                 self.listed.insert(partition, topic_id);
             }
+        }
+    }
+
+    /// Returns the stops of the partitions that have a role here, although the controller lists them without this broker.
+    /// A controller that dies at the end of a reassignment sends no StopReplica, and its successor knows nothing of that.
+    pub fn find_unassigned(&self, request: &UpdateMetadataRequest) -> Vec<StopOrder> {
+        let id = self.id.get();
+        let mut stops = Vec::new();
+        for (partition, topic_id, state) in listed_partitions(request) {
+            // After a cancelled reassignment, a former replica leads until one that stays is in sync.
+            let is_needed =
+                state.replicas.contains(&id) || state.isr.contains(&id) || state.leader == id;
+            if is_needed {
+                continue;
+            }
+            let Some(role) = self.last_assignment(&partition) else {
+                continue;
+            };
+
+            if !role.is_later_than(topic_id, LeaderEpoch(state.leader_epoch)) {
+                stops.push(StopOrder { partition, leader_epoch: role.leader_epoch, delete: false });
+            }
+        }
+        stops
+    }
+
+    /// Returns the assignment of a partition that has a role, or waits for one.
+    fn last_assignment(&self, partition: &TopicPartition) -> Option<LastAssignment> {
+        match self.hosted.get(partition) {
+            Some(&HostedReplica { leader_epoch, topic_id, .. }) => {
+                Some(LastAssignment { leader_epoch, topic_id })
+            }
+            None => self.waiting.get(partition).map(LastAssignment::from_role),
         }
     }
 
@@ -372,16 +419,11 @@ impl Fence {
     pub fn record_stopped(&mut self, stopped: &StopOrder) {
         let partition = &stopped.partition;
         self.forget_reassignment(partition);
-        let known = self.hosted.remove(partition);
-        let waiting = self.waiting.remove(partition);
+        let last = self.last_assignment(partition);
+        self.hosted.remove(partition);
+        self.waiting.remove(partition);
         self.refused_logs.remove(partition);
 
-        let last = match known {
-            Some(HostedReplica { leader_epoch, topic_id, .. }) => {
-                Some(LastAssignment { leader_epoch, topic_id })
-            }
-            None => waiting.as_ref().map(LastAssignment::from_role),
-        };
         if stopped.delete {
             self.stopped.remove(partition);
         } else if let Some(last) = last {
@@ -392,7 +434,57 @@ impl Fence {
 
 #[cfg(test)]
 mod tests {
+    use proto::kafka::messages::update_metadata::UpdateMetadataTopicState;
+
     use super::*;
+
+    #[test]
+    fn role_ends_when_the_controller_lists_its_partition_without_this_broker() {
+        const TOPIC_ID: Uuid = Uuid([7; 16]);
+        let state = Assignment { leader_epoch: LeaderEpoch(5), ..Assignment::default() };
+        let role =
+            AssignedRole { partition: TopicPartition::new("t", 0), topic_id: TOPIC_ID, state };
+        let mut hosting = Fence::new(BrokerId(1));
+        hosting.record_role(&role);
+        let mut waiting = Fence::new(BrokerId(1));
+        waiting.defer(role);
+
+        let moved = UpdateMetadataPartitionState {
+            leader: 2,
+            leader_epoch: 6,
+            replicas: vec![2],
+            isr: vec![2],
+            ..Default::default()
+        };
+        let earlier = UpdateMetadataPartitionState { leader_epoch: 4, ..moved.clone() };
+        let table = [
+            (TOPIC_ID, moved.clone(), true),
+            (
+                TOPIC_ID,
+                UpdateMetadataPartitionState { replicas: vec![2, 1], ..moved.clone() },
+                false,
+            ),
+            (TOPIC_ID, UpdateMetadataPartitionState { isr: vec![2, 1], ..moved.clone() }, false),
+            (TOPIC_ID, UpdateMetadataPartitionState { leader: 1, ..moved.clone() }, false),
+            (TOPIC_ID, UpdateMetadataPartitionState { partition_index: 1, ..moved }, false),
+            (TOPIC_ID, earlier.clone(), false),
+            (Uuid([8; 16]), earlier, true),
+        ];
+        for (topic_id, state, is_stopped) in table {
+            let topic = UpdateMetadataTopicState {
+                topic_name: "t".into(),
+                topic_id,
+                partition_states: vec![state],
+                ..Default::default()
+            };
+            let request = UpdateMetadataRequest { topic_states: vec![topic], ..Default::default() };
+            for fence in [&hosting, &waiting] {
+                let stops = fence.find_unassigned(&request);
+                assert_eq!(stops.len(), usize::from(is_stopped), "{request:?}");
+                assert!(stops.iter().all(|stop| !stop.delete && fence.check_stop(stop).is_ok()));
+            }
+        }
+    }
 
     #[test]
     fn the_latest_assignment_waits_for_the_log() {

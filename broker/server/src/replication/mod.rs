@@ -11,6 +11,7 @@
 //!
 //! - A broker obeys no controller older than the latest one that it has obeyed. It refuses an assignment with an older leader
 //!   epoch, and a repeated one changes no role (`fence.rs`).
+//! - A broker keeps no role for a partition that the controller has assigned only to others (`fence.rs`).
 //! - A follower changes its log only in the leader epoch in which it asked. The shard checks that, so a late answer changes
 //!   nothing (`apply.rs`).
 //! - Two logs that have a record with the same offset and epoch are equal up to it. So a follower compares its last epoch with

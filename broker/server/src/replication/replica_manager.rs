@@ -107,7 +107,7 @@ impl ReplicaManager {
         self.inventory.get()
     }
 
-    fn withheld(&self) -> std::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
+    pub(super) fn withheld(&self) -> std::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
         self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

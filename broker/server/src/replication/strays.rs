@@ -129,6 +129,29 @@ impl ReplicaManager {
         self.lock().record_topic_ids(request);
     }
 
+    /// Ends the roles of the partitions that the controller lists without this broker. Their logs stay, as after a restart.
+    pub(crate) async fn give_up_unassigned(&self, request: &UpdateMetadataRequest) {
+        // Other metadata does not wait for a change of roles.
+        if self.lock().find_unassigned(request).is_empty() {
+            return;
+        }
+
+        let _changing = self.lock_roles().await;
+        let stops = self.lock().find_unassigned(request);
+        for stop in &stops {
+            let hosted = self.lock().get(&stop.partition).copied();
+            self.end_role(stop, hosted);
+            self.withheld().remove(&stop.partition);
+        }
+
+        let items = stops.into_iter().map(|stop| (stop.partition, ()));
+        let cleared = self.shards().run_on_each(items.collect(), |hosted, ()| {
+            hosted.clear_role();
+            Ok(())
+        });
+        let _ = cleared.await;
+    }
+
     /// Compares the folder of a partition that has no role yet with the topic id in ZooKeeper.
     pub(crate) async fn identify_folder(
         &self,

@@ -383,7 +383,7 @@ impl Broker {
         }
     }
 
-    pub(crate) fn update_metadata(
+    pub(crate) async fn update_metadata(
         &self,
         request: &UpdateMetadataRequest,
     ) -> UpdateMetadataResponse {
@@ -391,6 +391,13 @@ impl Broker {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
+
+        self.adopt_metadata(request);
+        self.replicas.give_up_unassigned(request).await;
+        UpdateMetadataResponse::default()
+    }
+
+    fn adopt_metadata(&self, request: &UpdateMetadataRequest) {
         self.replicas.record_topic_ids(request);
         let before = self.metadata.load_full();
         // The meters exist before any client can find the topic.
@@ -439,7 +446,6 @@ impl Broker {
             }
         }
         self.shares.on_metadata(&image, self.id);
-        UpdateMetadataResponse::default()
     }
 }
 

@@ -128,7 +128,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
                 Event::Assigned { broker: id, results }
             }
             Item::Request(ControlRequest::UpdateMetadata(request)) => {
-                broker.update_metadata(&request);
+                broker.update_metadata(&request).await;
                 continue;
             }
             Item::Request(ControlRequest::StopReplica(request)) => {

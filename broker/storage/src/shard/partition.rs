@@ -166,8 +166,8 @@ impl Partition {
         self.mark_changed(); // waiting requests must go elsewhere
     }
 
-    /// Drops the role of a partition that leaves its shard.
-    pub(super) fn clear_role(&mut self) {
+    /// Drops the role of a partition that leaves its shard, or is no longer assigned to this broker.
+    pub fn clear_role(&mut self) {
         self.role = Role::Unknown;
         self.mark_changed();
     }

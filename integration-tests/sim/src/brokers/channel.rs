@@ -241,6 +241,10 @@ impl World {
                         Some(known.partition_epoch)
                     });
                 }
+                let unassigned = self.at(node).map(|one| one.fence.find_unassigned(&request));
+                for stop in unassigned.unwrap_or_default() {
+                    let _ = self.stop_replica(node, &stop);
+                }
                 Vec::new()
             }
             ControlRequest::StopReplica(request) => StopOrder::from_request(&request)

@@ -4,6 +4,7 @@ use broker_common::extensions::Extension;
 use broker_common::recovery::{self, Order, PartitionName, Receipt};
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto::kafka::messages::metadata::MetadataRequest;
+use proto::zk::request::DeleteRequest;
 
 use super::*;
 
@@ -43,12 +44,13 @@ impl Machines {
 
     /// Replaces the topic's znode while the brokers are stopped.
     fn set_topic_znode(&self, text: &str) {
+        self.set_znode("/brokers/topics/orders", text);
+    }
+
+    fn set_znode(&self, path: &str, text: &str) {
         let mut client = ZkClient::connect(self.zookeeper_config.addr(), 30_000).unwrap();
         let data = Some(text.as_bytes());
-        client.must(
-            OpCode::SetData,
-            &SetDataRequest { path: "/brokers/topics/orders", data, version: -1 },
-        );
+        client.must(OpCode::SetData, &SetDataRequest { path, data, version: -1 });
     }
 
     fn with_topic_ids(ids: &[i32], replicas: &[i32]) -> Self {
@@ -180,6 +182,30 @@ fn records_of_an_absent_broker_are_given_up_and_their_copy_is_removed() {
     machines.recover("--topic orders --remove-copies --execute");
     assert!(!is_kept_below(&machines.disk(1), "order-0019"));
     machines.assert_records(&[1, 2], 10);
+}
+
+#[test]
+fn former_replica_that_no_controller_has_stopped_is_listed_without_a_restart() {
+    let mut machines = Machines::with_topic_ids(&[1, 2], &[1, 2]);
+    let topic_id = machines.topic_id();
+
+    // A controller has made the last writes of a reassignment, and has died before it has sent anything.
+    machines.set_znode(
+        "/brokers/topics/orders/partitions/0/state",
+        r#"{"controller_epoch":1,"leader":1,"version":1,"leader_epoch":5,"isr":[1]}"#,
+    );
+    machines.set_topic_znode(&format!(
+        r#"{{"version":3,"topic_id":"{topic_id}","partitions":{{"0":[1]}}}}"#
+    ));
+    let mut client = ZkClient::connect(machines.zookeeper_config.addr(), 30_000).unwrap();
+    client.must(OpCode::Delete, &DeleteRequest { path: "/controller", version: -1 });
+
+    machines.await_listed("a log that is not assigned to this broker, offsets 0 to 9");
+    assert!(is_kept_below(&machines.disk(2), "order-0009"));
+    machines.recover("--topic orders --remove-copies --execute");
+    assert!(!machines.disk(2).join("orders-0").exists());
+    machines.write(1);
+    machines.assert_records(&[1], 11);
 }
 
 #[test]

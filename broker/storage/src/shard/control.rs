@@ -28,8 +28,8 @@ pub(super) enum Event {
     CheckpointRecoveryPoints,
     /// a leader that is alone in sync has everything on its disk, and the next power cut may come at any moment
     SoleIsrFlushed,
-    /// logs were deleted; answered once the checkpoints know nothing of them any more
-    Deleted(oneshot::Sender<()>),
+    /// logs were deleted; answered once the checkpoints know nothing of them any more, with the directories that had no room for that
+    Deleted(oneshot::Sender<Vec<PathBuf>>),
     /// a renamed directory is to be removed
     RemoveDir(PathBuf),
     /// the renamed copy of a move is to be removed at once, because it has had no readers
@@ -212,7 +212,7 @@ struct RoundWork {
     /// The names of the checkpoint files to write.
     checkpoints: IndexSet<&'static str>,
     /// The callers that wait until their deletions of logs are durable.
-    deletions: Vec<oneshot::Sender<()>>,
+    deletions: Vec<oneshot::Sender<Vec<PathBuf>>>,
 }
 
 /// The state of the control thread.
@@ -276,10 +276,10 @@ pub(super) fn run_control_loop(
         // The checkpoints are written before deletions are confirmed, because they know logs only by name.
         control.add_due_checkpoints(&mut work.checkpoints, now);
         if !work.checkpoints.is_empty() {
-            control.checkpoint_all_dirs(&Vec::from_iter(work.checkpoints), now);
-        }
-        if !work.deletions.is_empty() {
-            control.confirm_deletions(work.deletions);
+            let full_dirs = control.checkpoint_all_dirs(&Vec::from_iter(work.checkpoints), now);
+            if !work.deletions.is_empty() {
+                control.confirm_deletions(work.deletions, &full_dirs);
+            }
         }
 
         if control.timers.trim.is_due(now) {
@@ -415,14 +415,15 @@ impl Control<'_> {
         }
     }
 
-    /// Writes the checkpoint files `names` in each usable log directory.
-    fn checkpoint_all_dirs(&mut self, names: &[&'static str], now: Instant) {
+    /// Writes the checkpoint files `names` in each usable log directory. Returns the directories that had no room.
+    fn checkpoint_all_dirs(&mut self, names: &[&'static str], now: Instant) -> Vec<PathBuf> {
         let logs = collect_checkpoints(self.shards);
         if names.contains(&checkpoint::RECOVERY_POINT) {
             fail_removed_logs(&logs, self.dirs, self.shards);
         }
 
         let mut bytes = 0;
+        let mut full_dirs = Vec::new();
         for dir in self.dirs.usable() {
             match write_checkpoints(dir, &logs, names, &mut self.written) {
                 Ok(more) => bytes += more,
@@ -430,6 +431,7 @@ impl Control<'_> {
                 Err(e) if self.space.is_enabled() && file::is_full(&e) => {
                     self.space.mark_full(dir, now);
                     self.shards.context().note_commit();
+                    full_dirs.push(dir.to_owned());
                 }
                 Err(e) => {
                     let shown = dir.display();
@@ -448,15 +450,20 @@ impl Control<'_> {
         self.timers.recovery_points.postpone(now, pause);
         self.timers.log_starts.postpone(now, pause);
         self.timers.high_watermarks.postpone(now, pause);
+        full_dirs
     }
 
     /// Makes the renames of deleted logs' folders durable, and notifies the callers that wait for that.
-    fn confirm_deletions(&mut self, deletions: Vec<oneshot::Sender<()>>) {
+    fn confirm_deletions(
+        &mut self,
+        deletions: Vec<oneshot::Sender<Vec<PathBuf>>>,
+        full_dirs: &[PathBuf],
+    ) {
         if let Err(e) = self.dirs.sync() {
             tracing::error!("Deletions may be forgotten in a power cut: {e}");
         }
         for done in deletions {
-            let _ = done.send(());
+            let _ = done.send(full_dirs.to_vec());
         }
 
         self.timers.trim = Timer::new(TRIM_DELAY, Duration::ZERO);

@@ -100,6 +100,8 @@ pub(super) struct Dirs {
     loaded: Mutex<HashMap<TopicPartition, Option<String>>>,
     /// the start offsets of logs that were taken back and are not open yet
     starts: Mutex<checkpoint::Offsets>,
+    /// The former folders of logs that the checkpoints of their directories may still name.
+    pub(super) retired: Mutex<HashSet<PathBuf>>,
     /// those that could not be written
     failed: watch::Sender<BTreeSet<PathBuf>>,
     pub(super) full: Arc<FullDirs>,
@@ -159,6 +161,7 @@ impl LogManager {
             preferred: Mutex::default(),
             loaded: Mutex::default(),
             starts: Mutex::default(),
+            retired: Mutex::default(),
             failed: watch::Sender::new(offline),
             full: full.clone(),
         });
@@ -290,6 +293,10 @@ impl LogManager {
     ) -> Result<Result<(), LogError>, ShardGone> {
         // A recovery thread may still be writing to the partition's folder.
         self.shards.recovery().wait_for(&partition).await;
+        if let Err(error) = self.check_forgotten(&partition).await {
+            return Ok(Err(error.into()));
+        }
+
         let prepared = {
             let dirs = self.dirs.clone();
             let name = partition.to_string();
@@ -336,15 +343,6 @@ impl LogManager {
     /// The topic id stored with a partition's log. Waits for the disk.
     pub fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
         self.dirs.stored_topic_id(partition)
-    }
-
-    /// Takes logs that were deleted out of the checkpoints, which know them by their names: after a crash others of
-    /// the same names would begin where the old ones did. Before the deletion is answered.
-    pub async fn forget_deleted(&self) {
-        let (done, written) = oneshot::channel();
-        let _ = self.events.send(Event::Deleted(done));
-        // at the end of this broker all of them are written anyway
-        let _ = written.await;
     }
 
     /// Flushes and closes all logs, writes the checkpoints and, where all went well, the marker of a

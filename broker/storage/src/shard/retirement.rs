@@ -2,8 +2,10 @@
 //! ends in `-stray`, as with Apache's brokers in KRaft mode. Only the operator removes it, and the broker takes it back when
 //! the controller asks for its topic again. A log that never had a record leaves no such folder (`empty_logs.rs`).
 
+use std::collections::HashSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{MutexGuard, PoisonError};
 
 use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
@@ -80,6 +82,37 @@ impl LogManager {
         partition: &TopicPartition,
     ) -> Result<Result<Option<PathBuf>, LogError>, ShardGone> {
         self.close_and_retire(partition, Fate::SetAside).await
+    }
+
+    /// Takes logs that were deleted out of the checkpoints, which know them by their names: after a crash others of
+    /// the same names would begin where the old ones did. Before the deletion is answered.
+    ///
+    /// A deletion has to free a full disk, so it does not wait for room. [`Self::create`] refuses the name instead.
+    pub async fn forget_deleted(&self) {
+        let retired = self.dirs.retired().clone();
+        let (done, written) = oneshot::channel();
+        let _ = self.dirs.events.send(Event::Deleted(done));
+        // at the end of this broker all of them are written anyway
+        let full_dirs = written.await.unwrap_or_default();
+
+        let is_on_full_disk =
+            |folder: &Path| full_dirs.iter().any(|dir| folder.parent() == Some(dir));
+        self.dirs.retired().retain(|folder| !retired.contains(folder) || is_on_full_disk(folder));
+    }
+
+    /// Fails while a checkpoint on a full disk has the offsets of a former log with this name.
+    pub(super) async fn check_forgotten(&self, partition: &TopicPartition) -> io::Result<()> {
+        let name = partition.to_string();
+        let is_named =
+            || self.dirs.usable().any(|dir| self.dirs.retired().contains(&dir.join(&name)));
+        if is_named() {
+            self.forget_deleted().await;
+        }
+        if is_named() {
+            let why = "the disk has no room to remove the former log from its checkpoints";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, why));
+        }
+        Ok(())
     }
 
     /// Finds the folder that was set aside with this partition's log of this topic.
@@ -176,6 +209,10 @@ impl LogManager {
 }
 
 impl Dirs {
+    fn retired(&self) -> MutexGuard<'_, HashSet<PathBuf>> {
+        self.retired.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Deletes a closed log instead of setting it aside, if it never had a record. Returns whether it did.
     fn discard_if_unused(&self, partition: &TopicPartition, log: &Log) -> io::Result<bool> {
         // Premise: the log has given out no offset, and its folder has no other file.
@@ -226,6 +263,9 @@ impl Dirs {
         let is_renamed = file::rename_if_exists(folder, &to)?;
         if self.folders().remove(folder) {
             self.count(folder, -1);
+        }
+        if fate != Fate::Moved {
+            self.retired().insert(folder.to_owned());
         }
         if is_renamed && fate != Fate::SetAside {
             let _ = self.events.send(Event::RemoveDir(to.clone()));

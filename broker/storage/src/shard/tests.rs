@@ -391,6 +391,44 @@ fn recreated_partition_inherits_no_checkpoints() {
 }
 
 #[test]
+fn partition_is_not_recreated_while_a_full_disk_keeps_its_checkpoints() {
+    let dir = tempfile::tempdir().unwrap();
+    let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
+    let settings = LogManagerSettings {
+        broker_id: Some(BrokerId(1)),
+        min_free_bytes: Some(1),
+        ..Default::default()
+    };
+    let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+    let starts = dir.path().join("log-start-offset-checkpoint");
+    let is_named = || std::fs::read_to_string(&starts).unwrap().contains("t 0 ");
+    run(async {
+        lead(&manager, 0).await;
+        append(manager.shards(), 0, b"old").await;
+        let work = |hosted: &mut Partition| hosted.log.advance_log_start(1);
+        manager.shards().run_on(tp(0), work).await.unwrap().unwrap();
+        manager.forget_deleted().await;
+
+        // Each write of this checkpoint now fails with ENOSPC.
+        let temporary = starts.with_extension("tmp");
+        std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
+        assert!(manager.delete(tp(0)).await.unwrap().unwrap());
+        manager.forget_deleted().await;
+        assert!(is_named());
+
+        let create = |partition| manager.create(tp(partition), None, true, LogConfig::default());
+        let refused = create(0).await.unwrap();
+        assert!(matches!(refused, Err(LogError::Io(error)) if crate::log::file::is_full(&error)));
+        create(1).await.unwrap().unwrap();
+
+        std::fs::remove_file(&temporary).unwrap();
+        create(0).await.unwrap().unwrap();
+        assert!(!is_named());
+    });
+    manager.close(BrokerEpoch::NONE);
+}
+
+#[test]
 fn epochs_of_readers_are_checked() {
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());

@@ -34,6 +34,10 @@ enum RecoveryError {
     NotHeld,
     #[error("the partition has got records that the plan has not shown")]
     HasGrown,
+    #[error("the broker is still checking the partition's log")]
+    Recovering,
+    #[error("a log directory has failed, so the end of the partition's log is unknown")]
+    FailedLog,
     #[error("the controller has not sent the topic's id")]
     OtherTopicId,
     #[error("the order has an invalid topic id")]
@@ -292,15 +296,10 @@ impl Execution<'_> {
         Ok(Assigned { partition, topic_id, leader_epoch })
     }
 
-    /// Fails if producers have appended records that the operator's plan has not shown.
+    /// Fails if producers may have appended records that the operator's plan has not shown.
     async fn check_end(&self, assigned: &Assigned, seen_end: i64) -> Result<(), RecoveryError> {
         let logs = describe_logs(self.broker, std::slice::from_ref(assigned)).await?;
-        match logs.first() {
-            Some(ReplicaLog::Present(extent)) if extent.end > seen_end => {
-                Err(RecoveryError::HasGrown)
-            }
-            _ => Ok(()),
-        }
+        logs.into_iter().try_for_each(|log| check_seen(log, seen_end))
     }
 
     async fn check_held(&self, partition: &TopicPartition) -> Result<LeaderEpoch, RecoveryError> {
@@ -343,6 +342,16 @@ impl Execution<'_> {
     }
 }
 
+/// Fails unless a log is known to have no record from `seen_end` on.
+fn check_seen(log: ReplicaLog, seen_end: i64) -> Result<(), RecoveryError> {
+    match log {
+        ReplicaLog::Present(extent) if extent.end > seen_end => Err(RecoveryError::HasGrown),
+        ReplicaLog::Recovering => Err(RecoveryError::Recovering),
+        ReplicaLog::Failed => Err(RecoveryError::FailedLog),
+        ReplicaLog::Present(_) | ReplicaLog::Missing | ReplicaLog::Refused => Ok(()),
+    }
+}
+
 fn parse_id(text: &str) -> Result<Uuid, RecoveryError> {
     text.parse().map_err(|_| RecoveryError::InvalidId)
 }
@@ -353,4 +362,20 @@ fn record(partition: &TopicPartition, sentence: &str) {
     let mut partitions = Partitions::default();
     partitions.add(&partition.topic, partition.partition);
     history::record(Event::new(Kind::Leader, sentence).with_partitions(partitions));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_replaces_only_a_log_whose_end_the_plan_has_shown() {
+        let present = |end| ReplicaLog::Present(Extent { start: 0, end, epoch: 0 });
+        for log in [present(10), ReplicaLog::Missing] {
+            assert!(check_seen(log, 10).is_ok(), "{log:?}");
+        }
+        for log in [present(11), ReplicaLog::Recovering, ReplicaLog::Failed] {
+            assert!(check_seen(log, 10).is_err(), "{log:?}");
+        }
+    }
 }

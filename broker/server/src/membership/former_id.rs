@@ -304,7 +304,8 @@ impl IdSuccessor {
                 return Ok(Takeover::default());
             };
             let Ok(mut znode) = TopicAssignment::decode(&data) else {
-                return Ok(Takeover::default());
+                // The former id may have partitions there.
+                return Ok(Takeover { left: 1, ..Takeover::default() });
             };
 
             let mut is_changed = false;
@@ -430,9 +431,12 @@ impl IdSuccessor {
     }
 }
 
+/// Returns the brokers that are known to have a partition's records, or `None` if it has never had a leader.
 async fn read_isr(client: &ZkClient, topic: &str, index: i32) -> Result<Option<Vec<i32>>, Error> {
     let node = access::get(client, &paths::partition_state(topic, index), false).await?;
-    Ok(node.and_then(|(data, _)| LeaderAndIsr::decode(&data).ok()).map(|state| state.isr))
+    // A state that cannot be decoded still shows that some broker may have records.
+    let decode = |data: &[u8]| LeaderAndIsr::decode(data).map(|state| state.isr);
+    Ok(node.map(|(data, _)| decode(&data).unwrap_or_default()))
 }
 
 /// Writes a znode that has this version. Returns false if it has to be read again.

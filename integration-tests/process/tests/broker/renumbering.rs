@@ -120,8 +120,8 @@ fn stored_settings_move_with_the_id() {
     assert_eq!(append(&broker, "t", 0), 1);
 }
 
-#[test]
-fn former_id_keeps_its_settings_while_it_keeps_a_partition() {
+/// Broker 1 becomes broker 2 without the log of `elsewhere`. The znode `garbled` cannot be decoded.
+fn assert_former_id_keeps_a_partition(garbled: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let folder = dir.path().join("kafka");
@@ -137,9 +137,23 @@ fn former_id_keeps_its_settings_while_it_keeps_a_partition() {
         &server,
         &["create", "/config/brokers/1", r#"{"version":1,"config":{"log.retention.ms":"-1"}}"#],
     );
+    if let Some(path) = garbled {
+        zk(&server, &["set", path, "garbled"]);
+    }
     renumber(&folder, 1, 2);
     let _process = broker.start();
     assert!(zk(&server, &["ls", "/config/brokers"]).contains("[1, 2]"));
+}
+
+#[test]
+fn former_id_keeps_its_settings_while_it_keeps_a_partition() {
+    assert_former_id_keeps_a_partition(None);
+}
+
+#[test]
+fn former_id_keeps_a_partition_whose_znodes_cannot_be_decoded() {
+    assert_former_id_keeps_a_partition(Some("/brokers/topics/elsewhere/partitions/0/state"));
+    assert_former_id_keeps_a_partition(Some("/brokers/topics/elsewhere"));
 }
 
 #[test]

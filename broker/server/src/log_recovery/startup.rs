@@ -206,15 +206,20 @@ impl LogElections {
                 witnessed_isr.clear();
             }
 
-            // An earlier entry stays: it may have seen the ISR before this broker left it.
-            let suspect = SuspectLog { mark, witnessed_isr, position };
-            self.suspects.entry(partition.clone()).or_insert(suspect);
+            self.add_suspect(partition, SuspectLog { mark, witnessed_isr, position });
         }
 
         if !older.is_empty() {
             notices::warn_of_older_only_replicas(&older);
         }
         absent
+    }
+
+    /// An earlier entry stays, because it may have seen the ISR before this broker left it. Only its mark can rise.
+    fn add_suspect(&mut self, partition: &TopicPartition, suspect: SuspectLog) {
+        let mark = suspect.mark;
+        let known = self.suspects.entry(partition.clone()).or_insert(suspect);
+        known.mark = known.mark.max(mark);
     }
 
     fn collect_evidence(&self, survey: &Survey, replica: &Replica, accepts_loss: bool) -> Evidence {
@@ -227,11 +232,15 @@ impl LogElections {
             _ => None,
         };
 
+        // A suspect's mark is newer than the inventory's. It is lower if the log was taken back.
+        let is_suspect = self.suspects.contains_key(&replica.partition);
+        let earlier = if is_suspect { None } else { survey.mark_of(&replica.partition) };
+
         Evidence {
             log: replica.log,
             has_folder: survey.has_folder(&replica.partition),
             found: survey.judge(&replica.partition, missed_in, end),
-            earlier: survey.mark_of(&replica.partition),
+            earlier,
             is_in_isr: replica.state.isr.contains(&self.settings.id),
             is_only_replica: replica.assigned.len() == 1,
             may_be_ahead: survey.may_be_ahead(),
@@ -376,4 +385,26 @@ async fn adopt_run_record(
     // The new id has the record before any disk has the new id.
     write_record(client, id, &record).await?;
     Ok(Some(record))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log_recovery::driver::Settings;
+
+    #[test]
+    fn later_survey_raises_the_mark_and_keeps_the_witnessed_isr() {
+        let id = BrokerId(1);
+        let settings =
+            Settings { id, session_timeout_ms: 0, timeout_ms: None, accepts_loss: false };
+        let mut elections = LogElections::new(settings);
+        let partition = TopicPartition::new("t", 0);
+        let surveys = [(Mark::Unsynced, vec![id]), (Mark::Older, vec![]), (Mark::Unsynced, vec![])];
+        for (mark, witnessed_isr) in surveys {
+            elections.add_suspect(&partition, SuspectLog { mark, witnessed_isr, position: None });
+        }
+
+        let suspect = &elections.suspects[&partition];
+        assert_eq!((suspect.mark, &suspect.witnessed_isr[..]), (Mark::Older, &[id][..]));
+    }
 }

@@ -99,7 +99,7 @@ impl Log {
             file::write_plain(&self.dir.join(name), b"")?;
         }
 
-        // A former marker stays until a power cut can neither take the new one nor bring back a wrong snapshot.
+        // Premise: after the sync, a power cut can neither take the new marker nor bring back a wrong snapshot.
         let mut former = std::mem::replace(&mut unread.markers, Vec::from_iter(name.clone()));
         former.retain(|one| Some(one) != name.as_ref());
         file::sync_dir(&self.dir)?;

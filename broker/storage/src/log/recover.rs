@@ -3,10 +3,12 @@
 //! A crash can take any part of what was not flushed, so the log ends at the first flaw there. A flaw in what is known to have
 //! been written is damage instead. The batches after it stay, and the segment becomes suspect.
 
+use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::log_files::{Continuity, EpochEntry, Flaw};
+use broker_common::log_files::{Continuity, EpochEntry, Flaw, first_offset};
 use proto::records::{BatchHeader, EndTxnMarker};
 
 use super::append::marker_of;
@@ -14,6 +16,7 @@ use super::checkpoint::PARTITION_METADATA;
 use super::damage::shows_compaction;
 use super::error::LogError;
 use super::file;
+use super::header_walk::Sequences;
 use super::load::Observer;
 use super::partition_log::Log;
 use super::scan::{Judged, Step};
@@ -28,10 +31,24 @@ const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
 
 /// The inputs that all segments of one start share.
 pub(super) struct Recovery<'a> {
-    /// The file of leader epochs. It is right below the recovery point.
+    /// The file of leader epochs.
     pub(super) stored_epochs: &'a [EpochEntry],
+    /// That file is right below this offset, which is at least the recovery point.
+    pub(super) stored_epochs_end: i64,
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,
+}
+
+impl Recovery<'_> {
+    /// Returns the base offset of the last segment whose first batch has the stored epoch. Two histories with the same epoch at an
+    /// offset are equal up to it, so the stored epochs are right below it.
+    fn find_confirmed_base(&self, segments: &mut VecDeque<Segment>) -> Option<i64> {
+        let stored = Continuity::new(0, 0).with_epochs(self.stored_epochs);
+        segments.iter_mut().skip(1).rev().find_map(|segment| {
+            let base = segment.base_offset;
+            (segment.epoch_of_batch(base)? == stored.recorded_epoch(base)?).then_some(base)
+        })
+    }
 }
 
 /// The part of a segment that is known to have reached its file.
@@ -67,18 +84,19 @@ fn read_intact(
     segment: &mut Segment,
     position: u64,
     continuity: &mut Continuity<'_>,
+    sequences: &mut Sequences,
     written: Written,
 ) -> io::Result<(Vec<Checked>, Option<Step>)> {
     // In the page cache only the last batch may be torn. A read checks the others before it serves them.
-    let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
-        written != Written::Cached || following.is_none() || header.is_control()
+    let mut needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
+        written != Written::Cached || following.is_none() || sequences.needs_checksum(header)
     };
 
     let mut scanner = segment.scan(position);
     let mut found = Vec::new();
     while found.len() < MAX_BATCHES_PER_CHECK && scanner.position() < position + MAX_BYTES_PER_CHECK
     {
-        let judged = match scanner.judge_next(continuity, needs_checksum)? {
+        let judged = match scanner.judge_next(continuity, &mut needs_checksum)? {
             Step::Intact(judged) => judged,
             last => return Ok((found, Some(last))),
         };
@@ -112,24 +130,29 @@ impl Log {
         // a power cut may have brought back snapshots that were removed
         if written != Written::Cached || self.producers.map_end_offset() != base {
             self.producers.forget_all();
-            self.rebuild_producers(self.log_start, base, false, recovery.now_ms)?;
+            self.rebuild_producers(self.first_offset(), base, false, recovery.now_ms)?;
         }
-        self.damage.replayed_from = self.damage.replayed_from.min(base);
         segment.reset_indexes()?;
 
         let max_end = base + i64::from(i32::MAX) + 1;
         let mut continuity = Continuity::new(base, max_end).with_epochs(recovery.stored_epochs);
         let mut end = SoundEnd { position: 0, offset: base, flaw: None, has_gaps: false };
+        let mut sequences = Sequences::default();
         let mut position = 0;
         loop {
-            let (found, mut last_step) = read_intact(segment, position, &mut continuity, written)?;
+            let (found, mut last_step) =
+                read_intact(segment, position, &mut continuity, &mut sequences, written)?;
             let begin = position;
             for Checked { judged, marker } in found {
                 if self.is_unconfirmed(&judged, &end, next_base) {
                     last_step = Some(Step::Flawed(Flaw::Offset));
                     break;
                 }
-                self.recover_batch(segment, &judged, marker)?;
+                if judged.position > end.position {
+                    let hidden = end.offset..first_offset(&judged.header);
+                    self.pass_hidden(hidden, Some(judged.header.leader_epoch), recovery);
+                }
+                self.recover_batch(segment, &judged, marker, recovery)?;
                 end.has_gaps |= judged.has_gap_before && judged.position == end.position;
                 position = judged.end_position();
                 end.position = position;
@@ -175,6 +198,24 @@ impl Log {
         Ok(end)
     }
 
+    /// Passes offsets that damage hides. `next_epoch` is the leader epoch of the batch after them.
+    fn pass_hidden(
+        &mut self,
+        offsets: Range<i64>,
+        next_epoch: Option<i32>,
+        recovery: &Recovery<'_>,
+    ) {
+        // Only the file has the epochs that have begun there. A repair refuses batches of any other epoch.
+        for entry in recovery.stored_epochs {
+            let is_outdated = entry.start_offset >= recovery.stored_epochs_end
+                && next_epoch.is_some_and(|next| entry.epoch.get() > next);
+            if offsets.contains(&entry.start_offset) && !is_outdated {
+                self.epochs.recover(entry.epoch, entry.start_offset);
+            }
+        }
+        self.note_unread(offsets);
+    }
+
     /// Returns whether a segment's last batch follows a gap that nothing explains. No later batch shows a damaged offset there.
     fn is_unconfirmed(&self, judged: &Judged, end: &SoundEnd, next_base: Option<i64>) -> bool {
         let is_directly_after_gap = judged.has_gap_before && judged.position == end.position;
@@ -198,6 +239,7 @@ impl Log {
         segment: &mut Segment,
         judged: &Judged,
         marker: Option<(EndTxnMarker, i64)>,
+        recovery: &Recovery<'_>,
     ) -> io::Result<()> {
         let header = &judged.header;
         segment.reindex(header, judged.position, self.config.index_interval_bytes)?;
@@ -205,7 +247,7 @@ impl Log {
             return Ok(());
         }
 
-        self.epochs.recover(self.believed_epoch(judged), header.offset);
+        self.epochs.recover(self.believed_epoch(judged, recovery), header.offset);
         let completed = self.producers.apply(header, marker, 0);
         if let Some(aborted) = completed.and_then(super::replay::aborted_entry) {
             segment.append_aborted(aborted)?;
@@ -214,9 +256,9 @@ impl Log {
     }
 
     /// Returns the leader epoch of a batch, unless the stored epochs or its neighbours show that it is damaged.
-    fn believed_epoch(&self, judged: &Judged) -> LeaderEpoch {
+    fn believed_epoch(&self, judged: &Judged, recovery: &Recovery<'_>) -> LeaderEpoch {
         let epoch = judged.header.leader_epoch;
-        if judged.header.offset < self.recovery_point {
+        if judged.header.offset < recovery.stored_epochs_end {
             return LeaderEpoch(judged.right_epoch.unwrap_or(epoch));
         }
 
@@ -304,6 +346,10 @@ impl Log {
             self.epochs.truncate_from_end(first.base_offset);
         }
 
+        let confirmed_base = recovery.find_confirmed_base(&mut rest).unwrap_or(0);
+        let stored_epochs_end = recovery.stored_epochs_end.max(confirmed_base);
+        let recovery = &Recovery { stored_epochs_end, ..*recovery };
+
         let total = rest.len();
         while let Some(mut segment) = rest.pop_front() {
             let done = total - rest.len() - 1;
@@ -333,6 +379,13 @@ impl Log {
             let has_lost_end = end.position == segment.size()
                 && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
+                let gap = end.offset..next_base;
+                let is_hidden = end.flaw.is_some() || self.is_end_lost(&segment, gap.clone())?;
+                if is_hidden && !gap.is_empty() {
+                    let next_epoch = rest[0].epoch_of_batch(next_base);
+                    self.pass_hidden(gap, next_epoch, recovery);
+                    segment.damage_mut().mark_suspect();
+                }
                 self.segments.push_back(segment);
                 continue;
             }

@@ -1,7 +1,8 @@
 //! Reads the headers from which the state of producers is derived, and notes the offsets that damage hides.
 //!
 //! To check all checksums, a start after a kill would have to read all records. But a flipped bit in a producer's fields
-//! makes the header differ from what the producer's previous batch announces. So only such batches are checked.
+//! makes the header differ from what the producer's previous batch announces, and one in a batch's extent makes it differ
+//! from the count of its records or from the next batch. So only such batches are checked.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,13 +21,29 @@ struct Expected {
     is_transactional: bool,
 }
 
+/// Returns whether the count of a batch's records confirms its last offset. A header of an old format has no count, and may be
+/// a newer one with a flipped bit.
+pub(super) fn has_confirmed_offsets(header: &BatchHeader) -> bool {
+    header.magic >= 2 && i64::from(header.count) == i64::from(header.last_offset_delta) + 1
+}
+
 /// The expected batch of each producer in a segment.
 #[derive(Debug, Default)]
 pub(super) struct Sequences(HashMap<i64, Expected>);
 
 impl Sequences {
-    /// Passes the next header, and returns whether only a checksum can confirm its producer's fields.
-    pub(super) fn needs_checksum(&mut self, header: &BatchHeader) -> bool {
+    /// Passes the next header, and returns whether only a checksum can confirm it. `following` is the header after it.
+    pub(super) fn needs_checksum(
+        &mut self,
+        header: &BatchHeader,
+        following: Option<&BatchHeader>,
+    ) -> bool {
+        let is_unexpected = self.is_unexpected(header);
+        let is_continued = following.is_none_or(|next| next.offset == header.next_offset());
+        is_unexpected || !is_continued || !has_confirmed_offsets(header)
+    }
+
+    fn is_unexpected(&mut self, header: &BatchHeader) -> bool {
         if header.is_control() {
             return true;
         }
@@ -74,7 +91,7 @@ impl<'a> HeaderWalk<'a> {
             let sequences = &mut self.sequences;
             match self
                 .scanner
-                .judge_next(&mut self.continuity, |one, _| sequences.needs_checksum(one))?
+                .judge_next(&mut self.continuity, |one, next| sequences.needs_checksum(one, next))?
             {
                 Step::Intact(judged) => {
                     if has_skipped {

@@ -74,7 +74,9 @@ fn read_intact(
 ) -> io::Result<(Vec<Checked>, Option<Step>)> {
     // In the page cache only the last batch may be torn. A read checks the others before it serves them.
     let mut needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
-        written != Written::Cached || following.is_none() || sequences.needs_checksum(header)
+        written != Written::Cached
+            || following.is_none()
+            || sequences.needs_checksum(header, following)
     };
 
     let mut scanner = segment.scan(position);

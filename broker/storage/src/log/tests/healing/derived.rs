@@ -258,3 +258,41 @@ fn kill_keeps_the_epochs_of_a_gap_of_the_leader() {
     follower.heal(&mut [&mut peer]);
     assert_eq!(follower.rows(), peer.rows());
 }
+
+#[test]
+fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
+    let mut history = History::plain(2);
+    for base_sequence in 0..2 {
+        let options = BatchOptions {
+            producer_id: 7,
+            producer_epoch: 0,
+            base_sequence,
+            transactional: true,
+            ..BatchOptions::default()
+        };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(NOW, None, Some(b"aborted"), std::iter::empty());
+        history.add(builder.build().unwrap(), 1);
+    }
+    history.add_marker(7, false);
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    (0..8).for_each(|_| history.add_records(None));
+    let mut peer = Replica::new(&history, config());
+    let expected = peer.rows();
+
+    // The second bit of the magic byte turns a batch into one of the oldest format.
+    let bits = (0..61).map(|byte| (byte, 0)).chain([(16, 1)]);
+    for (offset, (byte, bit)) in bits.flat_map(|place| [(5, place), (6, place)]) {
+        let mut replica = Replica::new(&history, config());
+        let batch = replica.log.segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
+        flip_bit(&replica.path(0, ".log"), batch.position + byte, bit);
+        replica.open_again(false, true);
+        assert!(expected.starts_with(&replica.consume(0).0), "offset {offset}, byte {byte}");
+
+        replica.scrub();
+        replica.heal(&mut [&mut peer]);
+        assert!(replica.rows() == expected, "offset {offset}, byte {byte}");
+        assert_eq!(replica.producers(), peer.producers(), "offset {offset}, byte {byte}");
+    }
+}

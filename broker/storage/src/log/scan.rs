@@ -225,7 +225,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Returns the header at a position, if one is there. The chunk stays as it is.
-    fn peek_header(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
+    pub(super) fn peek_header(&mut self, position: u64) -> io::Result<Option<BatchHeader>> {
         let len = self.end.saturating_sub(position).min(V2_OVERHEAD as u64) as usize;
         if let Some(bytes) = self.buffered_from(position).get(..len) {
             return Ok(BatchHeader::parse(bytes).ok().flatten());

@@ -10,6 +10,7 @@ use proto::records::BatchHeader;
 use super::indexes::IndexCheck;
 use super::{DamagedRange, Hole, RepairState};
 use crate::log::append::marker_of;
+use crate::log::header_walk::has_confirmed_offsets;
 use crate::log::partition_log::{Lineage, Log};
 use crate::log::scan::{Judged, Scanner, Step};
 use crate::log::sectors::{self, DirectFile};
@@ -46,6 +47,8 @@ pub struct Findings {
     pub(super) holes: Vec<Hole>,
     /// The file has fewer bytes than the log has written or found.
     pub(super) is_file_short: bool,
+    /// The file ends in a damaged batch whose header reaches up to the next segment.
+    pub(super) is_end_confirmed: bool,
     pub(super) rewrite_reason: Option<&'static str>,
     pub(super) has_wrong_txn_index: bool,
     pub(super) shows_compaction: bool,
@@ -121,6 +124,7 @@ impl Inspection {
             lineage: self.lineage.clone(),
             holes: Vec::new(),
             is_file_short: len < self.size,
+            is_end_confirmed: false,
             rewrite_reason: None,
             has_wrong_txn_index: false,
             shows_compaction: false,
@@ -133,6 +137,14 @@ impl Inspection {
         if let Some(data) = &mut data {
             let mut scanner = Scanner::direct(data).up_to(self.size).with_read_size(READ_BYTES);
             tail = self.walk(&mut scanner, &mut continuity, &mut indexes, &mut findings, pace)?;
+
+            let (position, _) = tail;
+            findings.is_end_confirmed = scanner.peek_header(position)?.is_some_and(|last| {
+                position + last.size as u64 == self.size
+                    && has_confirmed_offsets(&last)
+                    && last.offset == continuity.next_offset()
+                    && last.next_offset() == self.offsets.end
+            });
         }
 
         let (position, flaw) = tail;

@@ -103,6 +103,8 @@ pub(super) struct SegmentDamage {
     /// An index or a leader epoch is wrong. The segment itself has all that their repair needs.
     needs_rewrite: bool,
     has_wrong_txn_index: bool,
+    /// The last hole is one batch of this segment's file, so no segment is lost after it.
+    is_end_confirmed: bool,
     /// The batches show that the log was compacted, whatever its settings are now.
     shows_compaction: bool,
     /// The folder has the marker of this segment.
@@ -115,6 +117,7 @@ impl SegmentDamage {
         is_suspect: false,
         needs_rewrite: false,
         has_wrong_txn_index: false,
+        is_end_confirmed: false,
         shows_compaction: false,
         is_marked: false,
     };
@@ -342,6 +345,7 @@ impl Log {
         damage.is_suspect = false;
         damage.needs_rewrite = findings.rewrite_reason.is_some();
         damage.has_wrong_txn_index = findings.has_wrong_txn_index;
+        damage.is_end_confirmed = findings.is_end_confirmed;
         damage.shows_compaction = findings.shows_compaction;
 
         let mut holes = findings.holes;
@@ -485,7 +489,7 @@ impl Log {
         let end_offset = self.end_of_segment(index);
         let hides_markers = |range: &DamagedRange| {
             // A hole at the segment's end may reach over lost segments.
-            let is_unindexed = range.offsets.end == end_offset
+            let is_unindexed = (range.offsets.end == end_offset && !damage.is_end_confirmed)
                 || range.flaw == Flaw::Missing
                 || self.damage.unread.overlaps(&range.offsets);
             is_unindexed && range.offsets.start > read_offset

@@ -296,3 +296,19 @@ fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
         assert_eq!(replica.producers(), peer.producers(), "offset {offset}, byte {byte}");
     }
 }
+
+#[test]
+fn damaged_last_batch_of_a_segment_leaves_earlier_transactions_readable() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    (0..20).for_each(|_| history.add_records(None));
+    let mut replica = Replica::new(&history, config());
+    let mut expected = replica.rows();
+
+    let damaged = replica.base_of(2) - 2;
+    replica.flip(damaged, 100);
+    replica.scrub();
+    expected.retain(|row| row.0 < damaged);
+    assert!(replica.consume(0).0 == expected);
+}

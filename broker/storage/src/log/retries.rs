@@ -15,6 +15,7 @@ use proto::records::{BatchHeader, EndTxnMarker, Origin};
 use super::error::LogError;
 use super::file::Disk;
 use super::partition_log::Log;
+use super::producer::Producer;
 
 /// Headers that one search reads at most. It skips most of a producer's own batches, so only other producers use this up.
 const MAX_SEARCHED_HEADERS: usize = 100_000;
@@ -39,6 +40,21 @@ fn is_same_batch(found: &BatchHeader, retry: &BatchHeader) -> bool {
         && found.base_timestamp == retry.base_timestamp
 }
 
+impl Producer {
+    /// Returns whether a batch of this producer is known at this offset or above.
+    pub(super) fn has_batch_from(&self, offset: i64) -> bool {
+        self.batches.back().is_some_and(|last| last.last_offset >= offset)
+    }
+}
+
+/// The result of a search for the original of a batch.
+enum Original {
+    Found(BatchMeta),
+    Absent,
+    /// The offsets that may have the original are damaged.
+    MayBeDamaged,
+}
+
 impl Log {
     /// Checks a leader's batch against its producer's state. Returns the original if the batch is a retry.
     pub(super) fn check_producer(
@@ -55,13 +71,14 @@ impl Log {
 
         // A read first writes the staged batches, so it can fail like an append.
         let searched = self.find_original(batch);
-        let original = self.check_append_result(searched, now_ms)?;
-        if original.is_some() {
-            return Ok(original);
-        }
+        let is_uncertain = match self.check_append_result(searched, now_ms)? {
+            Original::Found(original) => return Ok(Some(original)),
+            Original::Absent => self.may_have_missed_batch(batch),
+            Original::MayBeDamaged => true,
+        };
 
         // Damage may hide the original, or the batches before this one. The producer retries until the repair shows that.
-        if self.expects_repair() {
+        if is_uncertain && self.expects_repair() {
             return Err(LogError::Damaged(format!(
                 "This replica of {} is damaged, and can check the sequence number of producer {} only after its repair",
                 self.name, batch.producer_id
@@ -70,16 +87,32 @@ impl Log {
         checked
     }
 
+    /// Returns whether the state of the producers may lack the original of this batch, or its predecessor.
+    fn may_have_missed_batch(&self, batch: &BatchHeader) -> bool {
+        let Some(unread_end) = self.unread_end() else {
+            return false;
+        };
+        let Some(known) = self.producers.producers().get(&batch.producer_id) else {
+            return false;
+        };
+
+        let is_later = batch.producer_epoch > known.epoch
+            || sequence_distance(known.last_sequence(), batch.base_sequence).is_some();
+        !is_later || !known.has_batch_from(unread_end)
+    }
+
     /// Searches backwards in growing steps, and then bisects. A producer's sequence numbers rise with their offsets.
-    fn find_original(&mut self, retry: &BatchHeader) -> io::Result<Option<BatchMeta>> {
+    fn find_original(&mut self, retry: &BatchHeader) -> io::Result<Original> {
         let Some((searchable_from, oldest)) = self.producers.forgotten_batches(retry) else {
-            return Ok(None);
+            return Ok(Original::Absent);
         };
         // Each sequence number takes an offset, so the original lies at least this far back.
         let Some(mut step) = sequence_distance(retry.base_sequence, oldest.first_sequence()) else {
-            return Ok(None);
+            return Ok(Original::Absent);
         };
 
+        // Unlike `range`, these offsets keep what a probe may have passed over as damaged.
+        let mut possible = searchable_from..oldest.first_offset();
         let mut range = searchable_from.max(self.first_segment())..oldest.first_offset();
         let mut headers_left = MAX_SEARCHED_HEADERS;
         while !range.is_empty() && headers_left > 0 {
@@ -87,14 +120,17 @@ impl Log {
             let probe = middle.max(range.end.saturating_sub(step));
             match self.first_batch_of(retry.producer_id, probe..range.end, &mut headers_left)? {
                 Some(found) if is_same_batch(&found, retry) => {
-                    return Ok(Some(BatchMeta {
+                    return Ok(Original::Found(BatchMeta {
                         last_sequence: found.last_sequence(),
                         last_offset: found.last_offset(),
                         offset_delta: found.last_offset_delta,
                         timestamp: found.max_timestamp,
                     }));
                 }
-                Some(found) if is_before(&found, retry) => range.start = found.next_offset(),
+                Some(found) if is_before(&found, retry) => {
+                    possible.start = found.offset;
+                    range.start = found.next_offset();
+                }
                 _ => {
                     range.end = probe;
                     step = step.saturating_mul(2);
@@ -102,11 +138,15 @@ impl Log {
             }
         }
 
+        if self.has_damage_in(&possible) {
+            return Ok(Original::MayBeDamaged);
+        }
+
         // A refused producer retries for minutes, and must not cause this search each time.
-        if !self.has_damage() {
+        if !self.has_damage_in(&(searchable_from..range.end)) {
             self.producers.skip_in_searches(retry.producer_id, range.end);
         }
-        Ok(None)
+        Ok(Original::Absent)
     }
 
     /// Returns the first batch of a producer's records that begins at one of these offsets.

@@ -211,6 +211,17 @@ impl Log {
         self.has_damage() && !self.damage_report().ranges.iter().any(is_lost)
     }
 
+    /// Returns whether any of these offsets is missing, or lies in a suspect segment.
+    pub(super) fn has_damage_in(&self, offsets: &Range<i64>) -> bool {
+        let is_suspect = |index: usize| {
+            let segment = &self.segments[index];
+            let covered = segment.base_offset..self.end_of_segment(index);
+            segment.damage().is_suspect && overlap(&covered, offsets)
+        };
+        (0..self.segments.len()).any(is_suspect)
+            || self.damage_report().ranges.iter().any(|range| overlap(&range.offsets, offsets))
+    }
+
     fn has_damaged_files(&self) -> bool {
         self.damage.lost_start.is_some()
             || self.segments.iter().any(|segment| segment.damage().is_present())

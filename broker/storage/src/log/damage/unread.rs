@@ -60,6 +60,11 @@ impl Unread {
 }
 
 impl Log {
+    /// Returns the end of the offsets that the state of the producers has missed.
+    pub(in crate::log) fn unread_end(&self) -> Option<i64> {
+        self.damage.unread.offsets.as_ref().map(|offsets| offsets.end)
+    }
+
     /// Records that the derived state has missed the batches with these offsets.
     pub(in crate::log) fn note_unread(&mut self, offsets: Range<i64>) {
         if !offsets.is_empty() {

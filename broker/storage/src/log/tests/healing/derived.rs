@@ -298,6 +298,32 @@ fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
 }
 
 #[test]
+fn damage_before_a_producers_batches_does_not_delay_its_refusal() {
+    let mut history = History::plain(10);
+    (0..10).for_each(|_| history.add_records(Some(7)));
+    let out_of_order = Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+
+    let mut follower = follower_without(&history, 2..4);
+    assert_eq!(produce(&mut follower, 0, 30), out_of_order);
+
+    let mut replica = Replica::new(&history, config());
+    replica.flip(2, 100);
+    replica.scrub();
+    assert_eq!(produce(&mut replica, 0, 30), out_of_order);
+    assert_eq!(produce(&mut replica, 0, 3), out_of_order);
+}
+
+#[test]
+fn retry_of_a_hidden_batch_waits_although_later_batches_are_known() {
+    let mut history = History::default();
+    (0..3).for_each(|_| history.add_records(Some(7)));
+    for hidden in [0, 2] {
+        let mut follower = follower_without(&history, hidden..hidden + 2);
+        assert_eq!(produce(&mut follower, 0, hidden as i32), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    }
+}
+
+#[test]
 fn damaged_last_batch_of_a_segment_leaves_earlier_transactions_readable() {
     let mut history = History::default();
     history.add_records(Some(7));

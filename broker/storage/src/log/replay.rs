@@ -135,13 +135,7 @@ impl Log {
         for index in first..self.segments.len() {
             let offsets = self.segments[index].base_offset..self.end_of_segment(index);
             let aborted = self.replay_segment(index, offsets.clone(), now_ms)?;
-            let stored = self.segments[index].replace_aborted(&aborted);
-            if self.is_out_of_room(&stored) {
-                self.free_space.is_full = true;
-                are_indexes_stored = false;
-            } else {
-                stored?;
-            }
+            are_indexes_stored &= self.store_aborted(index, &aborted)?;
 
             self.producers.set_map_end_offset(offsets.end);
             if index + 1 < self.segments.len() {
@@ -154,5 +148,19 @@ impl Log {
         self.producers.init_last_seen(now_ms, expiration_ms);
         self.producers.on_high_watermark(self.high_watermark);
         Ok(are_indexes_stored)
+    }
+
+    /// Replaces a segment's index of aborted transactions. Returns false if the disk has no room for it.
+    pub(super) fn store_aborted(
+        &mut self,
+        index: usize,
+        aborted: &[AbortedTxn],
+    ) -> io::Result<bool> {
+        let stored = self.segments[index].replace_aborted(aborted);
+        if self.is_out_of_room(&stored) {
+            self.free_space.is_full = true;
+            return Ok(false);
+        }
+        stored.map(|()| true)
     }
 }

@@ -194,7 +194,7 @@ impl Log {
 
         let done = self.producers.truncate_fully(offset);
         self.poison_on_error(done)?;
-        self.set_unread(None);
+        self.cut_unread(0);
         self.finish_set_aside(aside)
     }
 }

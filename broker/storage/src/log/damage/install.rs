@@ -122,11 +122,11 @@ impl Log {
         let gap = repaired.target.damaged.last().filter(|gap| gap.end == next_base);
         for offsets in holes.iter().map(|hole| &hole.range.offsets) {
             if offsets.end < next_base && gap.is_some_and(|gap| overlap(gap, offsets)) {
-                self.note_unread(offsets.clone());
+                self.note_unindexed(offsets.clone());
             }
         }
         if may_lack_aborts {
-            self.note_unread(base..end_offset);
+            self.note_unindexed(base..end_offset);
         }
 
         let has_closing_hole = holes.last().is_some_and(|hole| hole.range.offsets.end == next_base);

@@ -11,8 +11,10 @@ use std::path::{Path, PathBuf};
 use broker_common::log_files::{AbortedTxn, ProducerEntry};
 use proto::records::{BatchHeader, EndTxnMarker};
 
-use crate::log::file;
+use crate::log::append::marker_of;
+use crate::log::file::{self, Disk};
 use crate::log::header_walk::HeaderWalk;
+use crate::log::partition_log::Log;
 use crate::log::segment::{Segment, file_name};
 
 #[derive(Debug)]
@@ -132,6 +134,27 @@ impl AbortedTxns {
         let bytes = file::read_if_exists(&self.dir.join(file_name(offset, ".snapshot"))).ok()??;
         let producers = ProducerEntry::parse_all(&bytes).ok()?;
         Some(producers.iter().filter_map(|one| Some((one.id, one.txn_first_offset?))).collect())
+    }
+}
+
+impl Log {
+    /// Derives the index of one segment from its batches and from the snapshot before it. Returns `None` if it meets damage.
+    pub(super) fn derive_aborted(&mut self, index: usize) -> io::Result<Option<Vec<AbortedTxn>>> {
+        let offsets = self.segments[index].base_offset..self.end_of_segment(index);
+        let earlier = self.segments.range(..index).map(|segment| segment.base_offset).collect();
+        let earlier_offsets = self.first_offset()..offsets.start;
+        let mut txns = AbortedTxns::new(&self.dir, earlier, earlier_offsets, Vec::new());
+
+        let scanner = self.segments[index].scan_from(offsets.start, Disk::Wait)?;
+        let mut walk = HeaderWalk::new(scanner, offsets);
+        let mut aborted = Vec::new();
+        while let Some(judged) = walk.next_batch()? {
+            let batch =
+                if judged.header.is_control() { walk.scanner.batch(&judged)? } else { None };
+            let marker = batch.and_then(|batch| marker_of(&batch).ok()?);
+            aborted.extend(txns.pass(&judged.header, marker.map(|(marker, _)| marker))?);
+        }
+        Ok(walk.skipped.is_empty().then_some(aborted))
     }
 }
 

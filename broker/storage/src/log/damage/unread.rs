@@ -5,42 +5,66 @@
 //! Until then the name of an empty file stores the offsets, and the log bases none of these decisions on that state:
 //!
 //! - It serves no transaction below their end to a reader of committed records.
-//! - It refuses no batch as out of order.
+//! - It refuses no batch as out of order that they may explain.
 //! - It is not compacted.
+//!
+//! A repair derives only the index of its new segment. The state of the producers may then know more than the batches, because
+//! it has seen markers whose loss is accepted later. So such offsets are stored apart, and only their indexes are derived again.
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 use crate::log::error::LogError;
-use crate::log::file;
+use crate::log::file::{self, Disk};
+use crate::log::header_walk::HeaderWalk;
 use crate::log::partition_log::Log;
 
-const MARKER_PREFIX: &str = "unread-offsets-";
+/// The state that has missed batches.
+#[derive(Debug, Clone, Copy)]
+enum Derived {
+    /// The producers, and all that builds on them up to the log's end.
+    Producers,
+    /// The indexes of aborted transactions in the segments with these offsets.
+    Indexes,
+}
 
+impl Derived {
+    const ALL: [Self; 2] = [Self::Producers, Self::Indexes];
+
+    fn marker_prefix(self) -> &'static str {
+        match self {
+            Self::Producers => "unread-offsets-",
+            Self::Indexes => "unindexed-offsets-",
+        }
+    }
+
+    fn parse_marker(self, name: &str) -> Option<Range<i64>> {
+        let (start, end) = name.strip_prefix(self.marker_prefix())?.split_once('-')?;
+        Some(start.parse().ok()?..end.parse().ok()?)
+    }
+}
+
+/// The offsets that one kind of state has missed.
 #[derive(Debug, Default)]
-pub(in crate::log) struct Unread {
+struct Missed {
     /// From the first unread offset to the last one.
     offsets: Option<Range<i64>>,
     /// The names of the marker files. A crash can leave more than one.
     markers: Vec<String>,
 }
 
-fn parse_marker(name: &str) -> Option<Range<i64>> {
-    let (start, end) = name.strip_prefix(MARKER_PREFIX)?.split_once('-')?;
-    Some(start.parse().ok()?..end.parse().ok()?)
-}
-
-impl Unread {
+impl Missed {
     /// Finds the markers among the names of a log's files.
-    pub(super) fn find(names: &[String]) -> Self {
-        let mut unread = Self::default();
+    fn find(kind: Derived, names: &[String]) -> Self {
+        let mut missed = Self::default();
         for name in names {
-            if let Some(offsets) = parse_marker(name) {
-                unread.offsets = Some(unread.joined_with(offsets));
-                unread.markers.push(name.clone());
+            if let Some(offsets) = kind.parse_marker(name) {
+                missed.offsets = Some(missed.joined_with(offsets));
+                missed.markers.push(name.clone());
             }
         }
-        unread
+        missed
     }
 
     fn joined_with(&self, more: Range<i64>) -> Range<i64> {
@@ -50,45 +74,85 @@ impl Unread {
         }
     }
 
+    fn store(&mut self, kind: Derived, dir: &Path) -> io::Result<()> {
+        let prefix = kind.marker_prefix();
+        let name = self.offsets.as_ref().map(|at| format!("{prefix}{}-{}", at.start, at.end));
+        if let Some(name) = &name {
+            file::write_plain(&dir.join(name), b"")?;
+        }
+
+        // Premise: after the sync, a power cut can neither take the new marker nor bring back a wrong snapshot.
+        let mut former = std::mem::replace(&mut self.markers, Vec::from_iter(name.clone()));
+        former.retain(|one| Some(one) != name.as_ref());
+        file::sync_dir(dir)?;
+        former.iter().try_for_each(|one| file::remove_if_exists(&dir.join(one)).map(drop))
+    }
+}
+
+/// The missed offsets, in the order of [`Derived::ALL`].
+#[derive(Debug, Default)]
+pub(in crate::log) struct Unread([Missed; 2]);
+
+impl Unread {
+    pub(super) fn find(names: &[String]) -> Self {
+        Self(Derived::ALL.map(|kind| Missed::find(kind, names)))
+    }
+
+    fn offsets(&self, kind: Derived) -> Option<Range<i64>> {
+        self.0[kind as usize].offsets.clone()
+    }
+
     pub(super) fn is_present(&self) -> bool {
-        self.offsets.is_some()
+        self.0.iter().any(|missed| missed.offsets.is_some())
     }
 
     pub(super) fn overlaps(&self, offsets: &Range<i64>) -> bool {
-        self.offsets.as_ref().is_some_and(|unread| super::overlap(unread, offsets))
+        self.0.iter().flat_map(|missed| &missed.offsets).any(|one| super::overlap(one, offsets))
     }
 }
 
 impl Log {
     /// Returns the end of the offsets that the state of the producers has missed.
     pub(in crate::log) fn unread_end(&self) -> Option<i64> {
-        self.damage.unread.offsets.as_ref().map(|offsets| offsets.end)
+        self.damage.unread.offsets(Derived::Producers).map(|offsets| offsets.end)
     }
 
-    /// Records that the derived state has missed the batches with these offsets.
+    /// Records that the state of the producers has missed the batches with these offsets.
     pub(in crate::log) fn note_unread(&mut self, offsets: Range<i64>) {
+        self.note_missed(Derived::Producers, offsets);
+    }
+
+    /// Records that a repair may have left out the aborted transactions that end at these offsets.
+    pub(super) fn note_unindexed(&mut self, offsets: Range<i64>) {
+        self.note_missed(Derived::Indexes, offsets);
+    }
+
+    fn note_missed(&mut self, kind: Derived, offsets: Range<i64>) {
         if !offsets.is_empty() {
-            self.set_unread(Some(self.damage.unread.joined_with(offsets)));
+            let joined = self.damage.unread.0[kind as usize].joined_with(offsets);
+            self.set_missed(kind, Some(joined));
         }
     }
 
-    /// Forgets the unread offsets from `end` on, because the log ends there.
+    /// Forgets the unread offsets from `end` on, because the log has no batches there.
     pub(in crate::log) fn cut_unread(&mut self, end: i64) {
-        let Some(offsets) = &self.damage.unread.offsets else {
-            return;
-        };
-        let rest = offsets.start..offsets.end.min(end);
-        self.set_unread((!rest.is_empty()).then_some(rest));
+        for kind in Derived::ALL {
+            if let Some(offsets) = self.damage.unread.offsets(kind) {
+                let rest = offsets.start..offsets.end.min(end);
+                self.set_missed(kind, (!rest.is_empty()).then_some(rest));
+            }
+        }
     }
 
-    pub(in crate::log) fn set_unread(&mut self, offsets: Option<Range<i64>>) {
-        if offsets == self.damage.unread.offsets {
+    fn set_missed(&mut self, kind: Derived, offsets: Option<Range<i64>>) {
+        let missed = &mut self.damage.unread.0[kind as usize];
+        if offsets == missed.offsets {
             return;
         }
-        self.damage.unread.offsets = offsets;
+        missed.offsets = offsets;
         self.damage.has_news = true;
 
-        if let Err(error) = self.store_unread() {
+        if let Err(error) = missed.store(kind, &self.dir) {
             tracing::warn!(
                 "[{}] The state of the producers may be wrong after a restart: {error}",
                 self.name
@@ -96,52 +160,119 @@ impl Log {
         }
     }
 
-    fn store_unread(&mut self) -> io::Result<()> {
-        let unread = &mut self.damage.unread;
-        let name =
-            unread.offsets.as_ref().map(|at| format!("{MARKER_PREFIX}{}-{}", at.start, at.end));
-        if let Some(name) = &name {
-            file::write_plain(&self.dir.join(name), b"")?;
-        }
-
-        // Premise: after the sync, a power cut can neither take the new marker nor bring back a wrong snapshot.
-        let mut former = std::mem::replace(&mut unread.markers, Vec::from_iter(name.clone()));
-        former.retain(|one| Some(one) != name.as_ref());
-        file::sync_dir(&self.dir)?;
-        former.iter().try_for_each(|one| file::remove_if_exists(&self.dir.join(one)).map(drop))
-    }
-
-    /// Derives the state again from the first unread offset on, if the log has no other damage.
+    /// Derives the state again that has missed batches, if the log has no other damage.
     pub(super) fn read_again_if_whole(&mut self, now_ms: i64) -> Result<(), LogError> {
-        let Some(unread) = self.damage.unread.offsets.clone() else {
-            return Ok(());
-        };
-        if self.has_damaged_files() || self.is_disk_full() {
-            return Ok(());
-        }
+        // The indexes come last, because they build on the snapshots of the producers.
+        for kind in Derived::ALL {
+            let Some(offsets) = self.damage.unread.offsets(kind) else {
+                continue;
+            };
+            if self.has_damaged_files() || self.is_disk_full() {
+                break;
+            }
 
-        // A replay across damage that is not found yet would spoil the state again. Its repair leads back here.
-        let first = self.segment_index_of(unread.start).unwrap_or(0);
-        let snapshot = self.producers.latest_snapshot_until(self.segments[first].base_offset);
-        let first_read = snapshot.and_then(|offset| self.segment_index_of(offset)).unwrap_or(0);
-        self.inspect_now(first_read);
-        if self.has_damaged_files() {
-            return Ok(());
-        }
-
-        let are_indexes_stored = match self.replay_transactions(first, now_ms) {
-            Err(LogError::Io(error)) => return self.poison_on_error(Err(error)),
-            replayed => replayed?,
-        };
-        if are_indexes_stored && !self.has_damaged_files() {
-            self.set_unread(None);
+            let derived = match kind {
+                Derived::Producers => self.derive_producers(&offsets, now_ms),
+                Derived::Indexes => self.derive_indexes(&offsets),
+            };
+            let is_derived = match derived {
+                Err(LogError::Io(error)) => return self.poison_on_error(Err(error)),
+                derived => derived?,
+            };
+            if !is_derived || self.has_damaged_files() {
+                break;
+            }
+            self.set_missed(kind, None);
         }
         Ok(())
     }
 
-    /// Inspects the segments from the index `first` on.
-    fn inspect_now(&mut self, first: usize) {
-        for index in first..self.segments.len() {
+    /// Returns the indexes of the segments that have any of these offsets.
+    fn segments_with(&self, offsets: &Range<i64>) -> Range<usize> {
+        let end = self.segments.partition_point(|segment| segment.base_offset < offsets.end);
+        self.segment_index_of(offsets.start).unwrap_or(0)..end
+    }
+
+    fn close_handles_if_rolled(&mut self, index: usize) {
+        if index + 1 < self.segments.len() {
+            self.segments[index].close_handles();
+        }
+    }
+
+    /// Replays the log from the first unread offset on, if that can change anything. Returns whether the state is right then.
+    fn derive_producers(&mut self, unread: &Range<i64>, now_ms: i64) -> Result<bool, LogError> {
+        if !self.has_producer_before(unread.end) && !self.may_have_producer_ids(unread) {
+            return Ok(true);
+        }
+
+        let first = self.segments_with(unread).start;
+        if !self.inspect_for_replay(first..self.segments.len()) {
+            return Ok(false);
+        }
+        self.replay_transactions(first, now_ms)
+    }
+
+    /// Returns whether an open transaction or a producer's last batch lies below this offset. Its marker or its next batch may
+    /// have been hidden, and may be deleted by now.
+    fn has_producer_before(&self, offset: i64) -> bool {
+        self.producers.first_unstable_offset().is_some_and(|first| first < offset)
+            || self.producers.producers().values().any(|known| !known.has_batch_from(offset))
+    }
+
+    /// Returns false if all batches that the log has at these offsets are readable, and none has a producer id.
+    fn may_have_producer_ids(&mut self, offsets: &Range<i64>) -> bool {
+        self.segments_with(offsets).any(|index| {
+            let found = self.may_have_producer_ids_in(index, offsets);
+            self.close_handles_if_rolled(index);
+            found.unwrap_or(true)
+        })
+    }
+
+    fn may_have_producer_ids_in(&mut self, index: usize, offsets: &Range<i64>) -> io::Result<bool> {
+        let covered = self.segments[index].base_offset..self.end_of_segment(index);
+        let scanner =
+            self.segments[index].scan_from(offsets.start.max(covered.start), Disk::Wait)?;
+        let mut walk = HeaderWalk::new(scanner, covered);
+        while let Some(judged) = walk.next_batch()? {
+            let header = judged.header;
+            if header.offset >= offsets.end {
+                return Ok(!walk.skipped.is_empty());
+            }
+            if header.has_producer_id() && header.last_offset() >= offsets.start {
+                return Ok(true);
+            }
+        }
+        Ok(!walk.skipped.is_empty() || !walk.rest().is_empty())
+    }
+
+    /// Corrects the indexes of the segments with these offsets. Returns whether all of them are right then.
+    fn derive_indexes(&mut self, offsets: &Range<i64>) -> Result<bool, LogError> {
+        let segments = self.segments_with(offsets);
+        if !self.inspect_for_replay(segments.clone()) {
+            return Ok(false);
+        }
+
+        for index in segments {
+            let Some(aborted) = self.derive_aborted(index)? else {
+                self.suspect(index);
+                return Ok(false);
+            };
+            if !self.store_aborted(index, &aborted)? {
+                return Ok(false);
+            }
+            self.close_handles_if_rolled(index);
+        }
+        Ok(true)
+    }
+
+    /// Inspects these segments, and those back to the last snapshot. Returns whether the log has no damaged files then.
+    ///
+    /// A replay across damage that is not found yet would spoil the state again. Its repair leads back here.
+    fn inspect_for_replay(&mut self, segments: Range<usize>) -> bool {
+        let base = self.segments[segments.start].base_offset;
+        let snapshot = self.producers.latest_snapshot_until(base);
+        let first = snapshot.and_then(|offset| self.segment_index_of(offset)).unwrap_or(0);
+        for index in first..segments.end {
             let Some(inspection) = self.inspection_from(self.segments[index].base_offset) else {
                 break;
             };
@@ -150,5 +281,6 @@ impl Log {
                 Err(_) => self.suspect(index),
             }
         }
+        !self.has_damaged_files()
     }
 }

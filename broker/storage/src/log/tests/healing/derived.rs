@@ -298,6 +298,33 @@ fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
 }
 
 #[test]
+fn accepted_loss_of_a_commit_marker_keeps_the_right_state_of_the_producers() {
+    for aborts_later in [false, true] {
+        let mut history = History::plain(8);
+        history.add_records(Some(7));
+        history.add_marker(7, true);
+        (0..12).for_each(|_| history.add_records(None));
+        if aborts_later {
+            history.add_records(Some(7));
+            history.add_marker(7, false);
+        }
+        let [mut replica, mut peer] = pair(&history);
+        let expected = peer.rows();
+        peer.flip(18, 65);
+        replica.restart(|replica| replica.remove_segment(1));
+        replica.heal(&mut [&mut peer]);
+        replica.restart(|_| {});
+        replica.heal(&mut [&mut peer]);
+
+        assert_eq!(replica.log.accept_loss(), std::slice::from_ref(&(18..19)));
+        replica.heal(&mut [&mut peer]);
+        assert!(!replica.log.has_damage());
+        assert_eq!(replica.log.last_stable(), history.end, "{aborts_later}");
+        assert!(replica.rows() == expected, "{aborts_later}");
+    }
+}
+
+#[test]
 fn damage_before_a_producers_batches_does_not_delay_its_refusal() {
     let mut history = History::plain(10);
     (0..10).for_each(|_| history.add_records(Some(7)));
@@ -320,6 +347,28 @@ fn retry_of_a_hidden_batch_waits_although_later_batches_are_known() {
     for hidden in [0, 2] {
         let mut follower = follower_without(&history, hidden..hidden + 2);
         assert_eq!(produce(&mut follower, 0, hidden as i32), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    }
+}
+
+#[test]
+fn log_is_not_read_again_if_no_producer_depends_on_the_hidden_offsets() {
+    let mut history = History::plain(30);
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    let mut peer = Replica::new(&history, config());
+    for is_deleted in [false, true] {
+        // Only a read of the whole log would find this bit.
+        let mut follower = follower_without(&history, 2..4);
+        follower.flip(50, 100);
+        if is_deleted {
+            follower.log.delete_on_request(20).unwrap();
+            follower.log.delete_old_segments(NOW).unwrap();
+        }
+
+        follower.heal(&mut [&mut peer]);
+        assert!(!follower.log.has_damage());
+        assert_eq!(follower.producers(), peer.producers());
+        assert_eq!(follower.scrub(), 1, "{is_deleted}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decides whether the folder with a partition's name holds the log that the controller means. Names are reused, and
 //! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served, and its records stay.
 
-use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::recovery::COMMAND;
 use broker_storage::log::LogConfig;
@@ -136,7 +136,12 @@ impl ReplicaManager {
             return;
         }
 
+        // A later controller may have assigned a role while this request waited.
         let _changing = self.lock_roles().await;
+        if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
+            return;
+        }
+
         let stops = self.lock().find_unassigned(request);
         for stop in &stops {
             let hosted = self.lock().get(&stop.partition).copied();

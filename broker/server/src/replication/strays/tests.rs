@@ -196,3 +196,30 @@ async fn controller_on_an_older_zookeeper_deletes_no_newer_log() {
         assert_eq!(found, (None, strays), "{stored} {listed:?} {epoch}");
     }
 }
+
+#[tokio::test]
+async fn metadata_of_a_controller_that_was_replaced_meanwhile_ends_no_role() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::with_log(dir.path(), NEW).await;
+    let partition = TopicPartition::new("t", 0);
+    let moved = UpdateMetadataPartitionState { leader: 2, replicas: vec![2], ..Default::default() };
+    let topic = UpdateMetadataTopicState {
+        topic_name: "t".into(),
+        topic_id: OLD,
+        partition_states: vec![moved],
+        ..Default::default()
+    };
+    let mut request = UpdateMetadataRequest { topic_states: vec![topic], ..Default::default() };
+
+    let changing = broker.0.lock_roles().await;
+    let replace_controller = async {
+        assert!(broker.0.accept_controller(ControllerEpoch(1)));
+        drop(changing);
+    };
+    tokio::join!(broker.0.give_up_unassigned(&request), replace_controller);
+    assert!(broker.0.is_hosted(&partition));
+
+    request.controller_epoch = 1;
+    broker.0.give_up_unassigned(&request).await;
+    assert!(!broker.0.is_hosted(&partition));
+}

@@ -275,3 +275,132 @@ fn kill_keeps_the_epochs_of_a_gap_of_the_leader() {
     follower.heal(&mut [&mut peer]);
     assert_eq!(follower.rows(), peer.rows());
 }
+
+#[test]
+fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
+    let mut history = History::plain(2);
+    for base_sequence in 0..2 {
+        let options = BatchOptions {
+            producer_id: 7,
+            producer_epoch: 0,
+            base_sequence,
+            transactional: true,
+            ..BatchOptions::default()
+        };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(NOW, None, Some(b"aborted"), std::iter::empty());
+        history.add(builder.build().unwrap(), 1);
+    }
+    history.add_marker(7, false);
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    (0..8).for_each(|_| history.add_records(None));
+    let mut peer = Replica::new(&history, config());
+    let expected = peer.rows();
+
+    // The second bit of the magic byte turns a batch into one of the oldest format.
+    let bits = (0..61).map(|byte| (byte, 0)).chain([(16, 1)]);
+    for (offset, (byte, bit)) in bits.flat_map(|place| [(5, place), (6, place)]) {
+        let mut replica = Replica::new(&history, config());
+        let batch = replica.log.segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
+        flip_bit(&replica.path(0, ".log"), batch.position + byte, bit);
+        replica.open_again(false, true);
+        assert!(expected.starts_with(&replica.consume(0).0), "offset {offset}, byte {byte}");
+
+        replica.scrub();
+        replica.heal(&mut [&mut peer]);
+        assert!(replica.rows() == expected, "offset {offset}, byte {byte}");
+        assert_eq!(replica.producers(), peer.producers(), "offset {offset}, byte {byte}");
+    }
+}
+
+#[test]
+fn accepted_loss_of_a_commit_marker_keeps_the_right_state_of_the_producers() {
+    for aborts_later in [false, true] {
+        let mut history = History::plain(8);
+        history.add_records(Some(7));
+        history.add_marker(7, true);
+        (0..12).for_each(|_| history.add_records(None));
+        if aborts_later {
+            history.add_records(Some(7));
+            history.add_marker(7, false);
+        }
+        let [mut replica, mut peer] = pair(&history);
+        let expected = peer.rows();
+        peer.flip(18, 65);
+        replica.restart(|replica| replica.remove_segment(1));
+        replica.heal(&mut [&mut peer]);
+        replica.restart(|_| {});
+        replica.heal(&mut [&mut peer]);
+
+        assert_eq!(replica.log.accept_loss(), std::slice::from_ref(&(18..19)));
+        replica.heal(&mut [&mut peer]);
+        assert!(!replica.log.has_damage());
+        assert_eq!(replica.log.last_stable(), history.end, "{aborts_later}");
+        assert!(replica.rows() == expected, "{aborts_later}");
+    }
+}
+
+#[test]
+fn damage_before_a_producers_batches_does_not_delay_its_refusal() {
+    let mut history = History::plain(10);
+    (0..10).for_each(|_| history.add_records(Some(7)));
+    let out_of_order = Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+
+    let mut follower = follower_without(&history, 2..4);
+    assert_eq!(produce(&mut follower, 0, 30), out_of_order);
+
+    let mut replica = Replica::new(&history, config());
+    replica.flip(2, 100);
+    replica.scrub();
+    assert_eq!(produce(&mut replica, 0, 30), out_of_order);
+    assert_eq!(produce(&mut replica, 0, 3), out_of_order);
+}
+
+#[test]
+fn retry_of_a_hidden_batch_waits_although_later_batches_are_known() {
+    let mut history = History::default();
+    (0..3).for_each(|_| history.add_records(Some(7)));
+    for hidden in [0, 2] {
+        let mut follower = follower_without(&history, hidden..hidden + 2);
+        assert_eq!(produce(&mut follower, 0, hidden as i32), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    }
+}
+
+#[test]
+fn log_is_not_read_again_if_no_producer_depends_on_the_hidden_offsets() {
+    let mut history = History::plain(30);
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    let mut peer = Replica::new(&history, config());
+    for is_deleted in [false, true] {
+        // Only a read of the whole log would find this bit.
+        let mut follower = follower_without(&history, 2..4);
+        follower.flip(50, 100);
+        if is_deleted {
+            follower.log.delete_on_request(20).unwrap();
+            follower.log.delete_old_segments(NOW).unwrap();
+        }
+
+        follower.heal(&mut [&mut peer]);
+        assert!(!follower.log.has_damage());
+        assert_eq!(follower.producers(), peer.producers());
+        assert_eq!(follower.scrub(), 1, "{is_deleted}");
+    }
+}
+
+#[test]
+fn damaged_last_batch_of_a_segment_leaves_earlier_transactions_readable() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    (0..20).for_each(|_| history.add_records(None));
+    let mut replica = Replica::new(&history, config());
+    let mut expected = replica.rows();
+
+    let damaged = replica.base_of(2) - 2;
+    replica.flip(damaged, 100);
+    replica.scrub();
+    expected.retain(|row| row.0 < damaged);
+    assert!(replica.consume(0).0 == expected);
+}

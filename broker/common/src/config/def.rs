@@ -325,9 +325,6 @@ impl Key {
             (ValueRule::NonEmpty, Value::Text(text)) if text.is_empty() => {
                 Err("String must be non-empty".into())
             }
-            (ValueRule::NonEmpty, Value::List(list)) if list.is_empty() => {
-                Err("List must be non-empty".into())
-            }
             (ValueRule::Version, Value::Text(text)) if !is_version(text) => {
                 Err(format!("Version {text} is not a valid version"))
             }

@@ -108,7 +108,10 @@ pub(super) fn complete(
         advertise_localhost(config);
     }
 
-    set_lone_voter(config, family);
+    // Apache's and Confluent's images refuse roles without voters. A misspelt variable must not split a cluster.
+    if !has_roles || family != Family::Unknown {
+        set_lone_voter(config, family);
+    }
 
     Ok(Format {
         cluster_id: read_cluster_id(variables, family, notes),

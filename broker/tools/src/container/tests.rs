@@ -368,6 +368,7 @@ fn node_gets_the_keys_that_its_image_would_set() {
             "KAFKA_PROCESS_ROLES=controller\nKAFKA_BROKER_ID=2\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2\nKAFKA_PORT=3",
             "node.id=2 listeners=CONTROLLER://:2 advertised.listeners port",
         ),
+        ("KAFKA_PROCESS_ROLES=broker,controller", "controller.quorum.voters"),
         ("KAFKA_PROCESS_ROLES=broker\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:2", "node.id listeners=PLAINTEXT://:9092"),
         ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1", "controller.quorum.voters"),
         ("KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1,b:1", "controller.quorum.voters"),

@@ -11,7 +11,8 @@ use harness::certificates::Authority;
 use harness::load::kafka_load::batch;
 use harness::netns;
 use harness::proc::{
-    Finished, Port, Process, binary, install, run, skipped, target_dir, wait_until, with_small_disk,
+    Finished, Port, Process, binary, repo_root, run, skipped, target_dir, wait_until,
+    with_small_disk,
 };
 use harness::rng::Rng;
 use harness::zk::http_get;
@@ -35,7 +36,24 @@ struct Site {
 impl Site {
     fn install() -> Self {
         let site = Self { dir: tempfile::tempdir_in(target_dir()).unwrap() };
-        install(site.dir.path());
+        // Links take no time, while install.sh copies and strips each program.
+        for (service, libs) in [("kafka", "libs"), ("zookeeper", "lib")] {
+            let home = site.path(service);
+            for folder in ["bin", "conf", "config", libs] {
+                fs::create_dir_all(home.join(folder)).unwrap();
+            }
+            for name in ["broker", "kafka-tools", "zk-server"] {
+                let target = home.join(libs).join(name);
+                if fs::hard_link(binary(name), &target).is_err() {
+                    fs::copy(binary(name), &target).unwrap();
+                }
+            }
+            let mut copy = Command::new("sh");
+            copy.args(["-c", r#"cp zk*.sh kafka-*.sh "$0""#]).arg(home.join("bin"));
+            copy.current_dir(repo_root().join("scripts"));
+            run(copy, b"").success();
+        }
+
         let unused = Port::reserve().number();
         let text = format!("dataDir={}\nclientPort={unused}\n", site.path("znodes").display());
         fs::write(site.path("zookeeper/conf/zoo.cfg"), text).unwrap();

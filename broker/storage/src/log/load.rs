@@ -113,7 +113,12 @@ impl Log {
         // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
         let has_no_producers = clean && !log.producers.has_snapshot();
 
-        let recovery = Recovery { stored_epochs: stored_epochs.entries(), now_ms, observer };
+        let recovery = Recovery {
+            stored_epochs: stored_epochs.entries(),
+            stored_epochs_end: recovery_point,
+            now_ms,
+            observer,
+        };
         log.open_segments(&names, &bases, clean, &recovery)?;
         if !clean {
             remove_unfinished_cut(dir);

@@ -3,6 +3,7 @@
 //! A crash can take any part of what was not flushed, so the log ends at the first flaw there. A flaw in what is known to have
 //! been written is damage instead. The batches after it stay, and the segment becomes suspect.
 
+use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 
@@ -30,10 +31,24 @@ const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
 
 /// The inputs that all segments of one start share.
 pub(super) struct Recovery<'a> {
-    /// The file of leader epochs. It is right below the recovery point.
+    /// The file of leader epochs.
     pub(super) stored_epochs: &'a [EpochEntry],
+    /// The offset below which that file is right. It is at least the recovery point.
+    pub(super) stored_epochs_end: i64,
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,
+}
+
+impl Recovery<'_> {
+    /// Returns the base offset of the last segment whose first batch has the stored epoch. Two histories with the same epoch at an
+    /// offset are equal up to it, so the stored epochs are right below it.
+    fn find_confirmed_base(&self, segments: &mut VecDeque<Segment>) -> Option<i64> {
+        let stored = Continuity::new(0, 0).with_epochs(self.stored_epochs);
+        segments.iter_mut().skip(1).rev().find_map(|segment| {
+            let base = segment.base_offset;
+            (segment.epoch_of_batch(base)? == stored.recorded_epoch(base)?).then_some(base)
+        })
+    }
 }
 
 /// The part of a segment that is known to have reached its file.
@@ -137,7 +152,7 @@ impl Log {
                     let hidden = end.offset..first_offset(&judged.header);
                     self.pass_hidden(hidden, Some(judged.header.leader_epoch), recovery);
                 }
-                self.recover_batch(segment, &judged, marker)?;
+                self.recover_batch(segment, &judged, marker, recovery)?;
                 end.has_gaps |= judged.has_gap_before && judged.position == end.position;
                 position = judged.end_position();
                 end.position = position;
@@ -192,7 +207,8 @@ impl Log {
     ) {
         // Only the file has the epochs that have begun there. A repair refuses batches of any other epoch.
         for entry in recovery.stored_epochs {
-            let is_outdated = next_epoch.is_some_and(|next| entry.epoch.get() > next);
+            let is_outdated = entry.start_offset >= recovery.stored_epochs_end
+                && next_epoch.is_some_and(|next| entry.epoch.get() > next);
             if offsets.contains(&entry.start_offset) && !is_outdated {
                 self.epochs.recover(entry.epoch, entry.start_offset);
             }
@@ -223,6 +239,7 @@ impl Log {
         segment: &mut Segment,
         judged: &Judged,
         marker: Option<(EndTxnMarker, i64)>,
+        recovery: &Recovery<'_>,
     ) -> io::Result<()> {
         let header = &judged.header;
         segment.reindex(header, judged.position, self.config.index_interval_bytes)?;
@@ -230,7 +247,7 @@ impl Log {
             return Ok(());
         }
 
-        self.epochs.recover(self.believed_epoch(judged), header.offset);
+        self.epochs.recover(self.believed_epoch(judged, recovery), header.offset);
         let completed = self.producers.apply(header, marker, 0);
         if let Some(aborted) = completed.and_then(super::replay::aborted_entry) {
             segment.append_aborted(aborted)?;
@@ -239,9 +256,9 @@ impl Log {
     }
 
     /// Returns the leader epoch of a batch, unless the stored epochs or its neighbours show that it is damaged.
-    fn believed_epoch(&self, judged: &Judged) -> LeaderEpoch {
+    fn believed_epoch(&self, judged: &Judged, recovery: &Recovery<'_>) -> LeaderEpoch {
         let epoch = judged.header.leader_epoch;
-        if judged.header.offset < self.recovery_point {
+        if judged.header.offset < recovery.stored_epochs_end {
             return LeaderEpoch(judged.right_epoch.unwrap_or(epoch));
         }
 
@@ -328,6 +345,10 @@ impl Log {
             // The file of epochs may be outdated for these segments, so their epochs are read from the batches.
             self.epochs.truncate_from_end(first.base_offset);
         }
+
+        let confirmed_base = recovery.find_confirmed_base(&mut rest).unwrap_or(0);
+        let stored_epochs_end = recovery.stored_epochs_end.max(confirmed_base);
+        let recovery = &Recovery { stored_epochs_end, ..*recovery };
 
         let total = rest.len();
         while let Some(mut segment) = rest.pop_front() {

@@ -80,6 +80,11 @@ impl History {
         self.add(records_of(producer_id, 0, sequence, self.end), 2);
     }
 
+    /// No flipped bit turns the new epoch into the previous one, which a neighbouring batch would confirm.
+    fn begin_epoch(&mut self) {
+        self.epoch += 3;
+    }
+
     /// Returns the batches below an offset.
     fn before(&self, end: i64) -> Self {
         let batches = self.batches.iter().filter(|batch| base_offset(batch) < end);

@@ -16,7 +16,7 @@ fn aborted_across_segments() -> History {
 fn one_epoch_per_batch() -> History {
     let mut history = History::default();
     for _ in 0..20 {
-        history.epoch += 1;
+        history.begin_epoch();
         history.add_records(None);
     }
     history
@@ -242,6 +242,23 @@ fn recovery_keeps_the_epochs_of_missing_records() {
         assert_eq!(replica.log.leader_epochs(), peer.log.leader_epochs());
         replica.heal(&mut [&mut peer]);
         assert_eq!(replica.rows(), peer.rows());
+    }
+}
+
+#[test]
+fn recovery_takes_no_flipped_epoch_from_a_closed_segment() {
+    let history = one_epoch_per_batch();
+    let epochs = Replica::new(&history, config()).log.leader_epochs().to_vec();
+    // The offsets are those of a segment's last batch, of a first one, and of one in between.
+    for offset in [12, 14, 18] {
+        for byte in [13, 15] {
+            let mut replica = Replica::new(&history, config());
+            replica.log.take_flush_jobs().iter().for_each(|job| job.run().unwrap());
+            replica.flip(offset, byte);
+
+            replica.open_again(false, true);
+            assert_eq!(replica.log.leader_epochs(), epochs, "offset {offset}, byte {byte}");
+        }
     }
 }
 

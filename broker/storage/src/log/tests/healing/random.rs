@@ -59,7 +59,7 @@ fn history(steps: &[u8]) -> History {
                 history.add_records(Some(producer as i64));
                 is_open[producer] = true;
             }
-            6 => history.epoch += 1,
+            6 => history.begin_epoch(),
             kind if is_open[producer] => {
                 history.add_marker(producer as i64, kind == 7);
                 is_open[producer] = false;

@@ -33,7 +33,7 @@ const LOGGED_RECOVERY_BYTES: u64 = 16 << 20;
 pub(super) struct Recovery<'a> {
     /// The file of leader epochs.
     pub(super) stored_epochs: &'a [EpochEntry],
-    /// That file is right below this offset, which is at least the recovery point.
+    /// The offset below which that file is right. It is at least the recovery point.
     pub(super) stored_epochs_end: i64,
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,

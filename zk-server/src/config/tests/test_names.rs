@@ -34,7 +34,8 @@ pub(super) fn tests_in(places: &[&str]) -> Vec<String> {
     fn of_the_broker(path: &Path) -> bool {
         let path = path.to_string_lossy();
         let inner = path.rsplit("/tests/").next().unwrap_or_default();
-        let of_both = ["broker/secured/", "broker/disk_errors", "broker/tls_stores"];
+        let of_both =
+            ["broker/node/", "broker/secured/", "broker/disk_errors", "broker/tls_stores"];
         let is_shared = of_both.iter().any(|start| inner.starts_with(start));
         (inner.contains("broker") || inner.contains("kafka")) && !is_shared
     }

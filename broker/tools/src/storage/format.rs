@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         users: scram::parse_users(arguments.values(ADD_SCRAM))?,
         ignores_formatted: arguments.has(IGNORE_FORMATTED),
     };
-    let formatted = format.run(&config, node, random_id).map_err(to_failure)?;
+    let formatted = format.run(&config, node, random_id).map_err(explain)?;
     if formatted.is_empty() {
         println!("All of the log directories are already formatted.");
         return Ok(());
@@ -57,6 +57,16 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     warn_of_options(arguments, node, formatted.contains(&node.metadata_dir));
     Ok(())
+}
+
+/// Adds the next step to Apache's words for a second format, which lessons repeat with a new id.
+fn explain(error: StorageError) -> Failure {
+    match error {
+        StorageError::Differs { key: "cluster.id", .. } => Failure(format!(
+            "{error}\nThis folder belongs to an earlier cluster: start the node without a format, or name another folder in log.dirs."
+        )),
+        other => to_failure(other),
+    }
 }
 
 fn node_of(config: &KafkaConfig) -> Result<&Node, Failure> {

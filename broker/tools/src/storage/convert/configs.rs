@@ -228,6 +228,7 @@ fn is_dropped(key: &str, node: &Node) -> bool {
 
     is_of_kraft
         || DROPPED_KEYS.contains(&key)
+        || key.starts_with("share.coordinator.state.topic.")
         || key.starts_with("zookeeper.ssl.")
         || key.starts_with(&listener_prefix)
 }

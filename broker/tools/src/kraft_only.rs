@@ -18,5 +18,8 @@ pub(super) async fn refuse(reason: &str, args: Vec<String>) -> i32 {
     if args == ["--version"] {
         return print_version();
     }
+    if args == ["--help"] || args == ["-h"] {
+        return on_standard_error(&format!("Usage: this script has no commands. {reason}"));
+    }
     on_standard_error(reason)
 }

@@ -127,7 +127,7 @@ fn configurations_that_cannot_serve_name_file_line_and_remedy() {
         ),
         (&["num.partitions=many"], &["line 4: num.partitions=many: "]),
         (&["note=\\u12"], &["line 4"]),
-        (&["process.roles=broker"], &["line 4: process.roles=broker: KRaft"]),
+        (&["process.roles=broker"], &["line 4: process.roles=broker: a node with this key"]),
         (
             &[local, "zookeeper.connection.timeout.ms=300"],
             &[

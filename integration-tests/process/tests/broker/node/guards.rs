@@ -8,7 +8,7 @@ use harness::broker::node::{CLUSTER_ID, NodeConfig, await_started};
 use harness::proc::{Process, binary, wait_until};
 use harness::zk::{ZkClient, ZkConfig};
 
-use super::{TOPIC, count_records, read_tree, write_first_record};
+use super::{TOPIC, count_records, forget_instance_id, read_tree, write_first_record};
 
 /// Starts a node that must refuse its folder without a change, and returns its log.
 #[track_caller]
@@ -192,10 +192,7 @@ fn reformatted_controller_is_another_cluster_despite_its_id() {
     assert!(refusal_without_change(broker).contains("has a new cluster with the same id"));
 
     // The remedy of that message keeps the records.
-    let file = broker.log_dir().join("meta.properties");
-    let text = fs::read_to_string(&file).unwrap();
-    let kept = text.lines().filter(|line| !line.starts_with("cluster.instance.id="));
-    fs::write(&file, kept.collect::<Vec<_>>().join("\n")).unwrap();
+    forget_instance_id(broker);
     await_started(&mut broker.spawn());
 
     let files = read_tree(&broker.log_dir());

@@ -61,6 +61,14 @@ fn tool(line: &str, input: &str) -> Finished {
     run(command, input.as_bytes())
 }
 
+/// Removes the cluster's second id from a stopped node, as the manual advises for a quorum that is lost for good.
+fn forget_instance_id(node: &NodeConfig) {
+    let file = node.log_dir().join("meta.properties");
+    let text = fs::read_to_string(&file).unwrap();
+    let kept = text.lines().filter(|line| !line.starts_with("cluster.instance.id="));
+    fs::write(&file, kept.collect::<Vec<_>>().join("\n")).unwrap();
+}
+
 /// Returns each folder and file below `dir`, the files with their bytes.
 fn read_tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
     let mut tree = BTreeMap::new();

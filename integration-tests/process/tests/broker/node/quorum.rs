@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::broker::node::{CLUSTER_ID, COMBINED, NodeConfig, await_started};
+use harness::broker::node::{CLUSTER_ID, COMBINED, NodeConfig, STARTED, await_started};
 use harness::broker::{Client, RawKafka, create_on, metadata, produce};
 use harness::java_or_skip;
 use harness::load::kafka_load;
@@ -14,7 +14,7 @@ use harness::proc::{Process, run, wait_until};
 use harness::zk::{ZkClient, four_letter};
 use proto::kafka::ErrorCode;
 
-use super::{TOPIC, count_records, write_first_record};
+use super::{TOPIC, count_records, forget_instance_id, write_first_record};
 
 pub(super) const CONTROLLERS: [(i32, &str); 3] =
     [(1, "controller"), (2, "controller"), (3, "controller")];
@@ -210,9 +210,14 @@ fn check_fresh_majority(change_folder: fn(&Path)) {
         process.stop();
     }
     let mut of_fresh = start_all(fresh);
+    assert!(old.refusal().contains("has a new cluster with the same id"));
+
+    // The voter protects its data also where an operator has overruled the node.
+    forget_instance_id(old);
     let of_old = old.spawn();
     await_line(&of_old, &["Node 3 does not count as a voter", "two different quorums"]);
     await_line(&of_fresh[1], &["two different quorums"]);
+    await_line(&of_old, &[STARTED]);
     assert!(!is_serving(old));
     assert!(!has_marker(&fresh[0]));
 

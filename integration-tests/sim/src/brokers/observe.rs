@@ -428,6 +428,8 @@ impl World {
             0 => longer,
             _ => longer + GROUPS_SETTLE_WITHIN,
         };
+        // No broker can register or elect before ZooKeeper has finished its slow syncs.
+        let longer = longer + self.zookeeper.sync_backlog(now);
         for index in 0..self.plan.partitions {
             let committed = self.facts.committed.get(&TopicPartition::new(self.plan.topic, index));
             self.backlog.push(committed.map_or(0, Vec::len) as i64);

@@ -141,6 +141,11 @@ impl ZooKeeper {
         self.handle(now, Input::Frames { conn, frames })
     }
 
+    /// Returns the time from `now` until the slow syncs that are planned have ended.
+    pub(super) fn sync_backlog(&self, now: u64) -> u64 {
+        self.unsynced.back().map_or(0, |(at, ..)| at.saturating_sub(now))
+    }
+
     /// A transaction that comes during a sync is in the sync after it.
     fn end_of_next_sync(&self, now: u64) -> u64 {
         match (self.unsynced.front(), self.unsynced.back()) {

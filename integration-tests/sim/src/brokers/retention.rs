@@ -87,6 +87,8 @@ impl World {
         } else if self.plan.retention_ms.is_none() {
             return;
         }
+        self.date_damaged_logs(broker);
+
         let (wall_ms, now_ms) = (self.clock_ms(broker), self.true_time_ms());
         let Some(process) = self.at(broker) else { return };
         let before = process.shard.offsets();

@@ -10,6 +10,7 @@ use std::fs::{self, OpenOptions};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, Isolation, ReadPlan, simulated_sectors};
@@ -208,6 +209,21 @@ impl World {
             log.forget_checks();
         }
         self.rotten.entry(partition).or_default().push(Rotten { node, offsets, batches });
+    }
+
+    /// Sets the times of a broker's damaged logs back to its clock. A segment without a readable timestamp ages from the time of
+    /// its file, and the real file system writes a time that is years after the simulated one.
+    pub(super) fn date_damaged_logs(&self, node: usize) {
+        let now = UNIX_EPOCH + Duration::from_millis(self.clock_ms(node) as u64);
+        for partition in self.rotten.keys() {
+            for (_, path) in segments_in(&self.nodes[node].volume.folder(partition)) {
+                let Ok(file) = OpenOptions::new().write(true).open(path) else { continue };
+                let modified = file.metadata().and_then(|metadata| metadata.modified());
+                if modified.is_ok_and(|modified| modified > now) {
+                    let _ = file.set_modified(now);
+                }
+            }
+        }
     }
 
     /// Returns the offsets and the files of a replica's segments that may be damaged.

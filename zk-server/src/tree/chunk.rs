@@ -3,7 +3,7 @@
 //! would cost its length and a pointer, a count of references and the allocator's own a fifth of
 //! all memory, and a copy of the chunk (see `nodes`) as many jumps through it.
 //!
-//! Bytes that are given up stay as waste until the chunk needs room. Long ones are apart, so that a
+//! Bytes that are given up stay as waste until the chunk needs room, or most of its bytes are waste. Long ones are apart, so that a
 //! copy of the chunk never copies much.
 
 use std::ops::{Deref, DerefMut};
@@ -16,6 +16,8 @@ pub(super) const CHUNK: usize = 64;
 pub(super) const NONE: u32 = u32::MAX;
 /// Longer ones are apart.
 const MAX_INLINE_BYTES: usize = 256;
+/// Less waste than this is not worth a copy of the other bytes.
+const MIN_REMOVED_WASTE_BYTES: usize = 1024;
 /// Of an ephemeral's, container's or TTL node's owner, which stands before its name.
 const OWNER: usize = 8;
 
@@ -58,7 +60,7 @@ pub struct Record {
 }
 
 impl Record {
-    fn vacant(next: u32) -> Self {
+    fn vacant() -> Self {
         Self {
             czxid: 0,
             mzxid: 0,
@@ -75,7 +77,7 @@ impl Record {
             data_len: 0,
             parent: NONE,
             first_child: NONE,
-            next,
+            next: NONE,
             prev: NONE,
             children: 0,
             at: 0,
@@ -115,6 +117,8 @@ struct LongData {
 #[derive(Debug, Clone)]
 pub(super) struct Chunk {
     records: [Record; CHUNK],
+    /// A bit for each slot that has a node.
+    occupied: u64,
     text: Vec<u8>,
     /// bytes of it that no node uses
     waste: usize,
@@ -122,19 +126,24 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    /// Vacant slots, each of which names the next one; the first has the number `first`. They have room for as
-    /// much as those of the chunk `like`: what is made one after the other is alike.
-    pub(super) fn new(first: u32, like: Option<&Self>) -> Self {
+    /// Returns vacant slots with room for as many bytes as the chunk `like` has, because nodes that are created together are alike.
+    pub(super) fn new(like: Option<&Self>) -> Self {
         let text = like.map_or(0, |like| like.text.len() - like.waste);
         Self {
-            records: std::array::from_fn(|i| {
-                let last = i + 1 == CHUNK;
-                Record::vacant(if last { NONE } else { first + i as u32 + 1 })
-            }),
+            records: std::array::from_fn(|_| Record::vacant()),
+            occupied: 0,
             text: Vec::with_capacity(text),
             waste: 0,
             long: Vec::new(),
         }
+    }
+
+    pub(super) fn first_vacant_slot(&self) -> Option<usize> {
+        Some(self.occupied.trailing_ones() as usize).filter(|slot| *slot < CHUNK)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.occupied == 0
     }
 
     pub(super) fn get(&self, slot: usize) -> Node<'_> {
@@ -226,7 +235,11 @@ impl Chunk {
         if self.waste <= spare {
             return self.text.reserve_exact(more.max(spare));
         }
+        self.remove_waste(more);
+    }
 
+    /// Copies the bytes that are in use, and leaves room for `more`.
+    fn remove_waste(&mut self, more: usize) {
         let mut text = Vec::with_capacity(self.text.len() - self.waste + more);
         for record in &mut self.records {
             if !record.has_flag(IS_SEPARATE) {
@@ -390,16 +403,22 @@ impl NodeMut<'_> {
 
     /// Makes a node of a vacant slot.
     pub(super) fn init(&mut self, stat: &StatPersisted, name: &[u8], data: Option<&[u8]>) {
-        **self = Record::vacant(NONE);
+        **self = Record::vacant();
+        self.chunk.occupied |= 1 << self.slot;
         let owner = stat.ephemeral_owner;
         self.chunk.store_bytes(self.slot, owner, name, data);
         self.set_stat(stat);
     }
 
-    /// Makes the slot vacant; `next` is the vacant one behind it.
-    pub(super) fn clear(&mut self, next: u32) {
+    /// Makes the slot vacant.
+    pub(super) fn clear(&mut self) {
         self.chunk.free_bytes(self.slot);
-        **self = Record::vacant(next);
+        **self = Record::vacant();
+        self.chunk.occupied &= !(1 << self.slot);
+
+        if self.chunk.waste > MIN_REMOVED_WASTE_BYTES.max(self.chunk.text.len() / 4 * 3) {
+            self.chunk.remove_waste(0);
+        }
     }
 }
 
@@ -462,7 +481,7 @@ mod tests {
     proptest! {
         #[test]
         fn every_slot_keeps_its_own_bytes(steps in proptest::collection::vec((0..CHUNK, step()), 0..600)) {
-            let mut chunk = Arc::new(Chunk::new(0, None));
+            let mut chunk = Arc::new(Chunk::new(None));
             let mut model: Model = vec![None; CHUNK];
             let mut images = Vec::new();
             for (slot, step) in steps {
@@ -495,7 +514,7 @@ mod tests {
                         old.1 = owner;
                     }
                     (Step::Clear, Some(_)) => {
-                        node.clear(NONE);
+                        node.clear();
                         *there = None;
                     }
                     _ => {}

@@ -4,6 +4,7 @@
 //! and the first change of a chunk that an image still holds copies that chunk alone: an image
 //! costs no pause, whatever the size of the tree.
 
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -121,14 +122,17 @@ impl Iterator for Subtree<'_> {
     }
 }
 
-/// Arena, index and free list.
+/// The arena with its index and its vacant slots.
 #[derive(Debug)]
 pub struct Nodes {
     arena: Arena,
     /// by the hash that the node keeps; the root is not in it
     index: Index,
     hasher: DefaultHashBuilder,
-    free: u32,
+    /// The chunks that may have a vacant slot. The first one is filled first, so that the later ones can become empty.
+    open_chunks: BTreeSet<usize>,
+    /// All empty chunks of the arena share this one.
+    empty_chunk: Arc<Chunk>,
     used: usize,
 }
 
@@ -139,7 +143,8 @@ impl Nodes {
             arena: Arena::default(),
             index: Index::new(),
             hasher: DefaultHashBuilder::default(),
-            free: NONE,
+            open_chunks: BTreeSet::new(),
+            empty_chunk: Arc::new(Chunk::new(None)),
             used: 0,
         };
 
@@ -185,17 +190,32 @@ impl Nodes {
             .map(NodeId)
     }
 
+    /// Returns a vacant slot, which the caller must fill.
     fn allocate_slot(&mut self) -> NodeId {
-        if self.free == NONE {
-            let first = (self.arena.0.len() * CHUNK) as u32;
-            let chunk = Chunk::new(first, self.arena.0.last().map(|last| &**last));
-            self.arena.0.push(Arc::new(chunk));
-            self.free = first;
-        }
-        let id = NodeId(self.free);
-        self.free = self.arena.get(id).next;
         self.used += 1;
-        id
+        while let Some(&index) = self.open_chunks.first() {
+            if let Some(slot) = self.arena.0[index].first_vacant_slot() {
+                return NodeId((index * CHUNK + slot) as u32);
+            }
+            self.open_chunks.pop_first();
+        }
+
+        let index = self.arena.0.len();
+        let chunk = Chunk::new(self.arena.0.last().map(|last| &**last));
+        self.arena.0.push(Arc::new(chunk));
+        self.open_chunks.insert(index);
+        NodeId((index * CHUNK) as u32)
+    }
+
+    fn free_slot(&mut self, id: NodeId) {
+        self.arena.get_mut(id).clear();
+        self.used -= 1;
+
+        let index = id.0 as usize / CHUNK;
+        self.open_chunks.insert(index);
+        if self.arena.0[index].is_empty() {
+            self.arena.0[index] = self.empty_chunk.clone();
+        }
     }
 
     /// Adds a child that is not there yet. `path` is the whole path.
@@ -237,13 +257,11 @@ impl Nodes {
     pub fn remove(&mut self, id: NodeId) {
         let hash = self.arena.get(id).hash;
         self.index.remove(hash, id.0);
-        let mut node = self.arena.get_mut(id);
+        let node = self.arena.get(id);
         let parent = node.parent;
         let next = node.next;
         let prev = node.prev;
-        node.clear(self.free);
-        self.free = id.0;
-        self.used -= 1;
+        self.free_slot(id);
 
         let mut above = self.arena.get_mut(NodeId(parent));
         above.children -= 1;
@@ -299,6 +317,19 @@ mod tests {
         assert_eq!(nodes.get(ROOT).children(), 1000);
         assert_eq!(nodes.arena().children(ROOT).count(), 1000);
         assert_eq!(nodes.arena().subtree(ROOT).count(), 1001);
+    }
+
+    #[test]
+    fn deleted_znodes_give_their_chunks_back() {
+        let mut nodes = Nodes::new(-1);
+        let count = 100 * CHUNK - 1;
+        let ids: Vec<_> = (0..count).map(|n| add(&mut nodes, &format!("/n{n}"), None)).collect();
+        let image = nodes.arena().clone();
+        ids[..count - 1].iter().for_each(|id| nodes.remove(*id));
+
+        let kept = nodes.arena.0.iter().filter(|chunk| !Arc::ptr_eq(chunk, &nodes.empty_chunk));
+        assert_eq!(kept.count(), 2, "those of the root and of the last znode");
+        assert_eq!(image.children(ROOT).count(), count);
     }
 
     #[test]

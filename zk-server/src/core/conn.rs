@@ -184,7 +184,7 @@ const SPARE_BUFFERS: usize = 64;
 /// Data of this size is not copied into a reply. All of its readers share the bytes that the tree has.
 pub const MIN_SHARED_DATA_BYTES: usize = 32 << 10;
 
-/// The data of a znode, and its position in a connection's output.
+/// The data of a znode or the names of its children, and their position in a connection's output.
 pub type SharedData = (usize, Bytes);
 
 /// The connections by slot, and which of them have something to send.

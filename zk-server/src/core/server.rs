@@ -469,7 +469,9 @@ impl Server {
             send(data);
             sent = position;
         }
-        send(rest);
+        if !rest.is_empty() {
+            send(rest);
+        }
     }
 
     /// Drops a connection; its session lives on, its writes go on without a reply.

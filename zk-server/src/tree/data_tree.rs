@@ -156,6 +156,11 @@ impl DataTree {
         self.nodes.arena()
     }
 
+    /// Returns the encoded names of a znode's children without a copy, if it has many.
+    pub fn shared_names(&self, parent: NodeId) -> Option<bytes::Bytes> {
+        self.nodes.shared_names(parent)
+    }
+
     pub fn acls(&self) -> &AclTable {
         &self.acls
     }

@@ -12,6 +12,7 @@ pub mod digest;
 pub mod ephemeral;
 pub mod image;
 mod index;
+pub mod listings;
 pub mod nodes;
 pub mod quota;
 #[cfg(test)]

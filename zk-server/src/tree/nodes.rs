@@ -8,12 +8,14 @@ use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hashbrown::DefaultHashBuilder;
 use proto::zk::stat::StatPersisted;
 
 use super::chunk::{CHUNK, Chunk, NONE};
 pub use super::chunk::{Node, NodeMut};
 use super::index::Index;
+use super::listings::Listings;
 
 /// Names a node while it lives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -134,6 +136,7 @@ pub struct Nodes {
     /// All empty chunks of the arena share this one.
     empty_chunk: Arc<Chunk>,
     used: usize,
+    listings: Listings,
 }
 
 impl Nodes {
@@ -146,6 +149,7 @@ impl Nodes {
             open_chunks: BTreeSet::new(),
             empty_chunk: Arc::new(Chunk::new(None)),
             used: 0,
+            listings: Listings::default(),
         };
 
         let root = nodes.allocate_slot();
@@ -170,6 +174,10 @@ impl Nodes {
 
     pub fn get_mut(&mut self, id: NodeId) -> NodeMut<'_> {
         self.arena.get_mut(id)
+    }
+
+    pub fn shared_names(&self, parent: NodeId) -> Option<Bytes> {
+        self.listings.get(&self.arena, parent)
     }
 
     fn hash(&self, path: &str) -> u32 {
@@ -231,6 +239,7 @@ impl Nodes {
         let name = proto::zk::path::name(path);
         let hash = self.hash(path);
         let id = self.allocate_slot();
+        self.listings.forget(parent);
         let mut above = self.arena.get_mut(parent);
         let next = std::mem::replace(&mut above.first_child, id.0);
         above.children += 1;
@@ -263,6 +272,7 @@ impl Nodes {
         let prev = node.prev;
         self.free_slot(id);
 
+        self.listings.forget(NodeId(parent));
         let mut above = self.arena.get_mut(NodeId(parent));
         above.children -= 1;
         let first = above.first_child;

@@ -23,6 +23,7 @@ use crate::core::settings::Settings;
 use crate::core::{Event, Server};
 use crate::ids::SessionId;
 use crate::tree::DataTree;
+use crate::tree::listings::write_names;
 use crate::tree::nodes::{Node, NodeId};
 use crate::watch::{Full, Mode, Watches};
 
@@ -341,7 +342,8 @@ impl Read<'_> {
         let header = self.header;
         let is_large = node.data_len() >= MIN_SHARED_DATA_BYTES;
         if let Some(data) = is_large.then(|| node.shared_data()).flatten() {
-            let position = reply::write_around_data(self.out, header, data.len(), &stat);
+            let position =
+                reply::write_around_data(self.out, header, data.len(), data.len(), Some(stat));
             self.shared = Some((position, data));
             return Ok(());
         }
@@ -366,6 +368,15 @@ impl Read<'_> {
 
         let tree = self.tree;
         let header = self.header;
+        if let Some(names) = tree.shared_names(id) {
+            let count = tree.node(id).children() as usize;
+            let stat = with_stat.then(|| tree.stat(tree.node(id)));
+            let position = reply::write_around_data(self.out, header, count, names.len(), stat);
+            self.namespaces.record_read(request.path, names.len() - 4 * count);
+            self.shared = Some((position, names));
+            return Ok(());
+        }
+
         let mut names = 0;
         reply::write_frame(self.out, header, |out| {
             names = write_children(tree, id, out);
@@ -435,9 +446,7 @@ pub(super) fn write_children(tree: &DataTree, id: NodeId, out: &mut Vec<u8>) -> 
     let children = tree.node(id).children();
     (children as i32).write(out);
     let start = out.len();
-    for child in tree.arena().children(id) {
-        Some(tree.node(child).name()).write(out);
-    }
+    write_names(tree.arena(), id, out);
     out.len() - start - 4 * children as usize
 }
 

@@ -17,17 +17,20 @@ pub(super) fn write_frame(out: &mut Vec<u8>, header: ReplyHeader, body: impl FnO
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
 }
 
-/// Writes the reply to a getData without its data, and returns the position at which the data belongs.
+/// Writes a reply without the `data_len` bytes of its `count` items, and returns the position at which these belong.
 pub(super) fn write_around_data(
     out: &mut Vec<u8>,
     header: ReplyHeader,
+    count: usize,
     data_len: usize,
-    stat: &Stat,
+    stat: Option<Stat>,
 ) -> usize {
     let start = out.len();
-    write_frame(out, header, |out| (data_len as i32).write(out));
+    write_frame(out, header, |out| (count as i32).write(out));
     let position = out.len();
-    stat.write(out);
+    if let Some(stat) = stat {
+        stat.write(out);
+    }
 
     let len = (out.len() - start - 4 + data_len) as u32;
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());

@@ -403,3 +403,30 @@ fn replies_share_the_data_of_a_large_znode() {
     let addresses: Vec<_> = out.iter().filter_map(address).collect();
     assert_eq!(addresses, [addresses[0]; 2]);
 }
+
+#[test]
+fn shared_list_of_children_follows_each_change() {
+    let mut world = World::new();
+    let mut client = world.client();
+    let mut call = |op, body: Vec<u8>| world.call(&mut client, op, &body).ok().unwrap();
+    let list = || PathWatchRequest { path: "/p", watch: false }.to_vec();
+    let count = |body: &[u8]| Vec::<&str>::from_bytes(body).unwrap().len();
+    call(OpCode::Create, create_body("/p", 0));
+    for number in 0..3000 {
+        call(OpCode::Create, create_body(&format!("/p/{number}"), 0));
+    }
+
+    let first = call(OpCode::GetChildren, list());
+    let stat = call(OpCode::Exists, list());
+    assert_eq!(count(&first), 3000);
+    assert_eq!(call(OpCode::GetChildren2, list()), [&first[..], &stat].concat());
+
+    call(OpCode::Create, create_body("/p/new", 0));
+    assert_eq!(count(&call(OpCode::GetChildren, list())), 3001);
+    call(OpCode::Delete, DeleteRequest { path: "/p/new", version: -1 }.to_vec());
+    assert_eq!(call(OpCode::GetChildren, list()), first);
+
+    let tree = world.server.db.tree();
+    let lists = [(); 2].map(|()| tree.shared_names(tree.find("/p").unwrap()).unwrap());
+    assert_eq!(lists[0].as_ptr(), lists[1].as_ptr());
+}

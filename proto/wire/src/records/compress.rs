@@ -1,7 +1,10 @@
 //! The compression codecs of records, bounded on the way out. Mirrors Java's `CompressionType` and
 //! `org.apache.kafka.common.compress`.
 
+use std::cell::Cell;
 use std::io::{ErrorKind, Read, Write};
+
+use zstd::zstd_safe::{DCtx, ResetDirective};
 
 use super::{RecordsError, lz4, snappy};
 
@@ -17,6 +20,14 @@ pub enum Compression {
 
 /// `CompressionType.ZSTD.defaultLevel()`
 const ZSTD_LEVEL: i32 = 3;
+
+/// A thread keeps a decoder of up to this size. That is enough for the window of the default level.
+const MAX_KEPT_ZSTD_BYTES: usize = 3 << 20;
+
+thread_local! {
+    /// For a small batch, a new decoder costs as much as the decoding.
+    static ZSTD_DECODER: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
+}
 
 impl Compression {
     /// From the attribute bits of a batch.
@@ -146,17 +157,25 @@ pub fn decompress(
         }
         Compression::Snappy => return snappy::decompress(input, limit, out),
         Compression::Lz4 => return lz4::decompress(input, magic == 0, limit, out),
-        Compression::Zstd => {
-            let mut decoder = zstd::stream::read::Decoder::with_buffer(input).map_err(failed)?;
-            // The decoder takes a window that the frame asks for: not a larger one than the data
-            // may be, nor than zstd's own default of 128 MiB.
-            decoder.window_log_max((limit.max(1).ilog2() + 1).clamp(21, 27)).map_err(failed)?;
-            read_bounded(decoder, limit, out).map_err(failed)?;
-        }
+        Compression::Zstd => read_zstd(input, limit, out).map_err(failed)?,
     }
 
     if out.len() > limit {
         return Err(RecordsError::TooLarge { limit });
+    }
+    Ok(())
+}
+
+fn read_zstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> std::io::Result<()> {
+    let mut context = ZSTD_DECODER.take().unwrap_or_default();
+    let mut decoder = zstd::stream::read::Decoder::with_context(input, &mut context);
+    // The frame chooses the window. It may be as large as the data, up to zstd's own default of 128 MiB.
+    decoder.window_log_max((limit.max(1).ilog2() + 1).clamp(21, 27))?;
+    read_bounded(decoder, limit, out)?;
+
+    let is_reset = context.reset(ResetDirective::SessionOnly).is_ok();
+    if is_reset && context.sizeof() <= MAX_KEPT_ZSTD_BYTES {
+        ZSTD_DECODER.set(Some(context));
     }
     Ok(())
 }
@@ -191,6 +210,13 @@ mod tests {
             let got = decompress(codec, 2, &packed, 1 << 20, &mut out);
             assert_eq!(got, Err(RecordsError::TooLarge { limit: 1 << 20 }), "{}", codec.name());
             assert!(out.capacity() <= 4 << 20, "{} took {}", codec.name(), out.capacity());
+
+            // The rest of that frame must not reach the thread's next batch.
+            packed.clear();
+            out.clear();
+            compress(codec, None, 2, b"next", &mut packed).unwrap();
+            decompress(codec, 2, &packed, 1 << 20, &mut out).unwrap();
+            assert_eq!(out, b"next");
         }
     }
 

@@ -169,6 +169,30 @@ impl<'a> RecordIter<'a> {
         Self(Inner::Legacy(messages))
     }
 
+    /// Returns the oldest and the newest timestamp, if the records are regular: they have format v2 and their producer's times, they
+    /// fill the batch, their offsets have no gap, and each has a key if it `needs_key`.
+    pub(super) fn timestamps_if_regular(&self, needs_key: bool) -> Option<(i64, i64)> {
+        let Inner::V2 { bytes, at: 0, left: count @ 1.., ref base } = self.0 else {
+            return None;
+        };
+
+        let mut at = 0;
+        let mut oldest = i64::MAX;
+        let mut newest = i64::MIN;
+        for index in 0..count {
+            let raw = read_body(next_body(bytes, &mut at).ok()?).ok()?;
+            if raw.offset_delta != index || (needs_key && raw.key.is_none()) {
+                return None;
+            }
+            let timestamp = base.base_timestamp.wrapping_add(raw.timestamp_delta);
+            oldest = oldest.min(timestamp);
+            newest = newest.max(timestamp);
+        }
+
+        let has_own_times = base.timestamp_type() == TimestampType::CreateTime;
+        (at == bytes.len() && has_own_times).then_some((oldest, newest))
+    }
+
     #[inline(always)]
     fn next_record(&mut self) -> Result<Option<Record<'a>>, RecordsError> {
         match &mut self.0 {

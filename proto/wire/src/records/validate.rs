@@ -319,6 +319,15 @@ impl Validator<'_> {
         header: &BatchHeader,
         verdict: &mut Verdict,
     ) -> Result<(), RecordsError> {
+        // Almost all batches are right, which their two extreme timestamps show. Only the others need a verdict on each record.
+        if let Some((oldest, newest)) = records.timestamps_if_regular(self.compacted) {
+            if self.allows_timestamp(oldest) && self.allows_timestamp(newest) {
+                verdict.max_timestamp = Some(newest);
+                verdict.count += i64::from(header.count);
+                return Ok(());
+            }
+        }
+
         let start = header.offset;
         let mut index = 0;
         for record in records {
@@ -329,6 +338,12 @@ impl Validator<'_> {
         }
         verdict.count += index;
         Ok(())
+    }
+
+    fn allows_timestamp(&self, timestamp: i64) -> bool {
+        let age = i128::from(self.now) - i128::from(timestamp);
+        age <= i128::from(self.timestamp_before_max_ms)
+            && -age <= i128::from(self.timestamp_after_max_ms)
     }
 
     fn check_record(
@@ -351,10 +366,7 @@ impl Validator<'_> {
                 )
             });
         } else if self.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP {
-            let age = i128::from(self.now) - i128::from(timestamp);
-            if age > i128::from(self.timestamp_before_max_ms)
-                || -age > i128::from(self.timestamp_after_max_ms)
-            {
+            if !self.allows_timestamp(timestamp) {
                 let earliest = self.now.saturating_sub(self.timestamp_before_max_ms);
                 let latest = self.now.saturating_add(self.timestamp_after_max_ms);
                 verdict.bad_timestamp = true;
@@ -547,8 +559,11 @@ mod tests {
         assert!(
             matches!(check(compacted, &good), RecordsError::Invalid { records, .. } if records.len() == 1)
         );
-        let future = batch(BatchOptions::default(), &[NOW + 3_600_001]);
+        let future = batch(BatchOptions::default(), &[NOW, NOW + 3_600_001, NOW]);
         assert!(matches!(check(rules(), &future), RecordsError::InvalidTimestamp { .. }));
+        let past = batch(BatchOptions::default(), &[NOW, NOW - 11, NOW]);
+        let strict = Validator { timestamp_before_max_ms: 10, ..rules() };
+        assert!(matches!(check(strict, &past), RecordsError::InvalidTimestamp { .. }));
         let control = batch(BatchOptions { control: true, ..Default::default() }, &[NOW]);
         assert!(
             check(rules(), &control).to_string().contains("not allowed to write control records")

@@ -8,10 +8,12 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata, produce};
+use harness::load::kafka_load;
 use harness::proc::{BadDisk, shim, skipped, target_dir, wait_until};
 use harness::zk::ZkConfig;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::delete_topics::DeleteTopicsRequest;
 use proto::kafka::messages::fetch::FetchRequest;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::heartbeat::HeartbeatRequest;
@@ -326,4 +328,57 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
         disk.fail(&[]);
         assert!(is_taken(producer.receive::<ProduceRequest>(9).unwrap()));
     }
+}
+
+#[test]
+fn daily_work_makes_no_sync_on_the_thread_of_a_shard() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "log.segment.bytes=10000",
+        "log.initial.task.delay.ms=0",
+        "log.retention.check.interval.ms=50",
+        "log.cleaner.backoff.ms=50",
+    ];
+    let config =
+        BrokerConfig::new(&dir.path().join("broker"), 0, &zookeeper.connect_string(), &lines);
+    let library = shim("slow_sync", dir.path());
+    let syncs = dir.path().join("syncs");
+    let _process = config.start_with(&[("LD_PRELOAD", &library), ("SLOW_SYNC", &syncs)]);
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    client.await_leaders(TOPIC);
+    std::fs::write(&syncs, "").unwrap();
+
+    let mut keyed = BatchBuilder::new(BatchOptions::default());
+    keyed.append(kafka_load::now_ms().unwrap(), Some(b"key"), Some(&[7; 4000]), std::iter::empty());
+    let keyed = keyed.build().unwrap();
+    for (topic, settings) in [
+        ("expired", [("retention.bytes", "1"), ("flush.messages", "1")]),
+        ("compacted", [("cleanup.policy", "compact"), ("flush.ms", "0")]),
+    ] {
+        client.call(5, &kafka_load::topic(topic, 1, 1, &settings)).unwrap();
+        client.await_leaders(topic);
+        for _ in 0..7 {
+            assert_eq!(client.append(topic, keyed.clone()).error_code, ErrorCode::NONE);
+        }
+
+        let folder = config.log_dir().join(format!("{topic}-0"));
+        let first = folder.join(format!("{:020}.log", 0));
+        wait_until("the first segment to shrink", || {
+            !first.metadata().is_ok_and(|file| file.len() >= 8000)
+        });
+
+        let delete = DeleteTopicsRequest {
+            topic_names: vec![topic.into()],
+            timeout_ms: 30_000,
+            ..Default::default()
+        };
+        client.call(3, &delete).unwrap();
+        wait_until("the deletion", || !folder.exists());
+    }
+
+    let threads = std::fs::read_to_string(&syncs).unwrap();
+    let is_shard = |name: &str| name.strip_prefix("log-shard-").is_some_and(|end| end != "disk");
+    assert!(threads.contains("log-flush"), "{threads}");
+    assert!(!threads.lines().any(is_shard), "{threads}");
 }

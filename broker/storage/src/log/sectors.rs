@@ -188,6 +188,7 @@ pub mod simulated {
     }
 
     /// Forgets the bad sectors from this position on, which a truncation has freed.
+    #[cfg(debug_assertions)]
     pub(in crate::log) fn free_from(path: &Path, position: u64) {
         let is_freed = |bad: &BadSector| {
             bad.position >= position && path.metadata().is_ok_and(|file| file.ino() == bad.inode)

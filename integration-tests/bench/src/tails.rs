@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::Until;
 
@@ -10,10 +10,11 @@ use crate::installation::ON_ZOOKEEPER;
 use crate::measure::{Measured, warm_up};
 use crate::plan::{Group, Plan};
 use crate::program::Each;
-use crate::report::Report;
+use crate::report::{Report, Sample};
 
 pub(crate) const BURSTS: &str = "produce 64 KB, short bursts";
 pub(crate) const LOAD: &str = "produce 64 KB, long rounds";
+const WRITTEN: &str = "bytes to the disk during the round / bytes produced";
 
 const MAX_ROUNDS: usize = 3;
 
@@ -34,9 +35,27 @@ pub(crate) fn run(
         if plan.wants(Group::Tails, name) {
             let until = Until::Time(Duration::from_secs(seconds));
             let count = plan.rounds.min(MAX_ROUNDS);
-            let rounds = sides.rounds(count, |_, side| side.round(|load| produce(load, until)))?;
+            let mut written = Vec::new();
+            let rounds = sides.rounds(count, |program, side| {
+                side.round(|load| {
+                    let before = written_bytes()?;
+                    let round = produce(load, until)?;
+                    let share = (written_bytes()? - before) as f64 / round.bytes as f64;
+                    written.push(Sample::new(program, share, false));
+                    Ok(round)
+                })
+            })?;
             report.add_latencies(name, &rounds);
+            report.put(name, WRITTEN, &written);
         }
     }
     Ok(())
+}
+
+/// Returns the bytes that this machine has handed to its disks.
+#[allow(clippy::disallowed_methods, reason = "reads /proc")]
+fn written_bytes() -> Result<u64> {
+    let text = std::fs::read_to_string("/proc/vmstat")?;
+    let kib = text.lines().find_map(|line| line.strip_prefix("pgpgout "));
+    Ok(kib.context("/proc/vmstat has no pgpgout")?.parse::<u64>()? * 1024)
 }

@@ -244,6 +244,9 @@ pub struct Tree {
     /// all clients have all rights on `/`
     pub is_root_open: bool,
     pub largest: Vec<Znode>,
+    /// Whether the znodes that were read include those of Kafka. `None`: not even `/` was read.
+    #[serde(default)]
+    pub has_kafka: Option<bool>,
     /// time by which the last change of a znode is ahead of the clock
     #[serde(default)]
     pub changed_ahead_ms: Option<i64>,

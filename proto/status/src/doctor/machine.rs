@@ -22,7 +22,7 @@ use super::facts::{
 };
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
-use super::{KafkaSupport, certificates, server_check, storage, zookeeper};
+use super::{KafkaSupport, certificates, server_check, storage, unused, zookeeper};
 use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
 use crate::tool::process::ServerProcess;
 use crate::tool::{Error, QUORUM_FOLDER};
@@ -53,6 +53,7 @@ fn keep_known_keys(
 /// Reads this machine, and asks ZooKeeper as these files name it.
 pub(super) async fn inspect(
     paths: &[String],
+    skips_unused: bool,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Result<Machine, Error> {
     let root = Path::new("/");
@@ -71,6 +72,10 @@ pub(super) async fn inspect(
     for path in paths {
         let server = ServerProcess::with_file(path);
         let mut file = keep_known_keys(ConfigFile::read_for(path, server.as_ref())?, kafka)?;
+        if skips_unused && server.is_none() && unused::is_unused(&file, paths, &machine.ensemble) {
+            continue;
+        }
+
         let user = ServiceUser::find(&file, server.as_ref());
         let is_unprivileged = user.as_ref().is_some_and(ServiceUser::is_other);
         machine.is_unprivileged |= is_unprivileged;

@@ -14,6 +14,7 @@ mod report;
 mod server_check;
 mod service_user;
 mod storage;
+mod unused;
 pub mod zookeeper;
 
 use std::pin::Pin;
@@ -188,7 +189,10 @@ async fn inspect_local_machine(
     if paths.is_empty() && options.bootstrap_server.is_none() {
         return Err(Error::NothingToCheck);
     }
-    machine::inspect(&paths, kafka).await
+
+    // A service that the user has asked about is judged in any case.
+    let skips_unused = options.config.is_empty() && options.restart.is_none();
+    machine::inspect(&paths, skips_unused, kafka).await
 }
 
 /// Returns the facts of another machine, with its clock compared to that of this one.

@@ -344,6 +344,9 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
             let ahead_ms = stat.mtime.saturating_sub(now_ms());
             tree.changed_ahead_ms = tree.changed_ahead_ms.max(Some(ahead_ms));
 
+            let is_kafka_root = names.iter().any(|name| name == "brokers");
+            tree.has_kafka = tree.has_kafka.max(Some(is_kafka_root));
+
             let parent = path.trim_end_matches('/');
             for name in names.iter().take(MAX_ZNODES - queued) {
                 waiting.push_back(format!("{parent}/{name}"));

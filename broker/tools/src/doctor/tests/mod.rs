@@ -71,6 +71,7 @@ fn ensemble() -> Ensemble {
         tree: Some(Tree {
             is_root_open: true,
             largest: vec![znode],
+            has_kafka: Some(true),
             changed_ahead_ms: Some(-1000),
         }),
         refusal: None,

@@ -201,6 +201,15 @@ impl Cluster {
         }
     }
 
+    /// Returns the address of a broker for a command, if possible of one that answers.
+    pub fn bootstrap_address(&self) -> String {
+        let best = self
+            .brokers
+            .values()
+            .min_by_key(|one| (one.address.is_none(), one.state != BrokerState::Up));
+        scrub::servers(best.unwrap_or(&Broker::default()))
+    }
+
     /// All partitions: the worst first, and of these the internal ones last.
     fn partitions_by_health(&self) -> Vec<Rated<'_>> {
         let mut all = Vec::new();

@@ -9,6 +9,7 @@ use hyper::Method;
 use proto::escape;
 use proto_runtime::process::runner::{Runner, Service};
 
+use super::commands::ToolAccess;
 use super::model::Page;
 use super::neighbour::Address;
 use super::query::{Query, Subject, Viewer};
@@ -80,6 +81,7 @@ pub struct Site {
     noticed: Mutex<Noticed>,
     /// the probable runners of ZooKeeper's servers and of the brokers
     runners: [Runner; 2],
+    tools: ToolAccess,
 }
 
 /// The findings of the last overview, each with the time when it first appeared.
@@ -109,9 +111,16 @@ impl Site {
             audience,
             key,
             noticed: Mutex::default(),
+            tools: ToolAccess::find(),
             runners: [Service::ZooKeeper, Service::Kafka]
                 .map(|service| Runner::infer_from_this_process(own, service)),
         }
+    }
+
+    /// States whether the brokers' addresses on this page need TLS or a login.
+    pub fn with_protected_brokers(mut self, is_protected: bool) -> Self {
+        self.tools.is_protected = Some(is_protected);
+        self
     }
 
     /// Returns the probable runner of a service's servers: the page knows only that of its own server.
@@ -225,6 +234,9 @@ impl Site {
         let lost = [Rule::ServerDown, Rule::ServerSilent, Rule::BrokerDown, Rule::BrokerSilent];
         page.findings
             .sort_by_key(|finding| (Reverse(finding.level), !lost.contains(&finding.rule)));
+        for finding in &mut page.findings {
+            self.tools.complete(&mut finding.command, self.runner(Service::Kafka));
+        }
 
         if query.subject == Subject::Overview {
             self.set_first_seen(&mut page, now_ms);

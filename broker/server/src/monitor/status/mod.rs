@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::config::SecurityProtocol;
 use broker_common::names::TopicPartition;
 use proto::zk::client::ConnectString;
 use proto_runtime::format::text::format_size;
@@ -75,6 +76,13 @@ impl StatusPage {
             client_ports: servers.iter().map(|server| server.port).collect(),
         };
 
+        let config = broker.config();
+        let listener = config
+            .listeners
+            .iter()
+            .find(|one| one.name.eq_ignore_ascii_case(&config.inter_broker_listener));
+        let is_protected = listener.is_some_and(|one| one.protocol != SecurityProtocol::Plaintext);
+
         Self {
             site: Site::new(
                 Service::Kafka,
@@ -83,7 +91,8 @@ impl StatusPage {
                 MENU,
                 "metrics.http.status",
                 inquiry::audience(broker),
-            ),
+            )
+            .with_protected_brokers(is_protected),
             asker: Asker {
                 broker: broker.clone(),
                 connections: Arc::new(Connections::new("status")),

@@ -89,7 +89,8 @@ impl Reasons<'_> {
     pub(super) async fn add_causes(&self, findings: &mut [Finding]) {
         for finding in findings {
             if finding.rule == Rule::Leaderless {
-                finding.command = format!("{COMMAND} --bootstrap-server HOST:PORT");
+                finding.command =
+                    format!("{COMMAND} --bootstrap-server {}", self.cluster.bootstrap_address());
             }
 
             let since_ms = finding.since_ms;

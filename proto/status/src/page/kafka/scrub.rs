@@ -8,7 +8,7 @@ use crate::findings::Finding;
 use crate::page::{Cell, Query, Subject, Table};
 
 /// Returns the address that commands get as `--bootstrap-server`.
-fn servers(broker: &Broker) -> String {
+pub(super) fn servers(broker: &Broker) -> String {
     match &broker.address {
         Some((host, port)) => format!("{}:{port}", escape::name_or(host, "HOST")),
         None => "HOST:9092".to_owned(),

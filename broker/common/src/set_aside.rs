@@ -21,6 +21,8 @@ pub const NOTE_FILE: &str = "note";
 pub const KEPT_FILE: &str = "kept-ms";
 /// End of the names of the files that recovery leaves.
 pub const DAMAGED: &str = ".damaged";
+/// [`Cut::reason`] of the files that a repair has replaced.
+pub const REPAIR_REASON: &str = "a repair has replaced their damaged file";
 
 const READ_BYTES: usize = 64 << 10;
 /// A larger size in a header is damage.
@@ -126,7 +128,7 @@ impl Cut {
         match self.cause() {
             Cause::Truncation => "the leader did not have them",
             Cause::LeadersStart => "the leader had deleted them",
-            Cause::Repair => "a repair has replaced their damaged file",
+            Cause::Repair => REPAIR_REASON,
         }
     }
 

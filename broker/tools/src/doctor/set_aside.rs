@@ -62,13 +62,22 @@ fn committed_finding(facts: &Facts, cut: &SetAside) -> Finding {
         Some(ms) => format!("until {} or later", format_time(ms)),
         None => "until you remove that file".to_owned(),
     };
-    let sentence = format!(
-        "{offsets} of {topic}-{partition} ({}) were cut from the log at {}, because {reason}. They may have been \
-         acknowledged, and are kept in {} {until}",
-        format_size(cut.bytes),
-        format_time(cut.time_ms),
-        cut.path
-    );
+    let size = format_size(cut.bytes);
+    let time = format_time(cut.time_ms);
+    let sentence = if reason == set_aside::REPAIR_REASON {
+        // The offsets are those of the whole file, and the log still has most of them.
+        format!(
+            "a repair has replaced a damaged file of {topic}-{partition} ({size}) at {time}. The log has kept its intact records. \
+             The file has the remains of the others, and is kept in {} {until}",
+            cut.path
+        )
+    } else {
+        format!(
+            "{offsets} of {topic}-{partition} ({size}) were cut from the log at {time}, because {reason}. They may have been \
+             acknowledged, and are kept in {} {until}",
+            cut.path
+        )
+    };
 
     let path = shell_word(&cut.path);
     let command = if is_internal(topic) {

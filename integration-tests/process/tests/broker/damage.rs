@@ -366,7 +366,10 @@ fn three_replicas_with_damage_in_different_places_become_whole() {
     }
 
     let log = brokers.processes[0].log();
-    assert!(log.contains("This replica of plain-0 is repaired: the offsets 0 to"), "{log}");
+    assert!(
+        log.contains("This replica of plain-0 is repaired: it has fetched the offsets 0 to"),
+        "{log}"
+    );
     let cuts = set_aside::list(&brokers.folder(0, "plain")).unwrap();
     assert!(cuts.len() == 1 && cuts[0].cause() == Cause::Repair, "{cuts:?}");
 }

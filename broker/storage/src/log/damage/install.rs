@@ -65,11 +65,11 @@ pub(super) fn without(ranges: &[Range<i64>], others: &[Range<i64>]) -> Vec<Range
 }
 
 impl Replacement {
-    /// Names the damaged offsets of this repair, or those of its segment if no record was damaged.
+    /// Names the damaged offsets of this repair, or its segment if no record was damaged.
     pub(super) fn describe_offsets(&self) -> String {
         let damaged = without(&self.target.damaged, &self.unsupplied);
         if damaged.is_empty() {
-            return describe_offsets(&self.target.offsets);
+            return format!("the segment with the {}", describe_offsets(&self.target.offsets));
         }
         describe_ranges(&damaged)
     }
@@ -226,7 +226,7 @@ impl Log {
             format!("The broker has written the {offsets} of {name} again.")
         } else {
             format!(
-                "This replica of {name} is repaired: the {} were fetched from broker {}.",
+                "This replica of {name} is repaired: it has fetched the {} from broker {}.",
                 describe_ranges(&restored),
                 sources.join(" and ")
             )

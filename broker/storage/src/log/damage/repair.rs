@@ -150,10 +150,12 @@ impl Repaired {
         }
     }
 
-    /// Names the offsets that this repair heals.
+    /// Names the offsets or the files that this repair heals.
     pub(crate) fn describe_offsets(&self) -> String {
         match &self.0 {
-            Finished::Derivation(derived) => describe_offsets(&derived.offsets()),
+            Finished::Derivation(derived) => {
+                format!("the indexes for the {}", describe_offsets(&derived.offsets()))
+            }
             _ => self.replacement().map(Replacement::describe_offsets).unwrap_or_default(),
         }
     }

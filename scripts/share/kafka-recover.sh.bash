@@ -23,7 +23,7 @@ _kafka__recover.sh() {
 
     case "${cmd}" in
         kafka__recover.sh)
-            opts="-h --bootstrap-server --command-config --topic --partition --all-topics --accept-loss --leader --restore --topic-id --remove-copies --path --execute --version --help"
+            opts="-h --bootstrap-server --command-config --topic --partition --all-topics --accept-loss --leader --restore --topic-id --partial --remove-copies --path --execute --version --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -20,12 +20,13 @@ _kafka-recover.sh() {
 '*--topic=[Only this topic]:TOPIC:' \
 '*--partition=[Only this partition of --topic]:NUMBER:' \
 '*--leader=[Let this broker lead instead]:ID:' \
-'*--topic-id=[Restore the folders with this topic id]:ID:' \
+'*--topic-id=[Only the deleted topic or the folders with this topic id]:ID:' \
 '*--path=[Delete only the copies with this path]:PATH:' \
 '*--all-topics[Apply the choice to all topics]' \
 '*--accept-loss[Let the running replica with the most complete log lead each waiting partition, or else an empty one. Give up the damaged offsets that no running replica has]' \
-'*--restore[Serve the folders that the brokers have set aside or refuse because of their topic id]' \
-'*--remove-copies[Delete the copies that the brokers keep and do not serve]' \
+'*--restore[Bring the deleted --topic back. Or serve the folders that the brokers have set aside or refuse because of their topic id]' \
+'*--partial[Bring a deleted topic back even if some of its records are missing]' \
+'*--remove-copies[Delete the copies that the brokers keep and do not serve, also those of deleted topics]' \
 '*--execute[Carry out the choice]' \
 '--version[Print the version]' \
 '-h[Print help]' \

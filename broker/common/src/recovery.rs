@@ -1,10 +1,13 @@
 //! The messages between `kafka-recover` and the brokers. They travel as JSON in the tagged fields
 //! [`Extension::RecoveryReport`](crate::extensions::Extension) and `Extension::RecoveryOrders`.
 
+pub mod deleted_topics;
+
 use proto::kafka::types::Tags;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use self::deleted_topics::{FormerOffset, KeptTopic, TxnOutcomes};
 use crate::extensions::Extension;
 use crate::names::TopicPartition;
 
@@ -135,6 +138,8 @@ pub struct KeptCopy {
 pub struct BrokerReport {
     pub replicas: Vec<Replica>,
     pub copies: Vec<KeptCopy>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<KeptTopic>,
     /// The reason why the report is incomplete.
     pub error: Option<String>,
 }
@@ -170,16 +175,31 @@ pub enum Order {
     },
     /// Removes a copy that the broker's report lists.
     Remove { name: PartitionName, path: String },
+    /// Gives a group those of its offsets in the deleted topic `id` that it does not have.
+    RestoreOffsets { topic: String, id: String, group: String, offsets: Vec<FormerOffset> },
+    /// Creates the deleted topic `id` from the broker's note, with all partitions held.
+    Recreate { topic: String, id: String },
+    /// Replaces the empty log of such a partition with the kept one.
+    ReopenLog { name: PartitionName, id: String },
+    /// Ends the open transactions of such a partition. Without `outcomes`, the step fails if there is one.
+    EndTransactions { name: PartitionName, id: String, outcomes: Option<TxnOutcomes> },
+    /// Removes all that the broker keeps of the deleted topic `id`.
+    RemoveDeleted { topic: String, id: String },
 }
 
 impl Order {
     pub fn topic(&self) -> &str {
         match self {
-            Self::SetTopicId { topic, .. } => topic,
+            Self::SetTopicId { topic, .. }
+            | Self::RestoreOffsets { topic, .. }
+            | Self::Recreate { topic, .. }
+            | Self::RemoveDeleted { topic, .. } => topic,
             Self::Hold { name, .. }
             | Self::EnsureLog { name, .. }
             | Self::UseFolder { name, .. }
             | Self::Elect { name, .. }
+            | Self::ReopenLog { name, .. }
+            | Self::EndTransactions { name, .. }
             | Self::Remove { name, .. } => &name.topic,
         }
     }

@@ -6,7 +6,7 @@ import random
 
 # The lanes run at the same time, and each does one operation after another.
 LANES = {
-    "topics": ["add_partitions", "delete_records", "delete_records", "create_topic", "delete_topic", "create_topic_again"],
+    "topics": ["add_partitions", "delete_records", "delete_records", "create_topic", "delete_topic", "undo_deletion", "create_topic_again"],
     "settings": ["change_topic_setting", "change_broker_setting", "change_group_setting", "change_acl", "change_quota", "reset_offsets"],
     "placement": ["change_factor", "reassign", "cancel_reassignment", "balance", "drain", "move_between_disks", "elect_leaders"],
     "backups": ["back_up_topics", "restore_topic", "back_up_znodes", "restore_znodes"],

@@ -45,6 +45,7 @@ BROKER_SETTINGS = [
     "log.flush.start.offset.checkpoint.interval.ms=1000",
     "log.initial.task.delay.ms=1000",
     "log.segment.delete.delay.ms=1000",
+    "deleted.topic.retention.ms=600000",
     "zookeeper.session.timeout.ms=10000",
     "zookeeper.connection.timeout.ms=60000",
     *(f"group.{kind}.{bound}session.timeout.ms=10000" for kind in ["consumer", "share"] for bound in ["", "min."]),

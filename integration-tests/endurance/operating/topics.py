@@ -1,5 +1,6 @@
 """Operations that create, grow and delete topics, and that delete records."""
 
+import random
 import re
 import time
 
@@ -9,7 +10,7 @@ import cluster
 import ledger
 
 from . import audit, probes
-from .site import CommandFailed, find_difference, require, wait_for
+from .site import CommandFailed, Site, find_difference, require, wait_for
 
 MAX_PARTITIONS = 6
 FILL_RECORDS = 20
@@ -117,6 +118,38 @@ def delete_topic(site, rng):
     check_notes(site, topic)
     delete(site, topic)
     del site.notes[topic]
+
+
+def undo_deletion(site: Site, rng: random.Random) -> None:
+    """Deletes a new topic, and brings it back with its records at their offsets, its settings and its group's offsets."""
+    topic, count, began = f"notes{next(site.numbers)}", rng.randint(1, 3), time.monotonic()
+    settings = {"retention.ms": str(rng.randint(10**11, 10**12))}
+    site.settings["topics", topic].update(settings)
+    create(site, topic, count)
+    names = fill(site, topic, 100)
+    wait_for(lambda: find_difference(f"the records of {topic}", sorted(audit.names_of(site.read(topic))), sorted(names)))
+    logs, offset = site.read(topic), rng.randint(1, FILL_RECORDS)
+    site.kafka("consumer-groups", "--group", topic, "--topic", topic, "--reset-offsets", "--to-offset", offset, "--execute")
+    delete(site, topic)
+
+    def restore() -> None:
+        try:
+            site.kafka_once("recover", "--topic", topic, "--restore", "--execute")
+        except CommandFailed as failure:
+            # An accident can take the only note of a group, or the answer of a command that has done its job.
+            if not (site.was_disturbed(began) and re.search("The records are back|has a folder of another topic", str(failure))):
+                raise
+
+    site.repeat(restore, refusal="deletion has not ended|cannot be stored")
+    await_partitions(site, topic, count)
+    site.partition_counts[topic] = count
+    site.settings["topics", topic].update(settings)
+    site.notes[topic] = names
+    wait_for(lambda: find_difference(f"the restored records of {topic}", site.read(topic), logs))
+
+    table = site.kafka("consumer-groups", "--group", topic, "--describe") if not site.was_disturbed(began) else ""
+    committed = re.findall(rf"^{topic} +{topic} +\d+ +(\d+)", table, re.M)
+    require(not site.was_disturbed(began) and find_difference(f"the offsets of {topic}", committed, [str(offset)] * count))
 
 
 def create_topic_again(site, rng):

@@ -187,6 +187,7 @@ fields! {
     log_scrub_interval_ms: i64 = "log.scrub.interval.ms",
     log_set_aside_bytes: Option<u64> = "log.set.aside.bytes",
     log_set_aside_ms: u64 = "log.set.aside.ms",
+    deleted_topic_retention_ms: u64 = "deleted.topic.retention.ms",
     lost_partitions_start_empty: bool = "lost.partitions.start.empty",
     unclean_recovery_timeout_ms: i64 = "unclean.recovery.timeout.ms",
     max_connection_creation_rate: i32 = "max.connection.creation.rate",
@@ -291,6 +292,14 @@ const BY_RACK: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 const BY_LEADER: &str = "org.apache.kafka.common.replica.LeaderReplicaSelector";
 
 impl KafkaConfig {
+    /// Returns the time for which a deleted topic is kept, or 0 if it is not kept.
+    pub fn deleted_topic_ms(&self) -> u64 {
+        if self.log_set_aside_bytes == Some(0) {
+            return 0;
+        }
+        self.deleted_topic_retention_ms
+    }
+
     /// The key that names the log directories, where one does.
     pub fn key_of_log_dirs(&self) -> Option<&'static str> {
         ["log.dirs", "log.dir"].into_iter().find(|key| self.settings.is_set(key))

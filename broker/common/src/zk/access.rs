@@ -146,6 +146,17 @@ impl ZkAccess {
         assignment: &TopicAssignment,
         config: &BTreeMap<String, String>,
     ) -> Result<(), ZkError> {
+        self.create_topic_with(name, assignment, config, &[]).await
+    }
+
+    /// Creates a topic and the znodes `below` it, in one step.
+    pub async fn create_topic_with(
+        &self,
+        name: &str,
+        assignment: &TopicAssignment,
+        config: &BTreeMap<String, String>,
+        below: &[Op],
+    ) -> Result<(), ZkError> {
         let client = self.client()?;
         let config_path = paths::topic_config(name);
         let config = json::encode_config(config);
@@ -166,7 +177,7 @@ impl ZkAccess {
             };
 
             let topic = create_op(paths::topic(name), assignment.clone());
-            match client.multi(&[config, topic]).await {
+            match client.multi(&[&[config, topic], below].concat()).await {
                 // another client is deleting or creating the same topic
                 Err(Error::Multi { index: 0, code }) if code == otherwise => {}
                 done => {

@@ -54,6 +54,18 @@ impl Group {
             .map(|(offset, _)| offset)
             .collect();
 
+        self.append_offsets(token, offsets, results, request.producer, ctx);
+    }
+
+    /// Appends offsets that were admitted. The reply has `results`, unless the append fails.
+    pub(super) fn append_offsets(
+        &mut self,
+        token: Token,
+        offsets: IndexMap<TopicPartition, CommittedOffset>,
+        results: Vec<ErrorCode>,
+        committer: Option<Committer>,
+        ctx: &mut GroupContext,
+    ) {
         if offsets.is_empty() {
             return ctx.reply(token, Reply::Commit(results));
         }
@@ -72,7 +84,7 @@ impl Group {
         }
 
         let group = self.id.clone();
-        let (content, then) = match request.producer {
+        let (content, then) = match committer {
             None => (Content::Records(records), Appended::Group(group)),
             Some(Committer { producer, .. }) => {
                 let producer_id = producer.id;
@@ -88,7 +100,7 @@ impl Group {
                 token,
                 results,
                 offsets,
-                producer_id: request.producer.map(|by| by.producer.id),
+                producer_id: committer.map(|by| by.producer.id),
             },
         );
     }

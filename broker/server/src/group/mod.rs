@@ -12,6 +12,7 @@
 //! | `server_assigned/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
 //! | `share_store` | the states of share groups, as committed offsets |
+//! | `deleted_topics` | the offsets of a deleted topic that may return |
 //! | `ended_txns` | the last transactions that ended |
 //! | `context` | what a group needs of its coordinator |
 //! | `admin` | what administrators see and delete |
@@ -27,6 +28,7 @@ mod classic;
 pub(crate) mod commit;
 mod context;
 pub mod coordinator;
+mod deleted_topics;
 mod deletions;
 pub mod driver;
 pub mod effect;

@@ -27,6 +27,7 @@ use super::{Call, Handled};
 use crate::controller::SubmittedIsrChange;
 use crate::controller::request::ControllerRequest;
 use crate::replication::fence::is_for_former_run;
+use crate::service::deleted_topics::stop_replicas;
 use crate::txn::BLOCK_SIZE;
 
 /// Whether a request was meant for this broker's former registration, which is known once it has registered: the controller
@@ -80,7 +81,7 @@ pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
             return call
                 .answer(&StopReplicaResponse { error_code, ..StopReplicaResponse::default() });
         }
-        let response = call.broker.replicas.stop_replicas(&request).await;
+        let response = stop_replicas(&call.broker, &request).await;
         call.answer(&response)
     })
 }

@@ -15,6 +15,14 @@ pub(super) async fn report(call: &Call) -> Tags {
     let may_list = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
     report.replicas.retain(|replica| may_list(&replica.name.topic));
     report.copies.retain(|copy| may_list(&copy.name.topic));
+    report.deleted.retain(|kept| may_list(&kept.note.topic));
+
+    for note in report.deleted.iter_mut().map(|kept| &mut kept.note) {
+        let count = note.groups.len();
+        note.groups
+            .retain(|group, _| call.may_list(Operation::Describe, ResourceType::Group, group));
+        note.has_all_groups &= note.groups.len() == count;
+    }
     recovery::to_tags(Extension::RecoveryReport, &report)
 }
 
@@ -23,16 +31,30 @@ pub(super) async fn execute(call: &Call, tags: &Tags) -> Tags {
     let refuse = |why: String| Receipt { done: 0, error: Some(why) };
     let receipt = match recovery::from_tags::<Vec<Order>>(Extension::RecoveryOrders, tags) {
         None => refuse("the broker does not understand the orders of this version".to_owned()),
-        Some(orders) => match orders.iter().find(|order| !is_authorized(call, order)) {
-            Some(order) => refuse(format!("the user may not delete topic {}", order.topic())),
+        Some(orders) => match orders.iter().find_map(|order| find_forbidden(call, order)) {
+            Some(action) => refuse(format!("the user may not {action}")),
             None => service::recovery::execute(&call.broker, &orders).await,
         },
     };
     recovery::to_tags(Extension::RecoveryOrders, &receipt)
 }
 
-/// An order that takes records from a topic needs the permission of DeleteRecords. An election needs only that of ElectLeaders.
-fn is_authorized(call: &Call, order: &Order) -> bool {
-    matches!(order, Order::Elect { .. } | Order::EnsureLog { .. })
-        || call.authorize(Operation::Delete, ResourceType::Topic, order.topic())
+/// Returns the action of an order that the client may not take. An order that takes records from a topic, or undoes a deletion,
+/// needs the permission of DeleteRecords. An election needs only that of ElectLeaders.
+fn find_forbidden(call: &Call, order: &Order) -> Option<String> {
+    let topic = order.topic();
+    let may = |operation| call.authorize(operation, ResourceType::Topic, topic);
+    match order {
+        Order::Elect { .. } | Order::EnsureLog { .. } => None,
+        _ if !may(Operation::Delete) => Some(format!("delete topic {topic}")),
+        Order::Recreate { .. } | Order::RestoreOffsets { .. } if !may(Operation::Create) => {
+            Some(format!("create topic {topic}"))
+        }
+        Order::RestoreOffsets { group, .. }
+            if !call.authorize(Operation::Read, ResourceType::Group, group) =>
+        {
+            Some(format!("commit for group {group}"))
+        }
+        _ => None,
+    }
 }

@@ -4,6 +4,7 @@ use std::io;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic};
 use broker_common::recovery::{CopyKind, KeptCopy};
 use broker_storage::log::{LogConfig, LogError};
 use broker_storage::shard::{Inventory, LogManager, ShardGone, StoredLog};
@@ -196,6 +197,51 @@ impl ReplicaManager {
         logs.forget_deleted().await;
         self.update_inventory(Inventory::remove, vec![partition.clone()]).await;
         Ok(true)
+    }
+
+    /// See [`LogManager::note_deletion`]. A broker that is stopping deletes no log either.
+    pub(crate) async fn note_deletion(
+        &self,
+        topic: &str,
+        id: Uuid,
+        change: impl Fn(&mut DeletionNote) + Send + 'static,
+    ) {
+        if let Some(logs) = self.logs().await.as_ref() {
+            let _ = logs.note_deletion(topic, id, change).await;
+        }
+    }
+
+    pub(crate) async fn list_deleted_topics(&self) -> Result<Vec<KeptTopic>, FolderError> {
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        Ok(logs.list_deleted_topics().await??)
+    }
+
+    pub(crate) async fn remove_deleted_topic(
+        &self,
+        topic: &str,
+        id: Uuid,
+    ) -> Result<(), FolderError> {
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+        Ok(logs.remove_deleted_topic(topic, id).await??)
+    }
+
+    /// Makes the kept log of the deleted topic `id` the log of a held partition.
+    pub(crate) async fn reopen_deleted(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+        config: LogConfig,
+    ) -> Result<(), FolderError> {
+        let _changing = self.lock_roles().await;
+        let logs = self.logs().await;
+        let logs = logs.as_ref().ok_or(FolderError::Stopping)?;
+
+        self.forget_role(partition);
+        logs.reopen_deleted(partition, id, config).await??;
+        self.update_inventory(Inventory::add, vec![partition.clone()]).await;
+        Ok(())
     }
 
     pub(super) fn forget_role(&self, partition: &TopicPartition) {

@@ -27,6 +27,7 @@ use tracing::{error, warn};
 use super::fence::{AssignedRole, AssignmentAction, Fence, HostedReplica, Reassigned, StopOrder};
 use super::fetchers::{Fetchers, Following};
 use super::missing_logs::MissingLogAction;
+use super::strays::KeptIds;
 
 /// Notified when this broker begins or ceases to lead a partition, for the coordinators.
 pub trait LeadershipListener: Send + Sync {
@@ -487,7 +488,11 @@ impl ReplicaManager {
     }
 
     /// Stops replicas, and deletes the logs that the request marks for deletion.
-    pub async fn stop_replicas(&self, request: &StopReplicaRequest) -> StopReplicaResponse {
+    pub(crate) async fn stop_replicas(
+        &self,
+        request: &StopReplicaRequest,
+        kept: &KeptIds,
+    ) -> StopReplicaResponse {
         let _changing = self.changing.lock().await;
         if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
@@ -495,7 +500,7 @@ impl ReplicaManager {
         }
 
         let stopped = StopOrder::from_request(request);
-        let codes = join_bounded(stopped.iter().map(|one| self.stop(one)).collect()).await;
+        let codes = join_bounded(stopped.iter().map(|one| self.stop(one, kept)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
         if let Some(logs) = self.logs.read().await.as_ref() {
             if deleted {
@@ -522,7 +527,7 @@ impl ReplicaManager {
         StopReplicaResponse { partition_errors: errors.collect(), ..StopReplicaResponse::default() }
     }
 
-    async fn stop(&self, stopped: &StopOrder) -> ErrorCode {
+    async fn stop(&self, stopped: &StopOrder, kept: &KeptIds) -> ErrorCode {
         let StopOrder { partition, leader_epoch, delete } = stopped;
         let known = match self.lock().check_stop(stopped) {
             Ok(known) => known,
@@ -551,7 +556,7 @@ impl ReplicaManager {
         let Some(logs) = logs.as_ref() else {
             return ErrorCode::KAFKA_STORAGE_ERROR;
         };
-        self.delete_or_set_aside(logs, stopped).await.err().unwrap_or(ErrorCode::NONE)
+        self.delete_or_set_aside(logs, stopped, kept).await.err().unwrap_or(ErrorCode::NONE)
     }
 
     /// Stops fetching or coordinating for a partition, and forgets its role.

@@ -1,6 +1,9 @@
 //! Decides whether the folder with a partition's name holds the log that the controller means. Names are reused, and
 //! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served, and its records stay.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::recovery::COMMAND;
@@ -14,6 +17,9 @@ use tracing::{error, info};
 use super::fence::{AssignedRole, HostedReplica, StopOrder};
 use super::replica_manager::ReplicaManager;
 use super::topic_ids::is_late_topic_id;
+
+/// The ids of the deleted topics whose logs are kept, by their names.
+pub(crate) type KeptIds = HashMap<Arc<str>, Uuid>;
 
 /// The relation of the folder with a partition's name to the topic in ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -321,6 +327,7 @@ impl ReplicaManager {
         &self,
         logs: &LogManager,
         order: &StopOrder,
+        kept: &KeptIds,
     ) -> Result<(), ErrorCode> {
         let partition = &order.partition;
         let stored = or_storage_error(partition, "deleted", logs.read_stored_log(partition).await)?;
@@ -330,9 +337,13 @@ impl ReplicaManager {
         // a former topic with this name. The log then has another topic id, or a later leader epoch.
         let reason_to_keep =
             stored.as_ref().and_then(|log| find_reason_to_keep(log, listed, order.leader_epoch));
-        match reason_to_keep {
-            Some(why) => set_aside(logs, partition, &why).await?,
-            None => {
+        match (reason_to_keep, kept.get(&partition.topic)) {
+            (Some(why), _) => set_aside(logs, partition, &why).await?,
+            (None, Some(id)) => {
+                or_storage_error(partition, "deleted", logs.delete_and_keep(partition, *id).await)?;
+                info!("{partition} is deleted");
+            }
+            (None, None) => {
                 or_storage_error(partition, "deleted", logs.delete(partition.clone()).await)?;
                 info!("{partition} is deleted");
             }

@@ -34,6 +34,7 @@ use tracing::warn;
 
 use super::access_control::AccessControl;
 use super::connections::Connections;
+use super::deleted_topics::DeletedOffsets;
 use super::group_support::GroupSupport;
 use super::share::LazyShares;
 use super::shared_lease::SharedLease;
@@ -395,7 +396,12 @@ impl Broker {
             return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
 
+        let deleted_offsets = DeletedOffsets::collect(self, request);
         self.adopt_metadata(request);
+        if let Some(offsets) = deleted_offsets {
+            offsets.store(self).await;
+        }
+
         self.replicas.give_up_unassigned(request).await;
         UpdateMetadataResponse::default()
     }

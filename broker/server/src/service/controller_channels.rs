@@ -142,7 +142,7 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
                 continue;
             }
             Item::Request(ControlRequest::StopReplica(request)) => {
-                let answer = broker.replicas.stop_replicas(&request).await;
+                let answer = super::deleted_topics::stop_replicas(&broker, &request).await;
                 let results = deletion_results(&request, answer);
                 Event::Stopped { broker: id, results }
             }

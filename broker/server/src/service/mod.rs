@@ -15,6 +15,7 @@
 //! | `repairs` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
 //! | `recovery` | the report for `kafka-recover.sh`, and its orders |
+//! | `deleted_topics` | the notes of a deleted topic, and its return |
 //! | `quorum` | the state of a node's voters, for `kafka-metadata-quorum.sh` |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
 //! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
@@ -33,6 +34,7 @@ mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
 mod copy_check;
+pub(crate) mod deleted_topics;
 pub(crate) mod end_offsets;
 pub(crate) mod first_metadata;
 pub(crate) mod full_disk;

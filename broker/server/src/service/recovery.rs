@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_common::recovery::deleted_topics::NameState;
 use broker_common::recovery::{BrokerReport, COMMAND, Extent, Order, Receipt, Replica, ReplicaLog};
 use broker_common::zk::access::{ZkError, retry};
 use broker_common::zk::paths;
@@ -17,6 +18,7 @@ use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::warn;
 
 use super::Broker;
+use super::deleted_topics::{self, ReturnError};
 use crate::log_recovery::LogSummary;
 use crate::log_recovery::decisions::{self, Decision, DecisionError};
 use crate::replication::recovery::{Assigned, FolderError};
@@ -46,6 +48,8 @@ enum RecoveryError {
     NotACopy(String),
     #[error(transparent)]
     Folder(#[from] FolderError),
+    #[error(transparent)]
+    Return(#[from] ReturnError),
     #[error(transparent)]
     Decision(#[from] DecisionError),
     #[error(transparent)]
@@ -96,7 +100,9 @@ async fn build_report(broker: &Broker) -> Result<BrokerReport, RecoveryError> {
             election: facts.remove(&one.partition),
         });
     }
-    Ok(BrokerReport { replicas, copies, error: None })
+
+    let deleted = deleted_topics::list(broker).await?;
+    Ok(BrokerReport { replicas, copies, deleted, error: None })
 }
 
 async fn describe_logs(
@@ -231,8 +237,48 @@ impl Execution<'_> {
                     .await?;
             }
             Order::Remove { name, path } => self.remove(name.to_partition(), path).await?,
+            Order::RestoreOffsets { topic, id, group, offsets } => {
+                deleted_topics::restore_offsets(self.broker, topic, parse_id(id)?, group, offsets)
+                    .await?;
+            }
+            Order::Recreate { topic, id } => {
+                deleted_topics::recreate(self.broker, topic, parse_id(id)?).await?
+            }
+            Order::ReopenLog { name, id } => {
+                let partition = self.await_recreated(name.to_partition(), parse_id(id)?).await?;
+                let config = self.broker.log_config(&name.topic);
+                self.broker.replicas.reopen_deleted(&partition, parse_id(id)?, config).await?;
+            }
+            Order::EndTransactions { name, id, outcomes } => {
+                let partition = self.await_recreated(name.to_partition(), parse_id(id)?).await?;
+                deleted_topics::end_transactions(self.broker, partition, outcomes.clone()).await?;
+            }
+            Order::RemoveDeleted { topic, id } => {
+                self.broker.replicas.remove_deleted_topic(topic, parse_id(id)?).await?
+            }
         }
         Ok(())
+    }
+
+    /// Waits until this broker knows a partition of the deleted topic `id` again, and checks that it is held.
+    async fn await_recreated(
+        &self,
+        partition: TopicPartition,
+        id: Uuid,
+    ) -> Result<TopicPartition, RecoveryError> {
+        let is_known =
+            |image: &ClusterImage| image.partition(&partition.topic, partition.partition).is_some();
+        let waited = tokio::time::timeout(TOPIC_ID_WAIT, self.broker.metadata.wait_for(is_known));
+        waited.await.map_err(|_| RecoveryError::UnknownPartition)?;
+
+        if deleted_topics::read_name_state(self.broker, &partition.topic, id).await?
+            != NameState::Returned
+        {
+            return Err(ReturnError::NameTaken.into());
+        }
+        self.check_assigned(&partition)?;
+        self.check_held(&partition).await?;
+        Ok(partition)
     }
 
     fn replicas_of(&self, partition: &TopicPartition) -> Result<Vec<BrokerId>, RecoveryError> {

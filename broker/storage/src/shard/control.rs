@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use indexmap::IndexSet;
@@ -217,7 +217,7 @@ struct RoundWork {
 
 /// The state of the control thread.
 struct Control<'a> {
-    dirs: &'a Dirs,
+    dirs: &'a Arc<Dirs>,
     shards: &'a Shards,
     settings: &'a LogManagerSettings,
     timers: Timers,
@@ -231,7 +231,7 @@ struct Control<'a> {
 /// Runs the control thread until [`Event::Stop`]. Each round takes the queued events, and then runs the tasks that are due.
 pub(super) fn run_control_loop(
     inbox: &mpsc::Receiver<Event>,
-    dirs: &Dirs,
+    dirs: &Arc<Dirs>,
     shards: &Shards,
     settings: &LogManagerSettings,
     removals: Removals,
@@ -265,6 +265,7 @@ pub(super) fn run_control_loop(
             check_clock(dirs, shards, false);
             // The scrub shares this timer, so that an idle broker wakes no more often.
             shards.context().scrubber.poll(shards);
+            dirs.poll_deleted_topics();
         }
         control.check_free_space(full_before, now);
         control.run_retention_if_due(now);
@@ -348,6 +349,7 @@ impl Control<'_> {
         let is_check_due = self.timers.free_space.is_due(now);
         if is_check_due {
             self.timers.free_space.due = Some(now + self.space.check_dirs(self.dirs, now));
+            self.dirs.poll_deleted_topics();
         }
 
         // A log whose write has found the disk full refuses appends until it is asked to retry.

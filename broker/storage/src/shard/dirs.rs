@@ -483,7 +483,20 @@ pub(super) fn stray_name(partition: &TopicPartition, topic_id: Option<&str>) -> 
 
 /// Returns the partition and the id in the name of a folder that is set aside.
 pub(super) fn parse_stray_name(name: &str) -> Option<(TopicPartition, proto::kafka::Uuid)> {
-    let start = name.strip_suffix("-stray")?;
+    parse_partition_and_id(name.strip_suffix("-stray")?)
+}
+
+/// The name under which the log of a deleted topic with this id is kept.
+pub(super) fn kept_name(partition: &TopicPartition, id: proto::kafka::Uuid) -> String {
+    name_with_suffix(partition, uuid::Uuid::from_bytes(id.0), "delete")
+}
+
+/// Returns the partition and the id in the name of a deleted log. A long topic is cut.
+pub(super) fn parse_deleted_name(name: &str) -> Option<(TopicPartition, proto::kafka::Uuid)> {
+    parse_partition_and_id(name.strip_suffix("-delete")?)
+}
+
+fn parse_partition_and_id(start: &str) -> Option<(TopicPartition, proto::kafka::Uuid)> {
     let partition = parse_with_unique_id(start)?;
     let id = uuid::Uuid::try_parse(start.rsplit_once('.')?.1).ok()?;
     Some((partition, proto::kafka::Uuid(id.into_bytes())))

@@ -15,6 +15,7 @@ use proto_runtime::process::clock::now_ms;
 use super::boot;
 use super::command::{Command, LogCheckpoint};
 use super::control::Event;
+use super::deleted_topics::is_kept;
 use super::dirs::{DirKind, StartError, advice_for, parse_dir};
 use super::folders;
 use super::manager::Dirs;
@@ -49,6 +50,28 @@ pub(super) struct Job {
 }
 
 impl Job {
+    /// Returns the job that loads the log of a deleted topic again.
+    pub(super) fn for_kept_log(
+        partition: TopicPartition,
+        dir: PathBuf,
+        log_start: i64,
+        recovery_point: i64,
+    ) -> Self {
+        Self {
+            partition,
+            dir,
+            to_check: 0,
+            log_start,
+            recovery_point,
+            high_watermark: log_start,
+            cleaned_to: None,
+            sole_isr_epoch: None,
+            clean: false,
+            whole: false,
+            replaced_by: None,
+        }
+    }
+
     pub(super) fn log_dir(&self) -> &Path {
         self.dir.parent().unwrap_or(&self.dir)
     }
@@ -278,6 +301,7 @@ fn jobs_for_dir(
             Some(DirKind::Partition(partition)) => {
                 jobs.push(checkpoints.job_for(partition, folder)?);
             }
+            Some(DirKind::Deleted) if is_kept(&folder) => {}
             Some(DirKind::Deleted) => {
                 let _ = events.send(Event::RemoveDir(folder));
             }

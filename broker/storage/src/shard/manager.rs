@@ -20,6 +20,7 @@ use super::checkpoints::{Written, collect_checkpoints, query_shards, write_check
 use super::command::{Command, LogCheckpoint};
 use super::context::ShardContext;
 use super::control::{Event, run_control_loop, spawn_follower_checks};
+use super::deleted_topics::DeletedTopics;
 use super::dirs::{LogDirs, StartError};
 use super::flusher;
 use super::load::load_all;
@@ -105,6 +106,7 @@ pub(super) struct Dirs {
     /// those that could not be written
     failed: watch::Sender<BTreeSet<PathBuf>>,
     pub(super) full: Arc<FullDirs>,
+    pub(super) deleted: DeletedTopics,
 }
 
 impl LogManager {
@@ -164,6 +166,7 @@ impl LogManager {
             retired: Mutex::default(),
             failed: watch::Sender::new(offline),
             full: full.clone(),
+            deleted: DeletedTopics::new(settings.set_aside, settings.min_free_bytes),
         });
 
         let shards = Shards::new(senders, inline, routes, threads, flush_times, context);

@@ -24,6 +24,7 @@
 //! which they do, `inventory` which logs each disk has had, `folders` what a folder contains, `retirement` folders that are
 //! deleted or set aside, `high_watermarks` where those are stored, `limit` the limit for a disk,
 //! `copies` records that are kept and not served, `empty_logs` unused logs that were set aside,
+//! `deleted_topics` deleted topics that can still return,
 //! `damage` partitions that need a repair, `scrub` the reader that looks for damage, `sim` a shard for simulators.
 #![allow(
     clippy::disallowed_methods,
@@ -43,6 +44,7 @@ mod context;
 mod control;
 mod copies;
 mod damage;
+mod deleted_topics;
 mod dirs;
 mod each_partition;
 mod empty_logs;

@@ -8,12 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{MutexGuard, PoisonError};
 
 use broker_common::names::TopicPartition;
+use proto::kafka::Uuid;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::command::Command;
 use super::control::Event;
-use super::dirs::{delete_name, stray_name};
+use super::deleted_topics::is_kept;
+use super::dirs::{delete_name, kept_name, stray_name};
 use super::empty_logs;
 use super::folders::{self, StoredLog};
 use super::manager::{Dirs, LogManager, run_blocking};
@@ -24,6 +26,8 @@ use crate::log::{Log, LogError, checkpoint, file};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Deleted,
+    /// deleted with the topic that has this id, and kept for as long as its note is
+    Kept(Uuid),
     /// another log directory has the log
     Moved,
     SetAside,
@@ -38,6 +42,12 @@ fn save_for_return(partition: &TopicPartition, log: &mut Log) {
     if let Err(error) = checkpoint::write_offsets(log.dir(), checkpoint::LOG_START, &start) {
         tracing::warn!("Deleted records of {partition} may return with its folder: {error}");
     }
+}
+
+/// Stores how far a log is on its disk, so that its return does not check all of it.
+fn save_recovery_point(partition: &TopicPartition, log: &Log) {
+    let point = [(partition.clone(), log.offsets().recovery_point)].into();
+    let _ = checkpoint::write_offsets(log.dir(), checkpoint::RECOVERY_POINT, &point);
 }
 
 impl LogManager {
@@ -73,6 +83,15 @@ impl LogManager {
             );
             true
         }))
+    }
+
+    /// Deletes a log of the topic `id`, and keeps its folder if [`Self::note_deletion`] has succeeded on its disk.
+    pub async fn delete_and_keep(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+    ) -> Result<Result<(), LogError>, ShardGone> {
+        Ok(self.close_and_retire(partition, Fate::Kept(id)).await?.map(drop))
     }
 
     /// Closes a partition's log and keeps it under another name. Returns that folder, or `None` if there was no log or it
@@ -189,6 +208,10 @@ impl LogManager {
                         }
                         save_for_return(&partition, &mut log);
                     }
+                    if matches!(fate, Fate::Kept(_)) {
+                        save_for_return(&partition, &mut log);
+                        save_recovery_point(&partition, &log);
+                    }
                     Some(log.dir().to_owned())
                 }
                 // an earlier caller may have been cancelled after the log was closed, and before its folder was renamed
@@ -247,8 +270,10 @@ impl Dirs {
             return Ok(None);
         }
 
+        let _notes = matches!(fate, Fate::Kept(_)).then(|| self.deleted.lock_notes());
         let to = folder.with_file_name(match fate {
             Fate::Deleted | Fate::Moved => delete_name(partition),
+            Fate::Kept(id) => kept_name(partition, id),
             Fate::SetAside => {
                 let topic_id = checkpoint::read_partition_metadata(folder)?.unwrap_or_default();
                 stray_name(partition, topic_id.as_deref())
@@ -260,6 +285,14 @@ impl Dirs {
             file::rename_if_exists(&to, &to.with_file_name(stray_name(partition, None)))?;
         }
 
+        // An older ZooKeeper can delete the same topic twice. The later log is kept.
+        if matches!(fate, Fate::Kept(_)) {
+            let earlier = to.with_file_name(delete_name(partition));
+            if file::rename_if_exists(&to, &earlier)? {
+                let _ = self.events.send(Event::RemoveDir(earlier));
+            }
+        }
+
         let is_renamed = file::rename_if_exists(folder, &to)?;
         if self.folders().remove(folder) {
             self.count(folder, -1);
@@ -267,7 +300,13 @@ impl Dirs {
         if fate != Fate::Moved {
             self.retired().insert(folder.to_owned());
         }
-        if is_renamed && fate != Fate::SetAside {
+        if matches!(fate, Fate::Kept(_)) && is_kept(&to) {
+            tracing::info!(
+                "The log of {partition} is kept in {}, and kafka-recover.sh can restore it",
+                to.display()
+            );
+            self.deleted.request_pass();
+        } else if is_renamed && fate != Fate::SetAside {
             let _ = self.events.send(Event::RemoveDir(to.clone()));
         }
         Ok(is_renamed.then_some(to))

@@ -21,7 +21,7 @@ const DEFAULT_DISK_PARTS: u64 = 20;
 /// Space that the folder and the note of a cut use.
 const CUT_OVERHEAD_BYTES: u64 = 12 << 10;
 /// A follower may need several truncations to reach its leader's log. Cuts within this time count as one.
-const SAME_INCIDENT_MS: u64 = 600_000;
+pub(super) const SAME_INCIDENT_MS: u64 = 600_000;
 /// Name of the folder of a cut that is being removed.
 const REMOVED: &str = "removed";
 
@@ -31,11 +31,13 @@ pub struct SetAsideLimits {
     pub max_age_ms: u64,
     /// `log.set.aside.bytes`, for each log directory
     pub max_bytes: Option<u64>,
+    /// `deleted.topic.retention.ms`
+    pub deleted_topic_ms: u64,
 }
 
 impl Default for SetAsideLimits {
     fn default() -> Self {
-        Self { max_age_ms: 7 * 24 * 3_600_000, max_bytes: None }
+        Self { max_age_ms: 7 * 24 * 3_600_000, max_bytes: None, deleted_topic_ms: 0 }
     }
 }
 
@@ -44,6 +46,25 @@ impl SetAsideLimits {
     pub(super) fn is_off(&self) -> bool {
         self.max_bytes == Some(0)
     }
+
+    /// Returns the space for the cuts and the deleted topics of a log directory.
+    pub(super) fn bytes_for(&self, dir: &Path) -> io::Result<u64> {
+        let limit = match self.max_bytes {
+            Some(bytes) => bytes,
+            None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
+        };
+        // Zero means no limit, also if it stems from a file system that reports no size.
+        Ok(if limit == 0 { u64::MAX } else { limit })
+    }
+}
+
+/// Returns the bytes of the cuts in a log directory.
+pub(super) fn measure_cuts(dir: &Path) -> io::Result<u64> {
+    let mut bytes = 0;
+    for (_, folder) in set_aside::partition_folders(dir)? {
+        bytes += set_aside::list_truncations(&folder)?.iter().map(|cut| cut.bytes).sum::<u64>();
+    }
+    Ok(bytes)
 }
 
 /// A cut in a log directory.
@@ -144,12 +165,7 @@ impl Expiry {
             return Ok(());
         }
 
-        let limit = match self.limits.max_bytes {
-            Some(bytes) => bytes,
-            None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
-        };
-        // Zero means no limit, also if it stems from a file system that reports no size.
-        let max_bytes = if limit == 0 { u64::MAX } else { limit };
+        let max_bytes = self.limits.bytes_for(dir)?;
         let chosen = choose(candidates, self.limits.max_age_ms, max_bytes, is_full);
         chosen.iter().try_for_each(|(one, why)| remove(one, why))
     }

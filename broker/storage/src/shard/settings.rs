@@ -119,6 +119,7 @@ impl LogManagerSettings {
             set_aside: SetAsideLimits {
                 max_age_ms: config.log_set_aside_ms,
                 max_bytes: config.log_set_aside_bytes,
+                deleted_topic_ms: config.deleted_topic_ms(),
             },
             scrub: ScrubSettings::from_config(config),
             syncs_first: config.log_flush_before_ack,

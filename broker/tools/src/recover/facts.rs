@@ -7,6 +7,8 @@ use broker_common::recovery::{
 };
 use proto::kafka::messages::metadata::MetadataResponse;
 
+use super::deleted::{Deletion, group_reports};
+
 /// The state of one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplicaState {
@@ -93,6 +95,8 @@ pub(super) enum Redundancy {
 pub(super) struct Facts {
     pub(super) partitions: BTreeMap<PartitionName, Partition>,
     pub(super) copies: BTreeMap<PartitionName, Vec<Located>>,
+    /// The deleted topics that the brokers keep, by name.
+    pub(super) deletions: BTreeMap<String, Vec<Deletion>>,
     /// The brokers that have sent a report, and so take orders.
     pub(super) reporting: BTreeSet<i32>,
     pub(super) controller: i32,
@@ -123,9 +127,12 @@ impl Facts {
             }
         }
 
-        for (broker, report) in reports {
+        let mut deleted = Vec::new();
+        for (broker, mut report) in reports {
+            deleted.extend(report.deleted.drain(..).map(|kept| (broker, kept)));
             facts.add_report(broker, report);
         }
+        facts.deletions = group_reports(deleted);
         facts
     }
 
@@ -145,6 +152,10 @@ impl Facts {
         for copy in report.copies {
             self.copies.entry(copy.name.clone()).or_default().push(Located { broker, copy });
         }
+    }
+
+    pub(super) fn deletions_of(&self, topic: &str) -> &[Deletion] {
+        self.deletions.get(topic).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn copies_of(&self, name: &PartitionName) -> &[Located] {

@@ -5,15 +5,18 @@
 //! | --- | --- |
 //! | `facts` | the reports of all brokers, by partition |
 //! | `plan` | the orders for a choice, and the records that it gives up |
+//! | `deleted`, `undelete` | the plans for a deleted topic, and its return |
 //! | `text` | the list |
 //! | `requests` | the calls to the brokers |
 
+mod deleted;
 mod facts;
 mod plan;
 mod requests;
 #[cfg(test)]
 mod tests;
 mod text;
+mod undelete;
 
 use std::collections::BTreeSet;
 
@@ -26,18 +29,19 @@ use proto::escape;
 use proto::kafka::Uuid;
 use proto_client::kafka_client::Cluster;
 
+use self::deleted::Deletion;
 use self::facts::{Facts, Located, Partition};
 use self::plan::{Obstacle, Plan};
 use crate::errors::Failure;
 use crate::shared::damage::{DamageTool, Survey};
 use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, on_standard_error};
 
-const ABOUT: &str = "Lists the partitions that wait, the damage and the copies that are set aside, and shows which records each choice \
+const ABOUT: &str = "Lists the partitions that wait, the damage, the deleted topics and the copies that are set aside, and shows which records each choice \
                      gives up. It changes nothing without --execute.";
 const USAGE: &str = "kafka-recover.sh --bootstrap-server HOST:9092
        kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --accept-loss [--leader ID] [--execute]
-       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --restore [--topic-id ID] [--execute]
-       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --remove-copies [--path PATH] [--execute]";
+       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --restore [--topic-id ID] [--partial] [--execute]
+       kafka-recover.sh --bootstrap-server HOST:9092 --topic TOPIC --remove-copies [--path PATH | --topic-id ID] [--execute]";
 
 const CHOICES: &[&str] = &["accept-loss", "restore", "remove-copies"];
 
@@ -54,9 +58,11 @@ options! {
              Give up the damaged offsets that no running replica has",
         ),
         leader: Option<i32> = takes_value("ID", "Let this broker lead instead").only_with(&["accept-loss"]),
-        restore: bool = flag("Serve the folders that the brokers have set aside or refuse because of their topic id"),
-        topic_id: Option<String> = takes_value("ID", "Restore the folders with this topic id").only_with(&["restore"]),
-        remove_copies: bool = flag("Delete the copies that the brokers keep and do not serve"),
+        restore: bool = flag("Bring the deleted --topic back. Or serve the folders that the brokers have set aside or refuse because of their topic id"),
+        topic_id: Option<String> = takes_value("ID", "Only the deleted topic or the folders with this topic id")
+            .only_with(&["restore", "remove-copies"]),
+        partial: bool = flag("Bring a deleted topic back even if some of its records are missing").only_with(&["restore"]),
+        remove_copies: bool = flag("Delete the copies that the brokers keep and do not serve, also those of deleted topics"),
         path: Option<String> = takes_value("PATH", "Delete only the copies with this path").only_with(&["remove-copies"]),
         execute: bool = flag("Carry out the choice").only_with(CHOICES),
     }
@@ -121,6 +127,13 @@ impl Selection {
         facts.partitions.iter().filter(|(name, one)| self.contains(name) && one.is_waiting())
     }
 
+    /// A deleted topic is kept and removed as a whole.
+    fn deletions<'a>(&self, facts: &'a Facts) -> impl Iterator<Item = &'a Deletion> {
+        facts.deletions.values().flatten().filter(|one| {
+            self.partition.is_none() && self.topic.as_ref().is_none_or(|topic| *topic == one.topic)
+        })
+    }
+
     fn copies<'a>(&self, facts: &'a Facts) -> impl Iterator<Item = &'a Located> {
         facts.copies.values().flatten().filter(|one| self.contains(&one.copy.name))
     }
@@ -146,7 +159,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 
     let selection = Selection { topic: options.topic.clone(), partition: options.partition };
     let is_known =
-        facts.partitions.keys().chain(facts.copies.keys()).any(|one| selection.contains(one));
+        facts.partitions.keys().chain(facts.copies.keys()).any(|one| selection.contains(one))
+            || selection.deletions(&facts).next().is_some();
     if selection.topic.is_some() && !is_known {
         return Err(Failure::new("The cluster has no such topic or partition, and no copy of it."));
     }
@@ -155,8 +169,19 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let damage = survey_damage(options).await?;
         damage.print_damage();
         damage.print_unknown();
+        print_lines(&text::describe_next_steps(&facts, &selection));
         return Ok(0);
     };
+
+    if let (Choice::Restore, Some(topic)) = (choice, &options.topic) {
+        let refuse = |why| Failure(format!("The deleted topic {topic} cannot be restored: {why}."));
+        if let Some(deletion) =
+            deleted::select(&facts, topic, options.topic_id.as_deref()).map_err(refuse)?
+        {
+            let plan = deletion.plan_restore(&facts, options.partial).map_err(refuse)?;
+            return undelete::run(&mut cluster, &facts, deletion, plan, options.execute).await;
+        }
+    }
 
     let mut plan = Plan::default();
     let mut obstacles = Vec::new();
@@ -245,12 +270,21 @@ fn plan_each(
             let is_named =
                 |one: &&Located| options.path.as_ref().is_none_or(|path| *path == one.copy.path);
             let mut copies: Vec<&Located> = selection.copies(facts).filter(is_named).collect();
+            let has_id =
+                |id: Option<&String>| options.topic_id.is_none() || id == options.topic_id.as_ref();
+            copies.retain(|one| has_id(one.copy.topic_id.as_ref()));
             // A cut goes before the folder that has it.
             copies.sort_by_key(|one| std::cmp::Reverse(one.copy.kind));
             all.extend(copies.iter().map(|one| (one.copy.path.clone(), plan::remove(facts, one))));
 
-            if copies.is_empty() {
+            if options.path.is_none() {
+                let deletions = selection.deletions(facts).filter(|one| has_id(Some(&one.id)));
+                all.extend(deletions.map(|one| (one.topic.clone(), one.plan_removal(facts))));
+            }
+
+            if all.is_empty() {
                 all.extend(options.path.clone().map(|path| (path, Err(Obstacle::UnknownPath))));
+                all.extend(options.topic_id.clone().map(|id| (id, Err(Obstacle::NoKeptLog))));
             }
         }
     }

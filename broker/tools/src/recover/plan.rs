@@ -47,6 +47,34 @@ pub(super) enum Obstacle {
     Held,
     #[error("broker {0} leads it, and has records that a replica out of sync may not have")]
     HasLeader(i32),
+    #[error(
+        "it was deleted several times: add --topic-id with one of {0}, of which the last is the latest"
+    )]
+    SeveralDeletions(String),
+    #[error(
+        "another topic has its name now. Stop the clients, which may create it again, and save that topic's records if you need \
+         them. Then delete it, and repeat this command with --topic-id"
+    )]
+    NameTaken,
+    #[error(
+        "its deletion has not ended: start all brokers that had a replica, if necessary with an empty disk"
+    )]
+    BeingDeleted,
+    #[error(
+        "it was restored and deleted again: restore --topic-id {0}, or first remove the copies with that id"
+    )]
+    DeletedAgain(String),
+    #[error("no running broker keeps its logs")]
+    NoKeptLog,
+    #[error(
+        "the controller does not report. If it is one of Apache's brokers, restart it, so that another one takes over"
+    )]
+    OtherController,
+    #[error(
+        "no running broker keeps a copy of {0} that is known to have all records. Start the other brokers, or add --partial to \
+         give the missing records up"
+    )]
+    Incomplete(PartitionName),
 }
 
 /// The orders that run one after another. Within a phase, only the orders of one broker depend on each other.
@@ -72,22 +100,32 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// The effect on each partition.
     pub(super) effects: Vec<(PartitionName, String)>,
+    /// Sentences about a whole topic.
+    pub(super) remarks: Vec<String>,
 }
 
 impl Plan {
-    fn push(&mut self, phase: Phase, broker: i32, order: Order) {
+    pub(super) fn push(&mut self, phase: Phase, broker: i32, order: Order) {
         self.steps.push(Step { phase, broker, order });
     }
 
     pub(super) fn append(&mut self, mut other: Self) {
         self.steps.append(&mut other.steps);
         self.effects.append(&mut other.effects);
+        self.remarks.append(&mut other.remarks);
+    }
+
+    /// Moves the steps from [`Phase::Leaders`] on into a plan of their own.
+    pub(super) fn split_off_leaders(&mut self) -> Self {
+        let (earlier, steps) = self.steps.drain(..).partition(|step| step.phase < Phase::Leaders);
+        self.steps = earlier;
+        Self { steps, ..Self::default() }
     }
 }
 
 /// Returns the key by which logs are compared: the epoch, then the end. If a log of an old format has no epochs, only the
 /// ends count.
-fn ranking(mut all: impl Iterator<Item = Extent>) -> impl Fn(Extent) -> (i32, i64) {
+pub(super) fn ranking(mut all: impl Iterator<Item = Extent>) -> impl Fn(Extent) -> (i32, i64) {
     let has_epochs = all.all(|one| one.start == one.end || one.epoch >= 0);
     move |one| (if has_epochs { one.epoch } else { -1 }, one.end)
 }

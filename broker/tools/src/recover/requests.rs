@@ -50,7 +50,11 @@ pub(super) async fn fetch_facts(cluster: &mut Cluster) -> Result<Facts, Failure>
     Ok(Facts::new(&metadata, reports))
 }
 
-async fn send_orders(cluster: &mut Cluster, broker: i32, orders: &[&Order]) -> Result<(), Failure> {
+pub(super) async fn send_orders(
+    cluster: &mut Cluster,
+    broker: i32,
+    orders: &[&Order],
+) -> Result<(), Failure> {
     let unknown_tags = recovery::to_tags(Extension::RecoveryOrders, &orders);
     let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
     let response = cluster.connect_broker(broker).await?.call(&request).await?;

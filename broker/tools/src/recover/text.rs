@@ -123,6 +123,7 @@ fn group(all: impl Iterator<Item = (PartitionName, Vec<String>)>) -> Vec<String>
 pub(super) fn describe_plan(plan: &Plan, obstacles: &[(String, Obstacle)]) -> Vec<String> {
     let effects = plan.effects.iter().map(|(name, effect)| (name.clone(), vec![effect.clone()]));
     let mut lines = group(effects);
+    lines.extend_from_slice(&plan.remarks);
     lines.extend(obstacles.iter().map(|(name, why)| format!("{name} stays as it is: {why}.")));
     lines
 }
@@ -190,8 +191,7 @@ pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<Stri
     let waits =
         selection.waiting(facts).map(|(name, one)| (name.clone(), describe_wait(facts, name, one)));
     let mut lines = group(waits);
-    let has_waits = !lines.is_empty();
-    if !has_waits {
+    if lines.is_empty() {
         lines.push("No partition waits.".to_owned());
     }
 
@@ -203,13 +203,24 @@ pub(super) fn describe_cluster(facts: &Facts, selection: &Selection) -> Vec<Stri
         lines.extend(describe_copies(facts, topic, copies));
     }
 
+    lines.extend(selection.deletions(facts).flat_map(|one| one.describe(facts)));
     lines.extend(describe_unknown_copies(facts));
+    lines
+}
+
+/// Returns the advice at the end of the list.
+pub(super) fn describe_next_steps(facts: &Facts, selection: &Selection) -> Vec<String> {
+    let mut lines = Vec::new();
     if selection.waiting(facts).any(|(_, partition)| partition.leader < 0) {
         lines.push(
             "If a broker has just started or stopped, wait a minute first: an election may still end by itself.".to_owned(),
         );
     }
-    if has_waits || !by_topic.is_empty() {
+
+    let has_choices = selection.waiting(facts).next().is_some()
+        || selection.copies(facts).next().is_some()
+        || selection.deletions(facts).next().is_some();
+    if has_choices {
         lines.push(
             "Each choice needs --topic or --all-topics, and acts only with --execute.".to_owned(),
         );

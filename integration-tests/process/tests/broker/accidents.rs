@@ -2,6 +2,7 @@
 //! says for whom. Each remedy that a log line names is followed here.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod deleted_topics;
 mod recover;
 
 use std::collections::BTreeMap;

@@ -412,3 +412,47 @@ fn apaches_tool_finds_a_hanging_transaction_and_aborts_it() {
     tool(&["abort", "--topic", TOPIC, "--partition", "0", "--start-offset", "0"]);
     assert_eq!(end_of(&mut producer.broker, TOPIC, 1), Some(2));
 }
+
+#[test]
+fn transactions_that_were_open_at_a_deletion_end_after_the_return() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "deleted.topic.retention.ms=86400000",
+        "transaction.state.log.num.partitions=1",
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+    ];
+    let config =
+        BrokerConfig::new(&dir.path().join("broker"), 0, &zookeeper.connect_string(), &lines);
+    let _broker = config.start();
+    let tool = |line: &str| {
+        let mut command = std::process::Command::new(harness::proc::binary("kafka-tools"));
+        command.args(line.split(' ')).args([
+            "--topic",
+            TOPIC,
+            "--bootstrap-server",
+            &config.bootstrap(),
+        ]);
+        run(command, b"")
+    };
+
+    let [mut committed, mut aborted, mut ongoing] = ["committed", "aborted", "ongoing"].map(|id| {
+        let mut producer = Producer::new(config.addr(), id);
+        producer.write(id, id);
+        producer
+    });
+    tool("kafka-topics --delete").success();
+    wait_until("the deletion to end", || tool("kafka-recover --restore").status.success());
+    committed.end("committed", true);
+    aborted.end("aborted", false);
+    tool("kafka-recover --restore --execute").success();
+
+    let mut reader = RawKafka::connect(config.addr()).unwrap();
+    wait_until("two transactions to end", || end_of(&mut reader, TOPIC, 1) == Some(2));
+    ongoing.end("ongoing", true);
+    wait_until("the last transaction to end", || end_of(&mut reader, TOPIC, 1) >= Some(6));
+    let answer = reader.call(11, &FetchRequest { isolation_level: 1, ..fetch(TOPIC, 0) }).unwrap();
+    let listed = answer.responses[0].partitions[0].aborted_transactions.iter().flatten();
+    assert_eq!(Vec::from_iter(listed.map(|one| one.first_offset)), [1]);
+}

@@ -6,6 +6,8 @@ use crate::config::def::{Key, key};
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
+    key("deleted.topic.retention.ms", Long, Some("0"), AtLeast(0), Low, ReadOnly, Ours, Effective,
+        "Running time of the broker for which it keeps a deleted topic, so that kafka-recover.sh can restore it. 0: deleted topics are not kept. A key of this broker alone.").internal(),
     key("log.dir", Str, Some("/tmp/kafka-logs"), Any, High, ReadOnly, Both, Effective,
         "Log directory where log.dirs is unset."),
     key("log.dirs", Str, None, Any, High, ReadOnly, Both, Effective,

@@ -103,7 +103,7 @@ impl Broker {
             ..Default::default()
         };
         let request = StopReplicaRequest { topic_states: vec![topic], ..Default::default() };
-        let answer = self.0.stop_replicas(&request).await;
+        let answer = self.0.stop_replicas(&request, &Default::default()).await;
         assert_eq!(answer.partition_errors[0].error_code, ErrorCode::NONE);
     }
 

@@ -42,6 +42,11 @@ const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 const HEADROOM_PART: u64 = 8;
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
+/// Returns the free space that the limit keeps above `log.dir.min.free.bytes`.
+pub(super) fn headroom_of(volume: &Volume) -> u64 {
+    MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART)
+}
+
 /// The limit's state that all shards share.
 #[derive(Debug, Default)]
 pub(super) struct Limiter {
@@ -165,6 +170,9 @@ fn run_pass(
         return None;
     }
 
+    // No served record may give way to the copy of a deleted topic.
+    dirs.expire_deleted_topics();
+
     let logs = shards.survey(|hosted| SurveyedLog {
         folder: hosted.log.dir().to_owned(),
         name: hosted.name.clone(),
@@ -217,7 +225,7 @@ impl Pass<'_> {
         let used: u64 = logs.iter().map(|log| log.bytes).sum();
 
         // On a disk that is close to full, the files that are deleted already must not wait for their delay.
-        let headroom = MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART);
+        let headroom = headroom_of(volume);
         let reserve = volume.min_free_bytes(min_free) + headroom;
         if volume.free_bytes < reserve + headroom {
             let _ = dirs.events.send(Event::RoomNeeded(dir.to_owned()));

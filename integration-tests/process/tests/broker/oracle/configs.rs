@@ -29,6 +29,7 @@ const OWN: &[&str] = &[
     "metrics.http.status",
     "broker.id.former",
     "internal.topics.start.small",
+    "deleted.topic.retention.ms",
     "failover.lease.ms",
     "log.dir.limit",
     "log.dir.limit.exempt.topics",

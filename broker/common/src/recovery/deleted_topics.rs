@@ -103,6 +103,6 @@ pub struct KeptTopic {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnOutcomes {
     pub committed: BTreeSet<i64>,
-    /// Their coordinators will write the markers.
+    /// The coordinators will write these markers.
     pub ongoing: BTreeSet<i64>,
 }

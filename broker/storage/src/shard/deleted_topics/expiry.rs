@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use broker_common::clock::Clock;
+use broker_common::names::TopicPartition;
 use broker_common::recovery::deleted_topics::DeletionNote;
 use proto::kafka::Uuid;
 use proto_runtime::process::disk_space::Volume;
 
 use super::{Stored, note_path, read_note};
 use crate::log::file;
+use crate::shard::dirs::kept_name;
 use crate::shard::limit::headroom_of;
 use crate::shard::manager::Dirs;
 use crate::shard::set_aside::{SAME_INCIDENT_MS, SetAsideLimits, measure_cuts};
@@ -26,9 +28,8 @@ const NEVER: u64 = u64::MAX;
 type FirstSeen = HashMap<PathBuf, (u64, u64)>;
 
 /// A deleted topic in a log directory.
-#[derive(Debug, Clone, Copy)]
 struct Candidate {
-    id: Uuid,
+    stored: Stored,
     age_ms: u64,
     bytes: u64,
 }
@@ -102,20 +103,26 @@ impl DeletedTopics {
         self.limits.deleted_topic_ms.saturating_sub(note.kept_ms)
     }
 
-    /// Removes a note with its logs.
-    pub(super) fn remove(&self, dir: &Path, id: Uuid, why: &str) -> io::Result<()> {
+    /// Removes a note with its logs: those that were listed, and those that the note names.
+    pub(super) fn remove(&self, dir: &Path, stored: Stored, why: &str) -> io::Result<()> {
         // Premise: a user has deleted the topic, and these folders have its id and the name of a deleted log. The note goes first,
         // so that no half log can return. After a crash, the next start removes the rest.
         let notes = self.lock_notes();
-        let Some(stored) = Stored::list(dir)?.into_iter().find(|one| one.id == id) else {
-            return Ok(());
-        };
-        let topic = read_note(dir, id).ok().flatten().unwrap_or_default().topic;
+        let Stored { id, mut folders } = stored;
+        let DeletionNote { topic, partitions, .. } =
+            read_note(dir, id).ok().flatten().unwrap_or_default();
+        for index in partitions.into_keys() {
+            let partition = TopicPartition::new(&topic, index);
+            if partition.is_valid_folder_name() {
+                folders.entry(index).or_insert_with(|| dir.join(kept_name(&partition, id)));
+            }
+        }
         file::remove_if_exists(&note_path(dir, id))?;
         drop(notes);
 
         file::sync_dir(dir)?;
-        stored.folders.values().try_for_each(|folder| file::remove_dir(folder))?;
+        folders.retain(|_, folder| folder.exists());
+        folders.values().try_for_each(|folder| file::remove_dir(folder))?;
         tracing::info!(
             "Removed the copy of the deleted topic {topic} from {}: {why}",
             dir.display()
@@ -210,7 +217,7 @@ impl Dirs {
         let mut topics = Vec::new();
         for stored in Stored::list(dir)? {
             let age_ms = deleted.update_age(dir, stored.id, known, seen);
-            topics.push(Candidate { id: stored.id, age_ms, bytes: stored.measure() });
+            topics.push(Candidate { age_ms, bytes: stored.measure(), stored });
         }
         if topics.is_empty() {
             return Ok(0);
@@ -222,11 +229,11 @@ impl Dirs {
 
         // The oldest go first, and only until the disk has room.
         let mut kept_bytes = 0;
-        for (one, reason) in topics.iter().zip(reasons).rev() {
+        for (one, reason) in topics.into_iter().zip(reasons).rev() {
             let is_in_the_way =
                 one.bytes > 0 && (self.full.contains(dir) || deleted.needs_room(dir));
             match reason.or(is_in_the_way.then_some("the disk needs room")) {
-                Some(why) => deleted.remove(dir, one.id, why)?,
+                Some(why) => deleted.remove(dir, one.stored, why)?,
                 None => {
                     kept_bytes += one.bytes;
                     deleted.schedule(
@@ -247,8 +254,9 @@ mod tests {
     fn only_the_default_budget_spares_the_latest_deletions() {
         const HOUR_MS: u64 = 3_600_000;
         let topics =
-            [(0, 0), (HOUR_MS, 500), (HOUR_MS + 1, 60), (2 * HOUR_MS, 30), (24 * HOUR_MS, 0)]
-                .map(|(age_ms, bytes)| Candidate { id: Uuid::ZERO, age_ms, bytes });
+            [(0, 0), (HOUR_MS, 500), (HOUR_MS + 1, 60), (2 * HOUR_MS, 30), (24 * HOUR_MS, 0)].map(
+                |(age_ms, bytes)| Candidate { stored: Stored::unlisted(Uuid::ZERO), age_ms, bytes },
+            );
         let kept = |max_bytes| {
             let limits =
                 SetAsideLimits { max_bytes, deleted_topic_ms: 24 * HOUR_MS, ..Default::default() };

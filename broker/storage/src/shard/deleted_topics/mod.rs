@@ -48,6 +48,10 @@ struct Stored {
 }
 
 impl Stored {
+    fn unlisted(id: Uuid) -> Self {
+        Self { id, folders: BTreeMap::new() }
+    }
+
     fn list(log_dir: &Path) -> io::Result<Vec<Self>> {
         let mut all = BTreeMap::new();
         for name in file::list(log_dir, false)? {
@@ -171,7 +175,11 @@ impl LogManager {
             for dir in dirs.usable() {
                 // The operator's permission concerns the name.
                 if read_note(dir, id)?.is_some_and(|note| note.topic == topic) {
-                    dirs.deleted.remove(dir, id, "kafka-recover.sh has ordered it")?;
+                    dirs.deleted.remove(
+                        dir,
+                        Stored::unlisted(id),
+                        "kafka-recover.sh has ordered it",
+                    )?;
                 }
             }
             Ok(())

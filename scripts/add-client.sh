@@ -55,6 +55,7 @@ case ${#words[@]} in
   3) add_machine "${words[0]}" stays ;;
 esac
 [ ${#names[@]} != 0 ] || { usage >&2; exit 2; }
+find_cluster_folder
 [ $reads$writes != nono ] || reads=yes writes=yes
 name=${words[-2]} topic=${words[-1]} group=${group:-${words[-2]}}
 check_client_name "$name"

@@ -17,12 +17,14 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --verbose             prints each step, as logs/deploy.log has it
   --set KEY=VALUE       checks a setting of ZooKeeper or the brokers, and applies it on one machine at a time. May be repeated
   --unset KEY           removes a setting in the same way
+  --accept-loss         with --set or --unset: applies a change although it deletes many records
   --backup DIR          adds ids, settings, keys, znodes, ACLs, offsets and the new records to a backup on this computer
   --restore DIR         restores such a backup onto machines without data, which have their former names
   --secure              turns TLS and ACLs on, or renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
   --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
   --drop-old-authority  with --secure: lets the servers use and trust only that new authority
+  --notify URL          posts lasting faults to a topic of ntfy, or to a Slack-style webhook. "-" reads the URL, and "off" ends this
   --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
   --remove HOST         moves all replicas away from a machine, and takes it out of the cluster
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
@@ -46,7 +48,7 @@ done
 
 dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
 # The options for the planner, and those that add-client.sh needs too.
-wishes=() changes=() repeated_options=
+wishes=() changes=() consents=() repeated_options=
 is_recalled=no backup='' backup_option='' changed_keys=' '
 
 add_change() { # --set|--unset, its value
@@ -59,6 +61,14 @@ add_change() { # --set|--unset, its value
   changes+=("$1 $2") changed_keys+="$key "
 }
 
+# The address is a secret, so no message repeats it.
+set_notified_address() { # URL|-|off
+  local address=$1
+  [ "$address" != - ] || IFS= read -r -s -p 'Address for notifications: ' address || true
+  [[ $address =~ ^[[:graph:]]+$ && $address != --* ]] || fail "--notify needs an address without spaces, or off" 2
+  wishes+=("--notify $address")
+}
+
 while [ $# -gt 0 ]; do
   case $1 in
     --keys=* | --packages=* | --ssh-config=* | --wait=* | --add=* | --remove=* | --remove-client=* | --set=* | --unset=* | --backup=* | --restore=*)
@@ -68,6 +78,9 @@ while [ $# -gt 0 ]; do
   case $1 in
     --dry-run) dry_run=yes ;;
     --verbose) is_verbose=yes ;;
+    --accept-loss) consents=("$1") ;;
+    --notify) set_notified_address "${2:-}"; shift ;;
+    --notify=*) set_notified_address "${1#*=}" ;;
     --secure | --close-plaintext | --new-authority | --drop-old-authority | --back-to-apache | --uninstall | --new-cluster | --reset-clones) wishes+=("$1") ;;
     --keys | --packages | --ssh-config | --wait | --add | --remove | --remove-client | --set | --unset | --backup | --restore)
       [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
@@ -99,6 +112,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
+[ ${#consents[@]} = 0 ] || [ ${#changes[@]} != 0 ] || fail "--accept-loss needs --set or --unset" 2
 other_options=${joining[*]}${leaving[*]}${wishes[*]}
 [ ${#changes[@]} = 0 ] || [ -z "$other_options$backup" ] || fail "--set and --unset need a run of their own" 2
 [ -z "$backup" ] || [ -z "${other_options#--secure}" ] || fail "--backup and --restore need a run of their own" 2
@@ -117,6 +131,7 @@ elif [ ${#names[@]} = 0 ]; then
 fi
 [ ${#names[@]} != 0 ] || [ -z "$other_options$backup${changes[*]}" ] || fail "$keys knows no cluster yet, so name its machines" 2
 [ ${#names[@]} != 0 ] || { usage >&2; exit 2; }
+find_cluster_folder
 for target in "${joining[@]}"; do add_machine "$target" joins; done
 remaining=("${names[@]}")
 for target in "${leaving[@]}"; do add_machine "$target" leaves; done
@@ -168,8 +183,8 @@ if is_wished --backup; then
   exit 0
 fi
 
-status=0
-print_verdict || status=1
+has_errors=no
+print_verdict || has_errors=yes
 print_addresses
 if is_wished --restore; then
   [ $has_missed_records = no ] || fail "the cluster serves the backup of $(< "$last_run/time"), but that backup has missed records: see above"
@@ -177,10 +192,6 @@ if is_wished --restore; then
 fi
 [ ! -s "$work/clients" ] || { print_clients; exit 3; }
 
-if [ $is_takeover = yes ]; then
-  # The servers have kept the user's settings, so an error in these is not a failure of the takeover.
-  heading "Apache's servers are replaced, and all replicas are in sync"
-  [ $status = 0 ] || say "Correct the errors that the doctor has found."
-elif [ $status != 0 ]; then
-  fail "the servers run, and the doctor has found an error"
-fi
+[ $is_takeover = no ] || heading "Apache's servers are replaced, and all replicas are in sync"
+# The plan has waited for all servers and replicas, so an error in the user's settings is not a failure of this run.
+[ $has_errors = no ] || say "The command is done. Correct the errors that the doctor has found."

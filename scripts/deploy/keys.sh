@@ -2,6 +2,7 @@
 # Handles the folder of the keys, whose authorities never leave the user's computer. Sourced by deploy.sh and add-client.sh, never run.
 # Its file .clusters has one line for each cluster, and .targets has USER@NAME of each machine that was named with a user.
 # users/.issued and users/.revoked have one file of serial numbers for each client.
+# Each further cluster has such a folder of its own, in clusters/NAME.
 
 has_revocations=no
 
@@ -17,6 +18,22 @@ describe_keys() {
     [ ! -e "$file" ] || grep -qsF " $name " "$keys/.clusters" || unrecorded+=("$name")
   done
   echo "cluster ${unrecorded[*]}"
+}
+
+# Changes to the folder that has recorded one of the named machines, if there is one. Its own record has precedence.
+find_cluster_folder() {
+  local record
+  while IFS= read -r record; do
+    grep -qsF "$(printf ' %s \n' "${names[@]}")" "$record" || continue
+    keys=${record%/*}
+    return
+  done < <(echo "$keys/.clusters"; find "$keys/clusters" -name .clusters 2> /dev/null | sort)
+}
+
+use_own_folder() {
+  local first=$keys
+  keys+=/clusters/${names[0]}
+  say "Note: $first belongs to another cluster, which commands without names still address. This one gets the folder $keys."
 }
 
 record_cluster() {

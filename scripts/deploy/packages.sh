@@ -3,6 +3,8 @@
 
 # The version of the lines between these scripts and the planner.
 planner_protocol=2
+# The steps that these scripts know in addition. An older planner ignores this version.
+planner_additions=2.1
 
 problem() { problems+=("$*"); }
 
@@ -23,6 +25,11 @@ read_package() { # architecture
   package_checksum[$1]=$(sha256sum < "$file")
 }
 
+# Users edit the files of conf/monitoring for their own Prometheus, which may keep its data there too.
+has_newer_source() { # package
+  [ -n "$(find "$root"/{proto,zk-server,broker,scripts,conf,Cargo.lock} -path '*/conf/monitoring' -prune -o -type f -newer "$1" -print -quit)" ]
+}
+
 find_packages() {
   local n architecture file installed
   command -v dpkg-deb > /dev/null || fail "dpkg-deb is missing: install the package dpkg, or run this on Debian, Ubuntu or Raspberry Pi OS"
@@ -38,8 +45,7 @@ find_packages() {
       package_file[$architecture]=$file
       if [ -n "$packages" ]; then
         read_package "$architecture" || problem "$file is missing, or is not the package for $architecture. Build it with: scripts/package.sh $architecture"
-      elif ! read_package "$architecture" || [ "${package_version[$architecture]}" != "$(checkout_version)" ] ||
-        [ -n "$(find "$root"/{proto,zk-server,broker,scripts,conf,Cargo.lock} -type f -newer "$file" -print -quit)" ]; then
+      elif ! read_package "$architecture" || [ "${package_version[$architecture]}" != "$(checkout_version)" ] || has_newer_source "$file"; then
         package_version[$architecture]=$(checkout_version) package_checksum[$architecture]=
       fi
     fi

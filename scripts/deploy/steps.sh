@@ -5,16 +5,30 @@
 has_begun=no has_set_up=no is_takeover=no
 # By the number of a machine.
 is_touched=() is_finished=()
+# The steps that undo the change on trial, its machine, and whether that broker has answered a client before.
+undo_steps=() tried_machine='' has_answered=no
 # The seconds after which the reason for a wait is more than progress.
 long_wait_seconds=45
 # The plan comes from one machine, which must not run any other command on the others.
 step_functions='(install|remove)_package|configure|set_members|(start|retire)_service|restart_services|start_apache'
 step_functions+='|replicate_topics|balance_replicas|drain_broker|remove_acls|set_clone_aside|end_restore'
+step_functions+='|send_test_message|(install|remove)_notifier'
 
 stop_rollout() {
+  [ ${#undo_steps[@]} = 0 ] || undo_change "$1"
   [ $has_begun = yes ] || fail "$1. Nothing was changed"
   ! is_wished --backup || fail "$1. This backup has not ended. The same command continues it"
   fail "$1. No further machine was changed. The same command continues from here"
+}
+
+undo_change() { # reason
+  local steps=("${undo_steps[@]}") name=${names[tried_machine]}
+  undo_steps=()
+  say "$1"
+  report "$name" "it does not serve with the change, so it gets its former settings"
+  rm -rf "$work/given"
+  run_steps "${steps[@]}"
+  fail "the change is undone on $name, which serves again. No further machine was changed. Machines that are done keep the change"
 }
 
 stop_for_problems() {
@@ -37,6 +51,7 @@ describe_machine() { # number
   printf '%s\n' "architecture ${fact[$n.architecture]}" "installed ${fact[$n.version]:-}"
   ! needs_package "$n" || echo "offered ${package_version[${fact[$n.architecture]}]}"
   call "$n" print_facts "${names[@]}" | grep -aE '^(facts|obstacle) '
+  [ ${#changes[@]} = 0 ] || call "$n" print_holdings | sed -n '/^holdings /p'
 }
 
 # Sends the options and fresh facts of all machines to the planner on the first one.
@@ -49,8 +64,8 @@ ask_planner() { # plan|addresses
   for n in "${!jobs[@]}"; do wait "${jobs[n]}" || problems+=("${names[n]} could not be inspected"); done
   stop_for_problems
   {
-    [ "$planner_protocol" = 1 ] || echo "protocol $planner_protocol"
-    printf '%s\n' "${wishes[@]}" "${changes[@]}" "target ${targets[0]}" "options $repeated_options"
+    [ "$planner_protocol" = 1 ] || printf 'protocol %s\n' "$planner_additions" "$planner_protocol"
+    printf '%s\n' "${wishes[@]}" "${changes[@]}" "${consents[@]}" "target ${targets[0]}" "options $repeated_options"
     [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
     for n in "${!names[@]}"; do
@@ -61,10 +76,15 @@ ask_planner() { # plan|addresses
 }
 
 run_plan() {
-  local lines line verb n rest words
+  local lines
   ask_planner plan > "$work/plan"
   mapfile -t lines < "$work/plan"
-  for line in "${lines[@]}"; do
+  run_steps "${lines[@]}"
+}
+
+run_steps() { # line...
+  local line verb n rest words
+  for line; do
     [[ $line =~ ^([a-z-]+)\ ([0-9]+)\ ?(.*)$ ]] || fail "the planner has printed a line that is not a step"
     verb=${BASH_REMATCH[1]} n=${BASH_REMATCH[2]} rest=${BASH_REMATCH[3]}
     read -ra words <<< "$rest"
@@ -95,6 +115,13 @@ run_plan() {
       change) change "$n" "${words[@]}" ;;
       call) run_logged "${names[n]}" call "$n" "${words[@]}" || stop_rollout "${names[n]}: this step failed" ;;
       wait) wait_for "${words[@]}" ;;
+      on-failure) undo_steps+=("$rest") ;;
+      begin-trial) tried_machine=$n has_answered=yes; call "$n" ask_broker || has_answered=no ;;
+      end-trial)
+        [ $has_answered = no ] || call "$n" ask_broker || stop_rollout "${names[n]}: its broker no longer answers clients"
+        undo_steps=()
+        ;;
+      use-own-folder) use_own_folder; run_plan; return ;;
       list-clients) call "$n" list_clients "$rest" >> "$work/clients" || stop_rollout "${names[n]} does not list its clients" ;;
       stop-for-clients) [ ! -s "$work/clients" ] || return 0 ;;
       check-settings)
@@ -140,9 +167,13 @@ finish_machine() { # number
 
 # Runs a check of machine/ with the files of $work/given, and empties that folder.
 check() { # number function argument...
-  local output
+  local output line
   output=$(tar -C "$work/given" -ch . | call_with_input "$1" check "${@:2}" 2>&1) || problems+=("${names[$1]}: ${output:-a check has failed}")
   stop_for_problems
+  while IFS= read -r line; do
+    [[ $line == 'Note: '* ]] && ! grep -qsxF -- "$line" "$work/summary" || continue
+    say "$line" | tee -a "$work/summary"
+  done <<< "$output"
   rm -r "$work/given"
 }
 

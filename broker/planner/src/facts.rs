@@ -6,6 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::health::Cluster;
+use crate::holdings::Holdings;
+use crate::notify::NotifierConfig;
 use crate::saved::SavedCluster;
 use crate::settings::{Changes, Settings};
 
@@ -177,6 +179,8 @@ pub(crate) struct Facts {
     pub stopped_server: Option<StoppedServer>,
     pub apache_broker: Option<ApacheBroker>,
     pub restore: Option<RestoreMark>,
+    pub notifier: Option<NotifierConfig>,
+    pub has_curl: bool,
     pub is_serving: bool,
     pub is_leader: bool,
     pub cluster_id: Option<String>,
@@ -221,6 +225,7 @@ pub(crate) struct Machine {
     /// The least and the most by which its clock is ahead of the user's.
     pub clock_ms: (i64, i64),
     pub facts: Facts,
+    pub holdings: Holdings,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -243,6 +248,9 @@ pub(crate) struct Options {
     pub drops_authority: bool,
     pub removed_client: Option<String>,
     pub resets_clones: bool,
+    pub accepts_loss: bool,
+    /// The value of `--notify`.
+    pub notified_address: Option<String>,
     /// The keys of `--set` and `--unset`, as the user has written them.
     pub changes: Changes,
     /// The checksum of the backup to restore.
@@ -251,6 +259,8 @@ pub(crate) struct Options {
     pub saved: Option<SavedCluster>,
     /// False for a script of the first protocol, which does not know the lines of the short output.
     pub wants_summary: bool,
+    /// True if the script has named [`crate::ADDITIONS`].
+    pub knows_additions: bool,
     /// True after a step `PlanAgain`.
     pub is_second_plan: bool,
     pub keys: String,

@@ -51,6 +51,8 @@ pub(crate) enum Condition {
     InUnits,
     /// All replicas are in sync, except for those of a broker that is gone for good.
     InSync(Option<i64>),
+    /// The broker is in sync in each of its partitions that has a leader.
+    CaughtUp(i64),
     /// Each partition whose only replica is on this broker has a leader.
     Leads(i64),
     /// The broker has no replicas.
@@ -87,6 +89,11 @@ impl Condition {
                     ids.any(|id| !cluster.is_in_sync(partition, *id))
                 }))
             }
+            (Self::CaughtUp(id), Some(cluster)) => describe_lag(
+                cluster
+                    .partitions_on(id)
+                    .filter(|one| one.leader.is_some() && !cluster.is_in_sync(one, id)),
+            ),
             (Self::Leads(id), Some(cluster)) => describe_lag(
                 cluster
                     .partitions

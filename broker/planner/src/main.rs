@@ -6,7 +6,9 @@
 
 mod facts;
 mod health;
+mod holdings;
 mod machine;
+mod notify;
 mod plan;
 mod saved;
 mod script;
@@ -20,6 +22,8 @@ use machine::Host;
 
 /// The version of the commands and lines between the script and this program. `scripts/deploy/packages.sh` has it too.
 const PROTOCOL: &str = "2";
+/// A script that also names this version knows trials, notifiers and folders for further clusters. Older planners ignore it.
+const ADDITIONS: &str = "2.1";
 /// The version of a script that names none. This program serves it too.
 const FIRST_PROTOCOL: &str = "1";
 
@@ -35,6 +39,10 @@ enum Failure {
     NoPartitions,
     #[error("a newer release has written this backup. Run git pull")]
     BackupVersion,
+    #[error("this machine has no address for notifications. Run deploy.sh --notify URL")]
+    NoAddress,
+    #[error("the message was not posted: {0}")]
+    NotPosted(String),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -83,6 +91,14 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
         }
         ["foreign-znodes", config, own_id] => {
             Vec::from_iter(machine::find_foreign_znodes(config, own_id)?)
+        }
+        ["holdings"] => {
+            vec![format!("holdings {}", serde_json::to_string(&Host::read()?.read_holdings())?)]
+        }
+        ["notify"] => machine::run_round().map(|()| Vec::new())?,
+        ["test-message"] => {
+            machine::send_test_message(&serde_json::from_reader(io::stdin())?)?;
+            Vec::new()
         }
         ["variables"] => Host::read()?.shell_variables()?,
         ["replicas"] => Host::read()?.list_replicas()?,

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::facts::{Goal, Machine, Options, Part, WayBack};
 use crate::plan::{self, Edit, Step, report, summary};
 use crate::saved::SavedCluster;
-use crate::{Failure, PROTOCOL};
+use crate::{ADDITIONS, Failure, PROTOCOL};
 
 pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failure> {
     let mut machines = Vec::<Machine>::new();
@@ -26,6 +26,8 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             ("--back-to-apache", _) => options.goal = Goal::BackToApache,
             ("--uninstall", _) => options.goal = Goal::Uninstall,
             ("--reset-clones", _) => options.resets_clones = true,
+            ("--accept-loss", _) => options.accepts_loss = true,
+            ("--notify", _) => options.notified_address = Some(value.into()),
             ("--set", _) => {
                 let (name, text) = value.split_once('=').ok_or(Failure::Request(key.into()))?;
                 options.changes.insert(name.into(), Some(text.trim().into()));
@@ -36,6 +38,7 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             ("--backup", _) => options.goal = Goal::Backup,
             ("--restore", _) => options.restored_id = Some(value.into()),
             ("saved", _) => options.saved = Some(SavedCluster::parse(value)?),
+            ("protocol", _) if value == ADDITIONS => options.knows_additions = true,
             ("protocol", _) => options.wants_summary = value == PROTOCOL,
             ("again", _) => options.is_second_plan = true,
             ("keys", _) => options.keys = value.into(),
@@ -62,6 +65,7 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
                 machine.facts = serde_json::from_str(value)?;
                 machine.is_unreachable = false;
             }
+            ("holdings", Some(machine)) => machine.holdings = serde_json::from_str(value)?,
             ("obstacle", Some(machine)) => machine.facts.obstacles.push(value.into()),
             _ => return Err(Failure::Request(key.into())),
         }
@@ -73,6 +77,10 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
 }
 
 pub(crate) fn answer(machines: &[Machine], options: &Options) -> Vec<String> {
+    if plan::needs_own_folder(machines, options) {
+        return vec!["use-own-folder 0".into()];
+    }
+
     let plan = match plan::plan(machines, options) {
         Ok(plan) => plan,
         Err(problems) => {
@@ -115,7 +123,9 @@ fn find_end(steps: &[(usize, Step)], n: usize, machine: &Machine) -> Option<usiz
         .rposition(|(m, step)| *m == n && summary::name_action(step, machine).is_some());
     let Some(last_action) = last_action else { return steps.len().checked_sub(1) };
 
-    let wait = (last_action..steps.len()).find(|at| matches!(steps[*at].1, Step::Wait(..)));
+    let is_in_trial = |at: usize| matches!(steps.get(at + 1), Some((_, Step::EndTrial)));
+    let wait = (last_action..steps.len())
+        .find(|at| matches!(steps[*at].1, Step::Wait(..)) && !is_in_trial(*at));
     Some(wait.unwrap_or(last_action))
 }
 
@@ -134,6 +144,8 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         });
         Vec::from_iter(files.chain(edit.myid.map(|id| format!("give {n} myid {id}"))))
     };
+
+    let give_notifier = |config| vec![format!("give {n} notify.json {}", json!(config))];
 
     match step {
         Step::Heading(heading) => vec![format!("heading {n} {heading}")],
@@ -177,6 +189,21 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         Step::Drain(id) => tool("moving replicas", &format!("drain_broker {id}")),
         Step::RemoveAcls(user) => tool("removing ACLs", &format!("remove_acls {user}")),
         Step::CheckSettings(edit) => [give(edit), vec![format!("check-settings {n}")]].concat(),
+        Step::BeginTrial(undo) => {
+            let lines = undo.iter().flat_map(|step| encode_step(n, step, machines));
+            lines
+                .map(|line| format!("on-failure {n} {line}"))
+                .chain([format!("begin-trial {n}")])
+                .collect()
+        }
+        Step::EndTrial => vec![format!("end-trial {n}")],
+        Step::SendTestMessage(config) => {
+            [give_notifier(config), change("sending a test message", "send_test_message")].concat()
+        }
+        Step::InstallNotifier(config) => {
+            [give_notifier(config), change("turning notifications on", "install_notifier")].concat()
+        }
+        Step::RemoveNotifier => change("turning notifications off", "remove_notifier"),
         Step::SetAside => change("moving the cloned files aside", "set_clone_aside"),
         Step::BeginBackup(saved) => {
             let mut lines = vec![format!("begin-backup {n} {}", json!(saved))];

@@ -45,6 +45,9 @@ print_facts() { # the names of all machines
   done
 }
 
+# An older planner has no such command. A newer one takes a missing line for unknown records.
+print_holdings() { find_servers; run_planner holdings 2> /dev/null || true; }
+
 # Prints the files that add-client.sh needs. It works with each version of the package, so it has no planner.
 print_secured_lines() {
   read_file "$(cat $state/kafka.config 2> /dev/null || echo "${default_config[kafka]}")" | tr -d ' \t\r' |

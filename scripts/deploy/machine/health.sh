@@ -39,6 +39,11 @@ write_client_file() {
   run_planner client-file > "$client_file"
 }
 
+ask_broker() {
+  write_client_file
+  timeout 30 /opt/kafka/bin/kafka-topics.sh --bootstrap-server "${server[kafka.address]}" --command-config "$client_file" --list &> /dev/null
+}
+
 run_doctor() {
   local options=()
   write_client_file

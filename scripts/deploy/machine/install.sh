@@ -48,6 +48,14 @@ check_config() { # as run_config_check
 # Reads the output of a check, and prints its sentences about unknown keys.
 list_unknown_keys() { sed -nE 's/.*line [0-9]+: (.* (is not a key|has no key) of .*)/\1/p' | sort; }
 
+# Prints the doctor's findings in a file, without their places. The plan has those about the retention.
+list_findings() { # as run_config_check
+  local copy=$given/${default_config[$1]##*/}
+  cp "$3" "$copy"
+  { "$2/kafka/bin/kafka-doctor.sh" --files "$copy" 2> /dev/null || true; } |
+    sed -nE "/\[retention\]$/d; s#^(error|warning) +($copy(, line [0-9]+)?: )?##p" | sort
+}
+
 # Checks the planner's changes with the programs that will read them. A server only warns of an unknown key.
 check_settings() {
   local service output former unknown programs=/opt
@@ -67,6 +75,9 @@ check_settings() {
     former=$(run_config_check $service "$programs" "$given/now") || continue
     unknown=$(comm -23 <(list_unknown_keys <<< "$output") <(list_unknown_keys <<< "$former"))
     [ -z "$unknown" ] || fail "neither server knows a key of --set: ${unknown%%;*}"
+
+    former=$(list_findings $service "$programs" "$given/now")
+    list_findings $service "$programs" "$given/next" | comm -23 - <(echo "$former") | sed 's/^/Note: The doctor warns of this change: /'
   done
 }
 

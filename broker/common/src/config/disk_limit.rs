@@ -29,7 +29,7 @@ pub enum LimitSize {
 }
 
 impl LimitSize {
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         if text == "-1" {
             return Some(Self::Off);
         }

@@ -29,6 +29,7 @@ mod restrictions;
 mod sasl;
 mod security_error;
 mod settings;
+pub mod slips;
 pub mod stored;
 mod tls;
 mod topic;

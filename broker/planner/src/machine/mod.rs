@@ -3,6 +3,8 @@
 
 mod clients;
 mod hosts;
+mod logs;
+mod notifier;
 mod peers;
 mod processes;
 mod servers;
@@ -26,6 +28,7 @@ use crate::facts::{Facts, Listener, RestoreMark, Runs, SERVICES};
 use crate::health::Condition;
 use crate::settings::{is_loopback, join_address};
 
+pub(crate) use notifier::{run_round, send_test_message};
 use servers::Found;
 pub(crate) use servers::find_foreign_znodes;
 
@@ -90,9 +93,10 @@ impl Host {
             _ if !is_serving => None,
             Condition::Serving | Condition::InUnits => None,
             Condition::Registered | Condition::Unregistered => self.read_cluster(false),
-            Condition::InSync(_) | Condition::Leads(_) | Condition::Drained(_) => {
-                self.read_cluster(true)
-            }
+            Condition::InSync(_)
+            | Condition::CaughtUp(_)
+            | Condition::Leads(_)
+            | Condition::Drained(_) => self.read_cluster(true),
         };
 
         let zookeeper = self.zookeeper.server.clone();
@@ -229,6 +233,8 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         managed_hosts: hosts::read_managed_hosts(names)?,
         apache_broker: host.kafka.find_apache_broker()?,
         restore: read_restore_mark()?,
+        notifier: notifier::read_config(),
+        has_curl: output("curl", &["--version"]).is_ok(),
         taken_ports: host.find_taken_ports()?,
         free_mb: host.measure_free_space(),
         obstacles: [host.zookeeper.find_obstacles(&host)?, host.kafka.find_obstacles(&host)?]

@@ -1,11 +1,14 @@
 //! Asks the machine's ZooKeeper server, whose local port needs no keys.
 
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use broker_common::config::def::Update;
+use broker_common::config::keys;
 use broker_common::zk::protection::apply_login_and_tls;
-use broker_common::zk::{access, paths};
+use broker_common::zk::{access, json, paths};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_status::doctor::zookeeper::{READ_TIMEOUT, SESSION_TIMEOUT, open_session};
 use serde_json::Value;
@@ -14,7 +17,8 @@ use tokio::time::timeout;
 use super::{Host, MAX_FILE_BYTES};
 use crate::Failure;
 use crate::health::{Cluster, Partition};
-use crate::settings::is_wildcard;
+use crate::holdings::StoredSettings;
+use crate::settings::{Settings, is_wildcard};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -83,6 +87,21 @@ impl Host {
         Ok(lines)
     }
 
+    pub(super) fn read_stored_settings(&self) -> Option<StoredSettings> {
+        self.with_session(async |client| {
+            let mut brokers = read_configs(client, "/config/brokers").await?;
+
+            // A broker ignores a stored value of a key that only its file can set.
+            let is_fixed = |name: &str| {
+                keys::broker_key(name).is_some_and(|key| key.update == Update::ReadOnly)
+            };
+            for settings in brokers.values_mut() {
+                settings.0.retain(|name, _| !is_fixed(name));
+            }
+            Some(StoredSettings { brokers, topics: read_configs(client, "/config/topics").await? })
+        })
+    }
+
     pub(super) fn read_cluster(&self, with_partitions: bool) -> Option<Cluster> {
         self.with_session(async |client| {
             let mut cluster = Cluster::default();
@@ -111,6 +130,15 @@ async fn read_children(client: &ZkClient, path: &str) -> Option<Vec<(String, Val
         .zip(nodes)
         .map(|(name, node)| Some((name, serde_json::from_slice(&node?.0).ok()?)))
         .collect()
+}
+
+async fn read_configs(client: &ZkClient, path: &str) -> Option<BTreeMap<String, Settings>> {
+    let names = access::children(client, path, false).await.ok()?;
+    let paths = names.iter().map(|name| format!("{path}/{name}")).collect();
+    let nodes = access::get_all(client, paths, false).await.ok()?;
+
+    let present = names.into_iter().zip(nodes).filter_map(|(name, node)| Some((name, node?.0)));
+    Some(present.map(|(name, data)| (name, Settings(json::decode_config(&data)))).collect())
 }
 
 async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {

@@ -84,7 +84,7 @@ impl Layout<'_> {
         }
     }
 
-    fn changed_settings(&self, n: usize, service: Service) -> Settings {
+    pub(super) fn changed_settings(&self, n: usize, service: Service) -> Settings {
         let mut settings = self.settings(n, service).clone();
         self.apply_changes(service, &mut settings);
         settings
@@ -146,6 +146,7 @@ impl Layout<'_> {
                 self.check_changed_stages(n);
                 self.check_changed_broker(n);
             }
+            self.check_effects();
         }
     }
 

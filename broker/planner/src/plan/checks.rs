@@ -49,6 +49,7 @@ impl Layout<'_> {
         }
         self.check_security();
         self.check_changes();
+        self.check_notifier();
         if self.uses_keys() || self.has_new_server() || self.options.restored_id.is_some() {
             self.remaining().into_iter().for_each(|n| self.check_name(n));
         }
@@ -251,6 +252,7 @@ impl Layout<'_> {
         }
 
         self.notes.push("This founds a new cluster. To replace a card, name all machines of its cluster instead.".into());
+        self.note_kept_topics();
         if !self.options.is_new_cluster {
             self.check_former_cluster();
         }

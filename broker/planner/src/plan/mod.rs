@@ -13,10 +13,14 @@ mod backup;
 mod changes;
 mod checks;
 mod clones;
+mod effects;
 mod firewall;
+mod folders;
 mod layout;
+mod losses;
 mod members;
 mod new_files;
+mod notifier;
 pub(crate) mod report;
 mod restore;
 mod rollout;
@@ -24,12 +28,15 @@ mod security;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use crate::facts::{Goal, Machine, Options, Service, WayBack};
 use crate::health::Condition;
+use crate::notify::NotifierConfig;
 use crate::saved::SavedCluster;
 use crate::settings::Changes;
 
+pub(crate) use folders::needs_own_folder;
 use layout::Layout;
 
 /// The reasons for a refusal. Each names a way out.
@@ -77,6 +84,13 @@ pub(crate) enum Step {
     StartApache(Service, WayBack),
     /// Lets the servers' programs check the files as they would be after the edit.
     CheckSettings(Edit),
+    /// If a step up to `EndTrial` fails, the machine takes these steps, and the run ends.
+    BeginTrial(Vec<Step>),
+    /// Fails if the broker has answered a client before the trial, and no longer does.
+    EndTrial,
+    SendTestMessage(NotifierConfig),
+    InstallNotifier(NotifierConfig),
+    RemoveNotifier,
     /// Stops both servers, and moves their data, settings and keys aside.
     SetAside,
     BeginBackup(SavedCluster),
@@ -186,6 +200,10 @@ pub(crate) fn plan(machines: &[Machine], options: &Options) -> Result<Plan, Prob
 
     checks.extend(layout.order_settings_checks());
     steps.extend(rollout::order_steps(&layout));
+    if options.knows_additions {
+        steps = layout.add_trials(steps);
+        layout.add_notifiers(&mut steps);
+    }
     notes.extend(layout.notes);
     Ok(Plan { checks, steps, notes })
 }

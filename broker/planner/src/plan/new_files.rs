@@ -49,6 +49,10 @@ pub(super) const DELETING_KEYS: [&str; 10] = [
 /// Brokers may differ in this key, as their disks do.
 pub(super) const DISK_LIMIT_KEY: &str = "log.dir.limit";
 
+/// A new cluster keeps a deleted topic for a day.
+pub(super) const KEPT_TOPICS_KEY: &str = "deleted.topic.retention.ms";
+const KEPT_TOPICS_MS: &str = "86400000";
+
 const ADVERTISED_KEY: &str = "advertised.listeners";
 
 pub(super) fn is_own(key: &str) -> bool {
@@ -107,7 +111,18 @@ impl Layout<'_> {
         if service == Kafka && self.machines.len() == 1 {
             REPLICA_KEYS.iter().for_each(|(key, _)| settings.set(key, "1"));
         }
+        if service == Kafka && self.first_member.is_none() {
+            settings.set(KEPT_TOPICS_KEY, KEPT_TOPICS_MS);
+        }
         settings
+    }
+
+    pub(super) fn note_kept_topics(&mut self) {
+        if self.new_settings(0, Kafka).has(KEPT_TOPICS_KEY, KEPT_TOPICS_MS) {
+            self.notes.push(format!(
+                "The brokers keep a deleted topic for a day, and kafka-recover.sh brings it back ({KEPT_TOPICS_KEY}={KEPT_TOPICS_MS})."
+            ));
+        }
     }
 
     fn inherit(&self, n: usize, donor: &Settings) -> Settings {

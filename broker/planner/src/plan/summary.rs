@@ -57,6 +57,8 @@ pub(crate) fn name_action(step: &Step, machine: &Machine) -> Option<String> {
         Step::Stop(service) => format!("stop {service}"),
         Step::Uninstall => "remove the package".into(),
         Step::StartApache(..) => "start Apache's servers".into(),
+        Step::InstallNotifier(_) => "turn notifications on".into(),
+        Step::RemoveNotifier => "turn notifications off".into(),
         Step::SetAside => "move the cloned data and settings aside".into(),
         Step::SaveFiles => "back up the ids and the settings".into(),
         Step::RestoreFiles { .. } => "restore the ids, the settings and the znodes".into(),
@@ -67,6 +69,7 @@ pub(crate) fn name_action(step: &Step, machine: &Machine) -> Option<String> {
 
 pub(super) fn name_common_action(step: &Step) -> Option<String> {
     Some(match step {
+        Step::SendTestMessage(_) => "send a test message".into(),
         Step::Replicate => "give three replicas to each topic".into(),
         Step::Balance => "spread the replicas evenly over all brokers".into(),
         Step::Drain(id) => format!("move all replicas away from broker {id}"),

@@ -38,6 +38,9 @@ use zookeeper::Quorum;
 pub use machine::read_config_file;
 pub use report::merge_equal;
 
+/// With this variable the doctor does not time the disks. A run each minute would wear an SD card.
+pub const SKIP_SYNCS_VARIABLE: &str = "DOCTOR_SKIP_SYNCS";
+
 const SCRIPTS: Scripts = Scripts { zookeeper: "zkDoctor.sh", kafka: "kafka-doctor.sh" };
 
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;

@@ -21,6 +21,10 @@ const MIN_UPTIME_SECONDS: u64 = 3600;
 
 /// Milliseconds of the second slowest sync of a file without a name in the folder. `None`: no such file can be written.
 pub(super) fn sync_ms(folder: &Path) -> Option<u64> {
+    if std::env::var_os(super::SKIP_SYNCS_VARIABLE).is_some() {
+        return None;
+    }
+
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(folder, flags, Mode::WUSR).ok()?);
     let mut slowest = 0;

@@ -93,6 +93,7 @@ rules! {
     Connect: Some("connect"), None;
     OneServer: Some("one-server"), None;
     Retention: Some("retention"), None;
+    TinySize: Some("tiny-size"), None;
     Differs: Some("differs"), None;
     Unclean: Some("unclean"), None;
     NoZooKeeper: None, Some("no-zookeeper");

@@ -3,6 +3,7 @@
 mod model;
 mod one_command;
 mod random;
+mod slips;
 
 use super::{Step, plan};
 use crate::facts::Service::{Kafka, ZooKeeper};

@@ -28,6 +28,7 @@ impl Pi {
     pub(super) fn new(n: usize) -> Self {
         let mut facts = Facts {
             identity: n.to_string(),
+            has_curl: true,
             own_addresses: vec![format!("10.0.0.{n}")],
             ..Facts::default()
         };
@@ -342,6 +343,8 @@ impl World {
                 self.facts(n).restore.as_mut().unwrap().is_copied = true;
             }
             Step::EndRestore => self.facts(n).restore = None,
+            Step::InstallNotifier(config) => self.facts(n).notifier = Some(config),
+            Step::RemoveNotifier => self.facts(n).notifier = None,
             Step::SetAside => {
                 assert_eq!(self.pis[n].started, <[Settings; 2]>::default(), "pi{n} is not a clone");
                 *self.facts(n) = Pi::new(n).machine.facts;

@@ -37,6 +37,7 @@ pub(super) const CHECKS: &[Check] = &[
     topics::check_log_dirs,
     settings::check_factors,
     settings::check_retention,
+    settings::check_sizes,
     settings::check_partition_counts,
     differences::check_differences,
     topics::check_offsets_topic,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use broker_common::config::keys::synonyms_of;
+use broker_common::config::slips::{FLOORS, Harm, MIN_RETENTION_MS};
 use broker_common::names::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::escape::name_or;
 use proto_runtime::format::text::format_count;
@@ -11,7 +13,6 @@ use proto_status::findings::{Finding, Level, Rule};
 use super::topics::known_brokers;
 
 pub(in crate::doctor) const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
-const RETENTION_MS: &str = "log.retention.ms";
 /// Keys with a number of brokers, each with the effect of a larger one than the cluster has.
 pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
     ("default.replication.factor", Level::Error, "no topic is created with this default"),
@@ -26,8 +27,6 @@ pub(in crate::doctor) const FACTORS: [(&str, Level, &str); 5] = [
 ];
 /// Fewer files may be a part of a cluster's.
 const MIN_COUNTED_FILES: usize = 3;
-/// A shorter retention is a number in another unit.
-const MIN_RETENTION_MS: i64 = 60_000;
 
 /// The key with which the brokers create an internal topic, and the effect of adding partitions later.
 pub(in crate::doctor) struct PartitionCount {
@@ -129,17 +128,35 @@ pub(super) fn check_partition_counts(facts: &Facts) -> Vec<Finding> {
     PARTITION_COUNTS.into_iter().filter_map(check).collect()
 }
 
+/// Whether all brokers have a key that takes precedence over this one.
+fn is_overridden(facts: &Facts, key: &str) -> bool {
+    let mut stronger = synonyms_of(key).into_iter().take_while(|name| *name != key);
+    stronger.any(|name| match facts.kafka() {
+        Some(kafka) if !kafka.settings.is_empty() => {
+            kafka.settings.values().all(|all| all.contains_key(name))
+        }
+        _ => facts.broker_files().all(|(_, file)| file.value(name).is_some()),
+    })
+}
+
+fn find_slips(facts: &Facts, harm: Harm, rule: Rule) -> Vec<Finding> {
+    let floors =
+        FLOORS.iter().filter(|floor| floor.harm == harm && !is_overridden(facts, floor.key));
+    let found = floors.flat_map(|floor| {
+        findings_for_key(facts, floor.key, |value| {
+            floor.judge(value).map(|slip| rule.warning(slip.sentence, slip.remedy))
+        })
+    });
+    found.collect()
+}
+
+pub(super) fn check_sizes(facts: &Facts) -> Vec<Finding> {
+    find_slips(facts, Harm::RefusesWrites, Rule::TinySize)
+}
+
 pub(super) fn check_retention(facts: &Facts) -> Vec<Finding> {
     let is_short = |ms: &i64| (0..MIN_RETENTION_MS).contains(ms);
-    let found = findings_for_key(facts, RETENTION_MS, |ms| {
-        let sentence = format!(
-            "{RETENTION_MS} is {ms} milliseconds: records are deleted before most consumers read them"
-        );
-        let command =
-            format!("for {ms} hours, remove {RETENTION_MS} and set log.retention.hours={ms}");
-        is_short(&ms).then(|| Rule::Retention.warning(sentence, command))
-    });
-
+    let found = find_slips(facts, Harm::DeletesRecords, Rule::Retention);
     if !found.is_empty() {
         return found;
     }

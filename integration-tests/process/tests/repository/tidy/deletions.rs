@@ -46,6 +46,8 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/storage/src/log/producer/snapshots.rs",
     "broker/storage/src/log/damage/derivation.rs",
     // markers, notes and logs of the servers
+    "broker/planner/src/machine/notifier.rs",
+    "scripts/deploy/machine/notifier.sh",
     "broker/server/src/membership/session.rs",
     "broker/storage/src/log/checkpoint.rs",
     "broker/storage/src/log/markers.rs",

@@ -1,0 +1,131 @@
+//! Drives one round of `notify`: runs the doctor, posts with curl, and stores the state.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use proto_runtime::process::files::{self, Access};
+use proto_status::doctor::SKIP_SYNCS_VARIABLE;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{Host, STATE, read_file};
+use crate::Failure;
+use crate::notify::request::Webhook;
+use crate::notify::{NotifierConfig, Observation, Round, Watch};
+
+/// This folder is in memory, so a round does not wear the card, and works when the card has become read-only.
+const RUNTIME: &str = "/run/zookeeper-kafka-notify";
+const DOCTOR: &str = "/opt/kafka/bin/kafka-doctor.sh";
+const PROGRAMS: [&str; 3] = [DOCTOR, "/opt/kafka/libs/kafka-tools", "/opt/zookeeper/lib/zk-server"];
+const DOCTOR_TIMEOUT_S: &str = "120";
+const POST_TIMEOUT_S: &str = "20";
+
+fn read_json<T: DeserializeOwned>(path: &str) -> Option<T> {
+    serde_json::from_slice(&read_file(path).ok()??).ok()
+}
+
+fn write_private(path: &str, content: &[u8]) -> Result<(), Failure> {
+    let path = Path::new(path);
+    Ok(files::replace(path, &files::unfinished_path(path), content, Access::Owner)?)
+}
+
+/// Returns `None` also for a damaged file, which the next plan then replaces.
+pub(super) fn read_config() -> Option<NotifierConfig> {
+    read_json(&format!("{STATE}/notify.json"))
+}
+
+pub(crate) fn run_round() -> Result<(), Failure> {
+    let config = read_config().ok_or(Failure::NoAddress)?;
+    let recent = format!("{RUNTIME}/alerts.json");
+    let posted = format!("{STATE}/notify.posted");
+
+    // The loss of the state only repeats a message.
+    let mut watch: Watch = read_json(&recent).or_else(|| read_json(&posted)).unwrap_or_default();
+    let host = Host::read().ok();
+    watch.observe(&Round {
+        findings: host.as_ref().and_then(Host::run_doctor),
+        host_name: proto_runtime::net::names::host_name(),
+        is_speaker: host.is_none_or(|host| host.is_speaker(&config)),
+    });
+    write_private(&recent, &serde_json::to_vec(&watch)?)?;
+
+    let Some(message) = watch.compose(&config.machine) else { return Ok(()) };
+    post(&config, &message)?;
+    watch.mark_posted();
+    write_private(&recent, &serde_json::to_vec(&watch)?)?;
+    write_private(&posted, &serde_json::to_vec(&watch.keep_posted())?)
+}
+
+pub(crate) fn send_test_message(config: &NotifierConfig) -> Result<(), Failure> {
+    let machine = &config.machine;
+    post(
+        config,
+        &format!(
+            "This is a test from {machine}. Faults of its ZooKeeper and Kafka cluster will be reported here."
+        ),
+    )
+}
+
+fn post(config: &NotifierConfig, text: &str) -> Result<(), Failure> {
+    let webhook = Webhook::parse(&config.address).ok_or(Failure::NoAddress)?;
+    let mut command = Command::new("curl");
+    command.args(["--disable", "--silent", "--globoff", "--max-time", POST_TIMEOUT_S]);
+    command.args(["--output", "/dev/null", "--write-out", "%{http_code}", "--config", "-"]);
+
+    // The messages of curl may have parts of the address.
+    let mut curl =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    if let Some(mut input) = curl.stdin.take() {
+        input.write_all(webhook.format_request(text).as_bytes())?;
+    }
+    let done = curl.wait_with_output()?;
+
+    let status = String::from_utf8_lossy(&done.stdout);
+    Err(Failure::NotPosted(match done.status.code() {
+        _ if status.starts_with('2') => return Ok(()),
+        Some(0) => format!("the server has answered with HTTP status {status}"),
+        Some(6) => "the server's name has no address".into(),
+        Some(7 | 28) => "the server does not answer".into(),
+        Some(60) => "the server's certificate is not trusted".into(),
+        _ => format!("curl has ended with {}", done.status),
+    }))
+}
+
+impl Host {
+    fn is_speaker(&self, config: &NotifierConfig) -> bool {
+        let brokers = self.read_cluster(false).unwrap_or_default().brokers;
+        config.is_speaker(self.kafka.server.stored_id, &BTreeSet::from_iter(brokers.into_keys()))
+    }
+
+    fn run_doctor(&self) -> Option<Vec<Observation>> {
+        let mut command = Command::new("timeout");
+        command.args(["--signal=KILL", DOCTOR_TIMEOUT_S, DOCTOR, "--json", "--config"]);
+        command.args([&self.zookeeper.server.config, &self.kafka.server.config]);
+        command.env(SKIP_SYNCS_VARIABLE, "1");
+        for variable in self.kafka.process.iter().flat_map(|process| process.java_variables()) {
+            command.envs(variable.split_once('='));
+        }
+
+        // A user who can replace the programs must not become root through the timer.
+        let paths = PROGRAMS.iter().flat_map(|program| Path::new(program).ancestors());
+        let foreign = paths.filter_map(|path| fs::metadata(path).ok()).find(|file| file.uid() != 0);
+        let client_lines = self.client_lines();
+        if let Some(file) = foreign {
+            let user = nix::unistd::User::from_uid(file.uid().into()).ok().flatten();
+            command.uid(file.uid()).gid(user.map_or(file.uid(), |user| user.gid.as_raw()));
+        } else if !client_lines.is_empty() {
+            let path = format!("{RUNTIME}/client.properties");
+            write_private(&path, client_lines.join("\n").as_bytes()).ok()?;
+            command.args(["--command-config", &path]);
+        }
+
+        let done = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output().ok()?;
+        let mut report: Value = serde_json::from_slice(&done.stdout).ok()?;
+        serde_json::from_value(report.get_mut("findings")?.take()).ok()
+    }
+}

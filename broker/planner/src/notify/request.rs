@@ -1,0 +1,66 @@
+//! The HTTP request for a message, as a configuration of curl. Other users could read a command line.
+
+use serde_json::json;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// The body is the text.
+    Ntfy,
+    /// The body is JSON with the field `text`.
+    Slack,
+}
+
+pub(crate) struct Webhook<'a> {
+    url: &'a str,
+    pub(super) style: Style,
+}
+
+impl<'a> Webhook<'a> {
+    /// The path of an address of ntfy is only a topic, and that of a webhook is longer. `ntfy+` or `slack+` overrides this rule.
+    pub(crate) fn parse(address: &'a str) -> Option<Self> {
+        let (chosen, url) = match address.split_once('+') {
+            Some(("ntfy", url)) => (Some(Style::Ntfy), url),
+            Some(("slack", url)) => (Some(Style::Slack), url),
+            _ => (None, address),
+        };
+        let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"))?;
+        let (host, path) = rest.split(['?', '#']).next()?.trim_end_matches('/').split_once('/')?;
+        if host.is_empty() || !url.chars().all(|c| c.is_ascii_graphic()) {
+            return None;
+        }
+
+        let usual = if path.contains('/') { Style::Slack } else { Style::Ntfy };
+        Some(Self { url, style: chosen.unwrap_or(usual) })
+    }
+
+    pub(super) fn format_body(&self, text: &str) -> String {
+        if self.style == Style::Ntfy {
+            return text.to_owned();
+        }
+
+        // A name must become neither a link nor a mention. Some servers take a bare @ for one.
+        let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+        let text = text.replace('@', "@\u{200b}");
+        json!({ "text": text, "mrkdwn": false, "parse": "none", "unfurl_links": false, "unfurl_media": false }).to_string()
+    }
+
+    pub(crate) fn format_request(&self, text: &str) -> String {
+        let header = match self.style {
+            Style::Ntfy => "Content-Type: text/plain; charset=utf-8",
+            Style::Slack => "Content-Type: application/json",
+        };
+        let body = self.format_body(text);
+
+        let options = [
+            ("url", self.url),
+            ("header", header),
+            ("header", "Expect:"),
+            ("data-raw", body.as_str()),
+        ];
+        let lines = options.map(|(name, value)| {
+            let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            format!("{name} = \"{value}\"\n")
+        });
+        lines.concat()
+    }
+}

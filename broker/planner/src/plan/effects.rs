@@ -1,0 +1,227 @@
+//! Judges the values that the servers would use after `--set` and `--unset`, before any machine changes.
+
+use std::collections::BTreeSet;
+
+use broker_common::config::keys;
+use broker_common::config::slips::{FLOORS, Harm, Slip};
+use broker_common::zk::paths::DEFAULT_ENTITY;
+use proto::kafka::listener::split_listeners;
+use proto_runtime::format::text::format_first_names;
+
+use super::layout::Layout;
+use super::losses::Losses;
+use super::members;
+use super::new_files::{DELETING_KEYS, DISK_LIMIT_KEY};
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::holdings::StoredSettings;
+use crate::settings::{Settings, join_address};
+
+const CONSENT: &str = "If you want that, add --accept-loss";
+
+impl<'a> Layout<'a> {
+    pub(super) fn check_effects(&mut self) {
+        for n in self.all() {
+            self.check_overrides(n);
+            self.check_changed_ports(n);
+        }
+        self.note_own_values_of_topics();
+        self.problems.extend(self.find_slips(Harm::RefusesWrites));
+        self.check_losses();
+    }
+
+    fn stored(&self) -> Option<&'a StoredSettings> {
+        self.machines.iter().find_map(|machine| machine.holdings.stored.as_ref())
+    }
+
+    /// Returns the stored settings of a machine's broker by their entity, the weakest first.
+    fn stored_layers(&self, n: usize) -> Vec<(&'a String, &'a Settings)> {
+        let own = self.broker_ids[n].unwrap_or(-1).to_string();
+        let entities = [DEFAULT_ENTITY, own.as_str()];
+        entities.iter().filter_map(|name| self.stored()?.brokers.get_key_value(*name)).collect()
+    }
+
+    /// Returns the lines that a broker with this file obeys.
+    fn resolve(&self, n: usize, file: &Settings) -> Settings {
+        let mut settings = file.clone();
+        for (_, layer) in self.stored_layers(n) {
+            settings.0.extend(layer.0.clone());
+        }
+        for synonyms in keys::unit_synonyms() {
+            if let Some(first) = synonyms.iter().position(|key| settings.get(key).is_some()) {
+                synonyms[first + 1..].iter().for_each(|key| settings.remove(key));
+            }
+        }
+        settings
+    }
+
+    fn check_overrides(&mut self, n: usize) {
+        let effective = self.resolve(n, &self.changed_settings(n, Kafka));
+        for (key, value) in &self.options.changes {
+            if effective.0.get(key) == value.as_ref() {
+                continue;
+            }
+
+            for (entity, layer) in self.stored_layers(n) {
+                let mut synonyms = keys::synonyms_of(key).into_iter();
+                let Some(stored) = synonyms.find(|name| layer.0.contains_key(*name)) else {
+                    continue;
+                };
+                let remedy = format!(
+                    "kafka-configs.sh has stored a value of {stored}, which takes precedence. To remove it, run on {}: {}",
+                    self.name(0),
+                    self.format_removal(entity, stored)
+                );
+                if value.is_some() {
+                    self.refuse(n, format!("{key} would have no effect: {remedy}"));
+                } else {
+                    self.notes.push(format!("The default of {key} does not apply: {remedy}"));
+                }
+            }
+        }
+    }
+
+    fn format_removal(&self, entity: &str, key: &str) -> String {
+        let settings = self.settings(0, Kafka);
+        let connection = match settings.plain_listener() {
+            Some(_) => join_address(settings.plain_address(self.name(0))),
+            None => format!(
+                "{} --command-config {}",
+                join_address(settings.tls_address(self.name(0))),
+                Kafka.tls_file("client.properties")
+            ),
+        };
+        let entity = match entity {
+            DEFAULT_ENTITY => "--entity-default".to_owned(),
+            id => format!("--entity-name {id}"),
+        };
+        format!(
+            "sudo kafka-configs.sh --bootstrap-server {connection} --alter --entity-type brokers {entity} --delete-config {key}"
+        )
+    }
+
+    fn note_own_values_of_topics(&mut self) {
+        let Some(stored) = self.stored() else { return };
+        let changes = &self.options.changes;
+        for key in keys::topic_keys() {
+            if !key.synonyms.iter().any(|name| changes.contains_key(*name)) {
+                continue;
+            }
+
+            let name = key.key.name;
+            let own = stored.topics.iter().filter(|(_, settings)| settings.get(name).is_some());
+            let topics = Vec::from_iter(own.map(|(topic, _)| topic.clone()));
+            if !topics.is_empty() {
+                let topics = format_first_names(topics.into_iter());
+                self.notes.push(format!("These topics keep their own {name}: {topics}."));
+            }
+        }
+    }
+
+    fn check_changed_ports(&mut self, n: usize) {
+        let id = self.server_ids[n];
+        let former = list_ports(id, self.settings(n, ZooKeeper), self.settings(n, Kafka));
+        let all =
+            list_ports(id, &self.changed_settings(n, ZooKeeper), &self.changed_settings(n, Kafka));
+        for &(key, port) in all.difference(&former) {
+            self.check_ports(n, vec![port]);
+            if let Some((other, _)) = all.iter().find(|(other, own)| *own == port && *other != key)
+            {
+                self.refuse(n, format!("port {port} is taken by {other}. Give {key} another one"));
+            }
+        }
+    }
+
+    /// Returns the doctor's sentences about the values that this run brings into effect.
+    fn find_slips(&self, harm: Harm) -> BTreeSet<String> {
+        let mut sentences = BTreeSet::new();
+        for n in self.all() {
+            let former = self.resolve(n, self.settings(n, Kafka));
+            let changed = self.resolve(n, &self.changed_settings(n, Kafka));
+            for floor in FLOORS.iter().filter(|floor| floor.harm == harm) {
+                let value = changed.get(floor.key).filter(|value| !former.has(floor.key, value));
+                let slip = value.and_then(|value| floor.judge(value.parse().ok()?));
+                sentences
+                    .extend(slip.map(|Slip { sentence, remedy }| format!("{sentence}; {remedy}.")));
+            }
+        }
+        sentences
+    }
+
+    /// Returns `None` if the records of a broker that may delete more are unknown.
+    fn estimate_losses(&self) -> Option<Losses<'a>> {
+        let mut losses = Losses::default();
+        for n in self.all() {
+            let former = self.resolve(n, self.settings(n, Kafka));
+            let changed = self.resolve(n, &self.changed_settings(n, Kafka));
+            let may_delete =
+                |key: &&str| former.get(key) != changed.get(key) && !changed.has(key, "-1");
+            if !DELETING_KEYS.iter().chain(&[DISK_LIMIT_KEY]).any(may_delete) {
+                continue;
+            }
+
+            // Without ZooKeeper, each topic counts as one that follows the broker's file.
+            let unknown = StoredSettings::default();
+            for dir in self.machines[n].holdings.log_dirs.as_ref()? {
+                losses.add(dir, self.stored().unwrap_or(&unknown), &former, &changed);
+            }
+        }
+        Some(losses)
+    }
+
+    fn check_losses(&mut self) {
+        let mut sentences = Vec::from_iter(self.find_slips(Harm::DeletesRecords));
+        let is_slip = !sentences.is_empty();
+
+        // A restore has its own forecast, and an older script measures nothing.
+        let is_measured = self.options.knows_additions && self.options.restored_id.is_none();
+        let needs_consent = match self.estimate_losses() {
+            _ if !is_measured => is_slip,
+            Some(losses) => {
+                let amount = losses.describe();
+                let is_harmful_slip = is_slip && amount.is_some();
+                sentences.extend(amount);
+                is_harmful_slip || losses.is_large()
+            }
+            None => {
+                sentences.push("The logs of a broker cannot be read, so this change may delete any number of records.".into());
+                true
+            }
+        };
+
+        if needs_consent && !self.options.accepts_loss {
+            self.problems.push(format!("{} {CONSENT}", sentences.join(" ")));
+        } else {
+            self.notes.extend(sentences);
+        }
+    }
+}
+
+/// Returns the ports of a machine's two servers, each with its key.
+fn list_ports(
+    id: Option<i64>,
+    zookeeper: &Settings,
+    kafka: &Settings,
+) -> BTreeSet<(&'static str, u16)> {
+    let list = members::read(zookeeper);
+    let mut ports = vec![("clientPort", zookeeper.client_port())];
+    let mut add = |key, default| ports.push((key, zookeeper.get(key).unwrap_or(default)));
+    add("secureClientPort", "");
+    if !zookeeper.has("admin.enableServer", "false") {
+        add("admin.serverPort", "8080");
+    }
+    if zookeeper.get("metricsProvider.className").is_some_and(|name| name.contains("Prometheus")) {
+        add("metricsProvider.httpPort", "7000");
+    }
+    if let Some(member) = id.and_then(|id| list.get(&id)) {
+        ports.extend(member.ports.split(':').map(|port| ("server.N", port)));
+    }
+
+    let listeners = split_listeners(kafka.get("listeners").unwrap_or_default());
+    ports.extend(listeners.map(|(.., port)| ("listeners", port)));
+    ports.extend(kafka.plain_listener().map(|(_, port)| ("listeners", port)));
+    ports.extend(kafka.get("metrics.http.port").map(|port| ("metrics.http.port", port)));
+
+    // With 0, the system chooses a free port.
+    let numbers = ports.into_iter().filter_map(|(key, port)| Some((key, port.parse().ok()?)));
+    numbers.filter(|(_, port)| *port != 0).collect()
+}

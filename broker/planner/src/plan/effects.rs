@@ -16,6 +16,7 @@ use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::holdings::StoredSettings;
 use crate::settings::{Settings, join_address};
 
+const FIRST_USER_PORT: u16 = 1024;
 const CONSENT: &str = "If you want that, add --accept-loss";
 
 impl<'a> Layout<'a> {
@@ -124,6 +125,17 @@ impl<'a> Layout<'a> {
             list_ports(id, &self.changed_settings(n, ZooKeeper), &self.changed_settings(n, Kafka));
         for &(key, port) in all.difference(&former) {
             self.check_ports(n, vec![port]);
+
+            // A broker that cannot open its port for metrics only warns.
+            let service = if keys::broker_key(key).is_some() { Kafka } else { ZooKeeper };
+            if port < FIRST_USER_PORT && self.server(n, service).user != "root" {
+                self.refuse(
+                    n,
+                    format!(
+                        "only root may open port {port}. Give {key} one from {FIRST_USER_PORT} on"
+                    ),
+                );
+            }
             if let Some((other, _)) = all.iter().find(|(other, own)| *own == port && *other != key)
             {
                 self.refuse(n, format!("port {port} is taken by {other}. Give {key} another one"));
@@ -138,7 +150,10 @@ impl<'a> Layout<'a> {
             let former = self.resolve(n, self.settings(n, Kafka));
             let changed = self.resolve(n, &self.changed_settings(n, Kafka));
             for floor in FLOORS.iter().filter(|floor| floor.harm == harm) {
-                let value = changed.get(floor.key).filter(|value| !former.has(floor.key, value));
+                // The files of a restore already have the changes.
+                let is_named = self.options.changes.contains_key(floor.key);
+                let is_new = |value: &&str| is_named || !former.has(floor.key, value);
+                let value = changed.get(floor.key).filter(is_new);
                 let slip = value.and_then(|value| floor.judge(value.parse().ok()?));
                 sentences
                     .extend(slip.map(|Slip { sentence, remedy }| format!("{sentence}; {remedy}.")));

@@ -98,6 +98,7 @@ fn change_that_cannot_work_is_refused_in_spite_of_consent() {
         ("", "metrics.http.port=7000", "pi2: port 7000 is taken by nginx"),
         ("", "metricsProvider.className=PrometheusMetricsProvider", "taken by nginx"),
         ("", "metrics.http.port=8080", "taken by admin.serverPort"),
+        ("", "metrics.http.port=80", "only root may open port 80"),
         ("", "admin.serverPort=9092", "taken by listeners"),
         ("", "admin.serverPort=2888", "taken by server.N"),
     ] {

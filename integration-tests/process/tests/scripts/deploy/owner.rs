@@ -127,12 +127,12 @@ fn slips_are_refused_or_undone() {
     assert!(log.contains("The doctor warns of this change: forceSync=no"));
     assert_eq!(pis.on(0, PIDS), before);
 
-    // With the first change the broker cannot start. With the second it runs, and admits no client.
+    // With the first change ZooKeeper refuses the broker. With the second the broker admits no client.
     for changes in [
-        "metrics.http.port=81",
+        "sessionRequireClientSASLAuth=true",
         "max.connections.per.ip=0 --set max.connections.per.ip.overrides=127.0.0.9:1",
     ] {
-        let lines = format!("grep '^[a-z]' {BROKER_FILE} | sort");
+        let lines = format!("grep '^[a-z]' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE} | sort");
         let former = pis.on(0, &lines);
         assert!(deploy(&format!("--set {changes}"), 1).contains("the change is undone"));
         assert_eq!(pis.on(0, &lines), former);

@@ -18,7 +18,7 @@ use crate::Failure;
 use crate::notify::request::Webhook;
 use crate::notify::{NotifierConfig, Observation, Round, Watch};
 
-/// This folder is in memory, so a round does not wear the card, and works when the card has become read-only.
+/// A folder in memory, so a round does not wear the card, and works when the card has become read-only.
 const RUNTIME: &str = "/run/zookeeper-kafka-notify";
 const DOCTOR: &str = "/opt/kafka/bin/kafka-doctor.sh";
 const PROGRAMS: [&str; 3] = [DOCTOR, "/opt/kafka/libs/kafka-tools", "/opt/zookeeper/lib/zk-server"];

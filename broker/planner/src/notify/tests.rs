@@ -1,3 +1,5 @@
+//! Minutes of findings, each with the messages that they cause.
+
 use serde_json::Value;
 
 use super::request::{Style, Webhook};

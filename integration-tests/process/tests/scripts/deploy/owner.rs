@@ -108,7 +108,7 @@ fn slips_are_refused_or_undone() {
     let Some(pis) = Pis::boot_some(1) else { return };
     pis.pack();
     let deploy = |options: &str, code| {
-        pis.deploy_line(&format!("pi-node13 --packages 1 --wait 60 {options}"), code)
+        pis.deploy_line(&format!("pi-node13 --packages 1 --wait 30 {options}"), code)
     };
     let inbox = Inbox::open();
     deploy(&format!("--notify {}/topic", inbox.url), 0);
@@ -129,7 +129,7 @@ fn slips_are_refused_or_undone() {
 
     // With the first change ZooKeeper refuses the broker. With the second the broker admits no client.
     for changes in [
-        "sessionRequireClientSASLAuth=true",
+        "sessionRequireClientSASLAuth=true --set authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
         "max.connections.per.ip=0 --set max.connections.per.ip.overrides=127.0.0.9:1",
     ] {
         let lines = format!("grep '^[a-z]' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE} | sort");

@@ -52,10 +52,14 @@ impl Inbox {
 
     /// Runs rounds in the place of the timers, and returns their messages.
     fn run_rounds(&self, pis: &Pis, machines: &[usize], count: usize) -> String {
+        // These machines share some control groups, so they must not start one unit at the same moment.
+        let round = format!(
+            "mkdir -p /run/{NOTIFIER}; /var/lib/zookeeper-kafka/notifier notify 2>&1 || true"
+        );
         for _ in 0..count {
             std::thread::scope(|scope| {
                 for n in machines {
-                    scope.spawn(|| pis.try_on(*n, &format!("systemctl start {NOTIFIER}")));
+                    scope.spawn(|| print!("{}", pis.on(*n, &round)));
                 }
             });
         }
@@ -129,7 +133,7 @@ fn slips_are_refused_or_undone() {
 
     // With the first change ZooKeeper refuses the broker. With the second the broker admits no client.
     for changes in [
-        "sessionRequireClientSASLAuth=true --set authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+        "enforce.auth.enabled=true --set enforce.auth.schemes=digest",
         "max.connections.per.ip=0 --set max.connections.per.ip.overrides=127.0.0.9:1",
     ] {
         let lines = format!("grep '^[a-z]' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE} | sort");

@@ -20,10 +20,8 @@ pub struct Floor {
     unit: &'static str,
 }
 
-pub const FLOORS: [Floor; 7] = [
+pub const FLOORS: [Floor; 5] = [
     Floor::new("log.retention.ms", MIN_RETENTION_MS, "milliseconds", Harm::DeletesRecords),
-    Floor::new("log.retention.minutes", 1, "minutes", Harm::DeletesRecords),
-    Floor::new("log.retention.hours", 1, "hours", Harm::DeletesRecords),
     Floor::new("log.retention.bytes", MIN_SIZE_BYTES, "bytes", Harm::DeletesRecords),
     Floor::new("message.max.bytes", MIN_SIZE_BYTES, "bytes", Harm::RefusesWrites),
     Floor::new("socket.request.max.bytes", MIN_SIZE_BYTES, "bytes", Harm::RefusesWrites),

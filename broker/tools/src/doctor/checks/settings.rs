@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use broker_common::config::keys::synonyms_of;
 use broker_common::config::slips::{FLOORS, Harm, MIN_RETENTION_MS};
 use broker_common::names::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::escape::name_or;
@@ -128,20 +127,8 @@ pub(super) fn check_partition_counts(facts: &Facts) -> Vec<Finding> {
     PARTITION_COUNTS.into_iter().filter_map(check).collect()
 }
 
-/// Whether all brokers have a key that takes precedence over this one.
-fn is_overridden(facts: &Facts, key: &str) -> bool {
-    let mut stronger = synonyms_of(key).into_iter().take_while(|name| *name != key);
-    stronger.any(|name| match facts.kafka() {
-        Some(kafka) if !kafka.settings.is_empty() => {
-            kafka.settings.values().all(|all| all.contains_key(name))
-        }
-        _ => facts.broker_files().all(|(_, file)| file.value(name).is_some()),
-    })
-}
-
 fn find_slips(facts: &Facts, harm: Harm, rule: Rule) -> Vec<Finding> {
-    let floors =
-        FLOORS.iter().filter(|floor| floor.harm == harm && !is_overridden(facts, floor.key));
+    let floors = FLOORS.iter().filter(|floor| floor.harm == harm);
     let found = floors.flat_map(|floor| {
         findings_for_key(facts, floor.key, |value| {
             floor.judge(value).map(|slip| rule.warning(slip.sentence, slip.remedy))

@@ -88,7 +88,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "not asked",
     ),
     ("tiny-size", |f| lines(f, Kind::Broker, "message.max.bytes", "10"), "refuses most writes"),
-    ("retention", |f| lines(f, Kind::Broker, "log.retention.hours", "0"), "is 0 hours"),
+    ("retention", |f| lines(f, Kind::Broker, "log.retention.bytes", "20"), "is 20 bytes"),
     ("retention", |f| lines(f, Kind::Broker, "log.retention.ms", "168"), "is 168 milliseconds"),
     (
         "retention",

@@ -53,7 +53,7 @@ list_findings() { # as run_config_check
   local copy=$given/${default_config[$1]##*/}
   cp "$3" "$copy"
   { "$2/kafka/bin/kafka-doctor.sh" --files "$copy" 2> /dev/null || true; } |
-    sed -nE "/\[retention\]$/d; s#^(error|warning) +($copy(, line [0-9]+)?: )?##p" | sort
+    sed -nE "/\[retention\]$/d; s/ in line [0-9]+//; s#^(error|warning) +($copy(, line [0-9]+)?: )?##p" | sort
 }
 
 # Checks the planner's changes with the programs that will read them. A server only warns of an unknown key.

@@ -13,6 +13,7 @@ use proto_runtime::process::disk_space::Shortage;
 use proto_security::tls::is_certificate_error;
 use serde::{Deserialize, Serialize};
 
+use crate::findings::backups::LastBackup;
 use crate::findings::certificates::ClientDays;
 use crate::findings::forecast::Forecast;
 pub use crate::tool::{ConfigFile, Kind};
@@ -176,6 +177,7 @@ pub struct Machine {
     pub oom_kills: u64,
     /// a Raspberry Pi has had too low a voltage since it started
     pub low_voltage: bool,
+    pub last_backup: Option<LastBackup>,
     /// addresses that the hosts of the configuration have here
     pub addresses: BTreeMap<String, Vec<IpAddr>>,
     /// megabits a second of the slowest network interface

@@ -64,6 +64,7 @@ pub(super) async fn inspect(
         disk_errors: disk_errors(root),
         oom_kills: oom_kills(root),
         low_voltage: had_low_voltage(root),
+        last_backup: crate::findings::backups::LastBackup::read(),
         link_mbits: storage::link_mbits(root),
         units: installed_units(root),
         ..Machine::default()

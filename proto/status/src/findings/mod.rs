@@ -1,6 +1,7 @@
 //! Problems as the doctor and the status page report them. Both make the same [`Finding`]s by the same [`rules`]. Each has
 //! sentences and a JSON form of its own.
 
+pub mod backups;
 pub mod certificates;
 pub mod damage;
 pub mod forecast;

@@ -60,6 +60,7 @@ rules! {
     Damage: Some("damage"), Some("damage");
     FailingDisk: Some("failing-disk"), Some("failing-disk");
     Scrub: Some("scrub"), None;
+    Backup: Some("backup"), Some("backup");
     Power: Some("power"), None;
     OpenFiles: Some("files"), None;
     Swap: Some("swap"), None;

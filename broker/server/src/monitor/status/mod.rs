@@ -246,6 +246,7 @@ impl StatusPage {
         page.findings.extend(certificates::own_finding(days, "kafka-doctor.sh"));
         page.findings
             .extend(certificates::client_finding(listeners.client_days_left(), "kafka-doctor.sh"));
+        proto_status::findings::backups::add_to_page(&mut page);
         page.add(ensemble::server_table(query, &servers));
         page.add(cluster.unhealthy_table(query));
         groups.add_to(query, &mut page, None);

@@ -1,6 +1,7 @@
 //! For each check a damage to the sound cluster that only this check finds.
 
 use proto_runtime::process::clock::now_ms;
+use proto_status::findings::backups::LastBackup;
 use proto_status::findings::damage::{DirStatus, Range, RangeState};
 
 use super::*;
@@ -27,6 +28,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "setting",
         |f| f.machines[0].files[2].warnings = vec![(Some(3), "write the chroot once".into())],
         "write the chroot once",
+    ),
+    (
+        "backup",
+        |f| {
+            f.machines[0].last_backup =
+                Some(LastBackup { age_ms: 3 << 26, missed_interval_ms: Some(1 << 26) })
+        },
+        "have stopped",
     ),
     ("client-cert", |f| kafka(f).ending_clients = vec![(-1, "CN=a".into())], "CN=a has expired"),
     (

@@ -41,6 +41,7 @@ const CHECKS: &[Check] = &[
     machines::check_volatile_folders,
     machines::check_fs_errors,
     storage::check_scrub,
+    crate::findings::backups::check,
     machines::check_power,
     machines::check_swap,
     machines::check_oom,

@@ -243,6 +243,8 @@ fn add_own_state(net: &Net, page: &mut Page) {
         page.findings.push(Rule::DiskFull.error(&sentence, shortage.command()));
     }
 
+    proto_status::findings::backups::add_to_page(page);
+
     let scrub = net.scrub.report();
     page.facts.extend(scrub.last_pass_ms.map(|ms| ("Last scrub", Cell::Time(ms))));
     let folders = crate::threads::scrub::describe_folders(&net.config);

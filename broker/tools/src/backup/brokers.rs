@@ -38,6 +38,12 @@ const PREFETCH_BYTES: i32 = 32 << 10;
 const MAX_FETCH_VERSION: i16 = 12;
 /// Source of a key that is set for the topic itself (Java: `ConfigSource.TOPIC_CONFIG`).
 const TOPIC_CONFIG: i8 = 1;
+/// Sources of a key that is stored in ZooKeeper, for one broker or for all.
+const DYNAMIC_BROKER_CONFIGS: [i8; 2] = [2, 3];
+
+pub(super) fn is_stored_for_brokers(config: &DescribeConfigsResourceResult) -> bool {
+    DYNAMIC_BROKER_CONFIGS.contains(&config.config_source)
+}
 
 pub(super) fn is_set_for_topic(config: &DescribeConfigsResourceResult) -> bool {
     // Brokers before 1.1 name no source.

@@ -1,7 +1,7 @@
 //! The records of a partition that a restore produces: all but deleted ones, and those of aborted and unfinished
 //! transactions.
 //!
-//! A first pass finds these transactions and checks every batch, so a damaged backup fails before anything is written.
+//! A first pass finds these transactions and checks every batch, so damage is known before anything is written.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;

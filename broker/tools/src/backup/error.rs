@@ -16,7 +16,9 @@ use crate::errors::{self, Failure};
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BackupError {
     // The command line.
-    #[error("Name one of --to, --list, --verify, --restore, --restore-logs and --set-aside")]
+    #[error(
+        "Name one of --to, --list, --list-runs, --verify, --keep, --restore, --restore-logs and --set-aside"
+    )]
     NoAction,
     #[error("--{action} needs --{option}")]
     MissingOption { action: &'static str, option: String },
@@ -71,6 +73,20 @@ pub(super) enum BackupError {
     WrongDerivedFiles { first: PathBuf, count: usize },
     #[error("{} has no damage, but it is incomplete: {reason}. Run the backup again.", .dir.display())]
     Incomplete { dir: PathBuf, reason: IncompleteRun },
+
+    // The list of runs.
+    #[error("{} has no run {number}. --list-runs prints its runs", .dir.display())]
+    UnknownRun { dir: PathBuf, number: u32 },
+    #[error("The backup has no number left for a run. Keep it, and name a new folder")]
+    NoRunNumber,
+    #[error("--keep needs at least 1 run")]
+    KeepsNothing,
+    #[error("{0}\nNothing was removed, because the segments that this run needs are unknown.")]
+    NotPruned(Box<Self>),
+    #[error(
+        "Earlier runs have the damage above. This run has copied these partitions again, if they are among its topics."
+    )]
+    EarlierRunsDamaged,
 
     // A run of the backup.
     #[error(
@@ -190,6 +206,10 @@ pub(super) enum BackupError {
         .dir.display()
     )]
     FormattedForOther { dir: PathBuf, known: String, found: String },
+    #[error("{} is from the interrupted restore of another run. Repeat that restore", .0.display())]
+    OtherRestore(PathBuf),
+    #[error("--broker-default takes retention.ms, retention.bytes and cleanup.policy, and not {0}")]
+    UnknownDefault(String),
     #[error("No partition of the backup has a replica on the broker {0}")]
     NoReplicaOnBroker(i32),
     #[error("The backup is incomplete: {0}. The restore has only what the backup has.")]
@@ -197,6 +217,14 @@ pub(super) enum BackupError {
 }
 
 impl BackupError {
+    /// Whether a read has failed because of the backup's files. Missing rights, for example, lose no record.
+    pub(super) fn is_damage(&self) -> bool {
+        match self {
+            Self::File { error, .. } => error.raw_os_error() == Some(nix::libc::EIO),
+            other => matches!(other, Self::Damaged { .. }),
+        }
+    }
+
     /// Whether a broker has answered with one of these codes.
     pub(super) fn has_code(&self, codes: &[ErrorCode]) -> bool {
         matches!(self, Self::Refused(refusal) if codes.contains(&refusal.code))
@@ -249,12 +277,12 @@ pub(super) enum Consequence {
         "A damaged backup is not continued, and nothing was changed. Keep it, and name a new folder."
     )]
     NotContinued,
-    #[error("{} cannot be restored whole. --restore still works for its other topics.", .0.display())]
+    #[error("{} cannot be restored whole. A restore brings back its intact records, and another run may be whole.", .0.display())]
     NotWhole(PathBuf),
     #[error(
-        "Nothing was changed. Use another copy of the backup, or restore its other topics with --restore."
+        "The restore has only the intact records of these partitions. Another run may have the others."
     )]
-    LogsNotRestored,
+    PartlyRestored,
 }
 
 /// Reason why a backup does not have all that its runs were to copy.

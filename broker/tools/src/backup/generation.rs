@@ -1,14 +1,16 @@
-//! Decides whether a run can append to the backup of a partition. If not, the topic gets a new generation, because a backup's
-//! log only grows at its end.
+//! Decides whether a run can append to the backup of a partition. If not, the topic gets a new generation or the log a new
+//! edition, because a backup's log only grows at its end.
 
 use std::ops::Range;
 
-use proto::records::{Batch, BatchHeader};
+use proto::records::{Batch, BatchHeader, Batches};
 
 use super::brokers::Brokers;
 use super::error::BackupError;
 use super::intact::{IntactReader, PROBE_BYTES, Read, Wanted};
 use super::manifest::Partition;
+use super::partition_copy::MAX_FETCH_BYTES;
+use super::reader::Reader;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Continuation {
@@ -52,6 +54,42 @@ pub(super) async fn compare(
         }
     }
     Ok(Continuation::Continues)
+}
+
+/// Whether the cluster has other batches at these offsets than `saved`, as it has after a compaction.
+pub(super) async fn is_rewritten(
+    brokers: &mut Brokers,
+    mut reader: IntactReader<'_>,
+    mut saved: Reader<'_>,
+    offsets: Range<i64>,
+) -> Result<bool, BackupError> {
+    saved.counts_progress = false;
+    let mut wanted = Wanted { offsets, floor: 0, previous_epoch: None, max_bytes: MAX_FETCH_BYTES };
+    while !wanted.offsets.is_empty() {
+        let bytes = match reader.read(brokers, &wanted).await? {
+            Read::Batches(bytes) => bytes,
+            Read::OutOfRange => return Ok(true),
+            // The backup has the only intact copy.
+            Read::MissedUntil(_) => return Ok(false),
+        };
+
+        for batch in Batches::new(&bytes) {
+            let found = batch?.header;
+            let own = loop {
+                match saved.next_batch()? {
+                    Some(own) if own.header.next_offset() <= wanted.offsets.start => {}
+                    Some(own) => break own.header,
+                    None => return Ok(found.offset < wanted.offsets.end),
+                }
+            };
+            if own.offset != found.offset || own.crc != found.crc {
+                return Ok(true);
+            }
+            wanted.offsets.start = found.next_offset();
+            wanted.floor = found.next_offset();
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the header of the first intact batch from these offsets on. No batch may begin below `floor`.

@@ -5,8 +5,8 @@
 #![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::fs;
+use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 
@@ -19,6 +19,7 @@ use broker_common::node::storage::read_folder;
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use proto_runtime::format::local_time::LocalTime;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders;
 use proto_runtime::process::progress::{self, Unit};
 
@@ -28,27 +29,25 @@ use super::manifest::{
     Backup, LOG_STARTS, Partition, State, Topic, error_at, lock, log_starts_text,
     make_new_files_private, write_synced,
 };
-use super::reader::Reader;
-use super::segments::{self, BUFFER_BYTES, counted_segments, segment_path};
+use super::restored_log::RestoredLog;
+use super::retention::{DEFAULTS, Defaults};
 use super::unsynced::Unsynced;
-use super::verify;
+use crate::shared::settings::parse_key_values;
 
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
 
-/// Topics and partition indexes, by the name of their folder.
-type Chosen<'a> = BTreeMap<String, (&'a Topic, usize)>;
+/// The logs, by the name of their folder.
+type Chosen<'a> = BTreeMap<String, RestoredLog<'a>>;
 
-pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
+pub(super) fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
     check_target(backup, to)?;
     let is_restored = |topic: &Topic| {
         topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
     };
-    verify::scan(backup, is_restored).refuse_damage(Consequence::LogsNotRestored)?;
 
     let topics = || backup.manifest.topics.iter().filter(|one| is_restored(one));
-    let chosen = choose_partitions(topics(), options.broker_id)?;
-    let partitions = chosen.values().map(|(topic, at)| &topic.partitions[*at]);
-    let bytes: u64 = partitions.map(|partition| partition.bytes).sum();
+    let chosen = plan_logs(backup, topics(), options)?;
+    let bytes: u64 = chosen.values().map(RestoredLog::bytes).sum();
     let summary = format!("{} partition(s) with {bytes} bytes to {}", chosen.len(), to.display());
     if let Some(time_ms) = topics().map(|topic| topic.time_ms).max() {
         println!(
@@ -73,7 +72,7 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         progress::set_advice(CONTINUE);
 
         let step = progress::begin("Restoring the logs", Some(bytes), Unit::Bytes);
-        execute(backup, &chosen, &log_starts, to).map_err(|error| BackupError::Interrupted {
+        execute(&chosen, &log_starts, to).map_err(|error| BackupError::Interrupted {
             error: Box::new(error),
             advice: CONTINUE.to_owned(),
         })?;
@@ -83,26 +82,57 @@ pub(super) fn run(backup: &mut Backup, to: &Path, options: &Options) -> Result<i
         println!("Nothing was changed. Add --execute to restore.");
     }
 
+    let errors = Vec::from_iter(chosen.into_values().filter_map(|log| log.damage));
+    if !errors.is_empty() {
+        return Err(BackupError::DamagedPartitions {
+            errors,
+            consequence: Consequence::PartlyRestored,
+        });
+    }
     match backup.manifest.incomplete_reason() {
         Some(why) => Err(BackupError::RestoredIncomplete(why)),
         None => Ok(0),
     }
 }
 
-fn choose_partitions<'a>(
+/// Verifies the logs of the broker, and prints what retention would delete of them.
+fn plan_logs<'a>(
+    backup: &Backup,
     topics: impl Iterator<Item = &'a Topic>,
-    broker_id: Option<i32>,
+    options: &Options,
 ) -> Result<Chosen<'a>, BackupError> {
+    let given = BTreeMap::from_iter(parse_key_values(&options.broker_default)?);
+    if let Some(key) = given.keys().find(|key| DEFAULTS.iter().all(|(known, _)| known != key)) {
+        return Err(BackupError::UnknownDefault(key.clone()));
+    }
+    let defaults = Defaults::new(backup.manifest.run.as_ref(), given);
+
+    let _step = progress::begin("Verifying the backup", None, Unit::Bytes);
     let mut chosen = Chosen::new();
     for topic in topics {
+        let retention = defaults.retention_of(topic, now_ms());
+        let mut expired = 0;
         for (index, partition) in topic.partitions.iter().enumerate() {
-            if broker_id.is_none_or(|id| partition.replicas.contains(&id)) {
-                chosen.insert(format!("{}-{index}", topic.name), (topic, index));
+            if options.broker_id.is_none_or(|id| partition.replicas.contains(&id)) {
+                let log =
+                    RestoredLog::plan(backup, topic, index, options.include_deleted, retention)?;
+                expired += log.expired_records;
+                chosen.insert(format!("{}-{index}", topic.name), log);
             }
+        }
+
+        if expired > 0 {
+            let name = &topic.name;
+            let limits = retention.describe(topic);
+            progress::suspend(|| {
+                println!(
+                    "Warning: Retention will delete up to {expired} restored record(s) of {name}, because of {limits}."
+                );
+            });
         }
     }
 
-    match broker_id {
+    match options.broker_id {
         Some(id) if chosen.is_empty() => Err(BackupError::NoReplicaOnBroker(id)),
         _ => Ok(chosen),
     }
@@ -155,23 +185,18 @@ fn check_target(backup: &Backup, to: &Path) -> Result<(), BackupError> {
     }
 }
 
-fn execute(
-    backup: &Backup,
-    chosen: &Chosen<'_>,
-    log_starts: &str,
-    to: &Path,
-) -> Result<(), BackupError> {
+fn execute(chosen: &Chosen<'_>, log_starts: &str, to: &Path) -> Result<(), BackupError> {
     // Premise: the log directory has no logs but those of an interrupted restore. See `check_target`.
     let copying = to.join(COPYING);
     let copied = to.join(COPIED);
     if copied.exists() {
         // The interrupted restore may have been that of another backup.
-        for (name, (topic, index)) in chosen {
+        for (name, log) in chosen {
             let home = if copied.join(name).exists() { &copied } else { to };
-            Reader::verify(&home.join(name), &topic.partitions[*index])?;
+            log.verify_copy(&home.join(name))?;
         }
     } else {
-        copy_and_sync(backup, chosen, log_starts, to)?;
+        copy_and_sync(chosen, log_starts, to)?;
         fs::rename(&copying, &copied).map_err(error_at(&copying))?;
         folders::sync(to).map_err(error_at(to))?;
     }
@@ -179,24 +204,13 @@ fn execute(
 }
 
 /// Fills the folder [`COPYING`] in `to`. Keeps the intact partitions of an interrupted restore.
-fn copy_and_sync(
-    backup: &Backup,
-    chosen: &Chosen<'_>,
-    log_starts: &str,
-    to: &Path,
-) -> Result<(), BackupError> {
+fn copy_and_sync(chosen: &Chosen<'_>, log_starts: &str, to: &Path) -> Result<(), BackupError> {
     let copying = to.join(COPYING);
     fs::create_dir_all(&copying).map_err(error_at(&copying))?;
     remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
     let mut unsynced = Unsynced::default();
-    for (name, (topic, index)) in chosen {
-        let partition = &topic.partitions[*index];
-        let dir = copying.join(name);
-        if !dir.exists() || Reader::verify(&dir, partition).is_err() {
-            let from = backup.partition_dir(topic, *index);
-            copy_segments(&from, &dir, partition).map_err(error_at(&dir))?;
-        }
-        segments::reset(&dir, partition, topic.id.as_deref(), &mut unsynced)?;
+    for (name, log) in chosen {
+        log.write(&copying.join(name), &mut unsynced)?;
     }
 
     let mut complete = || {
@@ -216,37 +230,6 @@ fn remove_unchosen(copying: &Path, chosen: &Chosen<'_>) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn copy_segments(from: &Path, to: &Path, partition: &Partition) -> io::Result<()> {
-    if to.exists() {
-        fs::remove_dir_all(to)?;
-    }
-
-    fs::create_dir(to)?;
-    let mut checksum = None;
-    for (base, size) in counted_segments(from, partition)? {
-        let source = File::open(segment_path(from, base))?.take(size);
-        let mut source = BufReader::with_capacity(BUFFER_BYTES, source);
-        let mut target = File::create_new(segment_path(to, base))?;
-        loop {
-            let bytes = source.fill_buf()?;
-            let size = bytes.len();
-            if size == 0 {
-                break;
-            }
-            checksum = Some(proto::checksum::crc32c_append(checksum.unwrap_or(0), bytes));
-            target.write_all(bytes)?;
-            source.consume(size);
-            progress::advance(size as u64);
-        }
-    }
-
-    if checksum == partition.checksum {
-        Ok(())
-    } else {
-        Err(io::Error::other("the backup has changed since it was verified"))
-    }
 }
 
 /// Adds a tree to `unsynced`. A restore by root also gives it to the owner of the log directory.

@@ -1,4 +1,5 @@
-//! The folder of a backup: `manifest.json`, `logs` as a broker has it, and `replaced` for former topics of a name.
+//! The folder of a backup: `manifest.json`, `logs` as a broker has it, `replaced` for former topics of a name,
+//! `former` for earlier editions of a log, and `runs`.
 //!
 //! The manifest is replaced atomically after the records are synced. Bytes that it does not count are not part of the
 //! backup. It has a checksum of each partition and one of itself, unless an earlier version wrote it.
@@ -21,20 +22,22 @@ use proto_runtime::process::folders;
 use serde::{Deserialize, Serialize};
 
 use super::error::{BackupError, Damage, IncompleteRun, Offsets};
+use super::runs::{self, RUNS, RunDetails};
 use super::unsynced::Unsynced;
 
 pub(super) const VERSION: u32 = 1;
 pub(super) const MANIFEST: &str = "manifest.json";
 const UNFINISHED_FILE: &str = "manifest.json.tmp";
-const LOGS: &str = "logs";
-const REPLACED: &str = "replaced";
+pub(super) const LOGS: &str = "logs";
+pub(super) const FORMER: &str = "former";
+pub(super) const REPLACED: &str = "replaced";
 /// The file in which a broker finds the offsets below which records are deleted.
 pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// Text between the checksum of the manifest and the text that it covers.
 const CHECKSUM_KEY: &str = ",\n  \"checksum\": ";
 
 // Unknown fields are refused, as a damaged key would otherwise read as an absent one.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
     version: u32,
@@ -47,6 +50,8 @@ pub(super) struct Manifest {
     is_incomplete: bool,
     /// sorted by name and generation
     pub(super) topics: Vec<Topic>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) run: Option<RunDetails>,
     /// CRC-32C of the text before this field, as it was read
     #[serde(skip_serializing)]
     checksum: Option<u32>,
@@ -55,6 +60,11 @@ pub(super) struct Manifest {
 impl Manifest {
     pub(super) fn has_checksums(&self) -> bool {
         self.checksum.is_some()
+    }
+
+    /// Whether an interrupted run has left a topic without all of its records.
+    pub(super) fn is_half_copied(&self) -> bool {
+        self.is_running && self.incomplete_reason().is_some()
     }
 
     /// Returns why the backup does not have all that its runs were to copy.
@@ -112,7 +122,7 @@ pub(super) struct Topic {
 
 impl Topic {
     pub(super) fn bytes(&self) -> u64 {
-        self.partitions.iter().map(|one| one.bytes).sum()
+        self.partitions.iter().map(Partition::stored_bytes).sum()
     }
 
     pub(super) fn failed_partitions(&self) -> usize {
@@ -158,7 +168,19 @@ pub(super) struct Partition {
     /// offsets below the end of which no replica had an intact copy
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) missed: Vec<Range<i64>>,
-    /// of all segments
+    /// counts the times that the log was copied again, after a compaction or damage
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) edition: u32,
+    /// the first segments, which have only deleted records and need not exist
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) omitted: Prefix,
+    /// the part before each segment, known once the segments are read
+    #[serde(skip)]
+    pub(super) prefixes: Vec<Prefix>,
+    /// The segments were read, and differ from this entry.
+    #[serde(skip)]
+    pub(super) is_damaged: bool,
+    /// of all segments, with the omitted ones
     pub(super) bytes: u64,
     /// CRC-32C of all segments. That of a batch covers neither its offset nor its leader epoch.
     pub(super) checksum: Option<u32>,
@@ -170,7 +192,41 @@ pub(super) struct Partition {
     pub(super) open_offsets: BTreeMap<i64, Range<i64>>,
 }
 
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// The first segments of a log, with all that a reader needs to begin after them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Prefix {
+    pub(super) next_segment: i64,
+    pub(super) bytes: u64,
+    pub(super) checksum: Option<u32>,
+    pub(super) open_transactions: BTreeMap<i64, i16>,
+}
+
 impl Partition {
+    pub(super) fn starting_at(offset: i64) -> Self {
+        Self { start_offset: offset, end_offset: offset, ..Self::default() }
+    }
+
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.bytes.saturating_sub(self.omitted.bytes)
+    }
+
+    pub(super) fn omit(&mut self, prefix: Prefix) {
+        if prefix.bytes > self.omitted.bytes {
+            self.start_offset = self.start_offset.max(prefix.next_segment);
+            self.omitted = prefix;
+        }
+    }
+
+    pub(super) fn omit_deleted_segments(&mut self) {
+        let deleted = self.prefixes.iter().rfind(|one| one.next_segment <= self.deleted_below);
+        self.omit(deleted.cloned().unwrap_or_default());
+    }
+
     pub(super) fn first_restored_offset(&self, includes_deleted: bool) -> i64 {
         if includes_deleted { self.start_offset } else { self.start_offset.max(self.deleted_below) }
     }
@@ -180,6 +236,15 @@ impl Partition {
         let header = &batch.header;
         let size = batch.bytes.len() as u64;
         let same_segment = self.tail.filter(|tail| tail.segment == segment);
+        if same_segment.is_none() && self.tail.is_some() {
+            self.prefixes.push(Prefix {
+                next_segment: segment,
+                bytes: self.bytes,
+                checksum: self.checksum,
+                open_transactions: self.open_transactions.clone(),
+            });
+        }
+
         self.bytes += size;
         self.checksum =
             Some(proto::checksum::crc32c_append(self.checksum.unwrap_or(0), batch.bytes));
@@ -251,6 +316,8 @@ pub(super) fn damaged(path: &Path, damage: impl Into<Damage>) -> BackupError {
 pub(super) struct Backup {
     dir: PathBuf,
     pub(super) manifest: Manifest,
+    /// the run whose manifest this is; `None` for that of the folder
+    pub(super) run_number: Option<u32>,
     /// the files that the next save syncs first
     pub(super) unsynced: Unsynced,
     _lock: Option<Flock<File>>,
@@ -259,8 +326,19 @@ pub(super) struct Backup {
 impl Backup {
     pub(super) fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
         let lock = lock(dir, FlockArg::LockSharedNonblock)?;
-        let manifest = read(dir)?.ok_or_else(|| BackupError::NotABackup(dir.to_owned()))?;
-        Ok(Self { dir: dir.to_owned(), manifest, unsynced: Unsynced::default(), _lock: lock })
+        let manifest = read(dir.join(MANIFEST))?;
+        let manifest = manifest.ok_or_else(|| BackupError::NotABackup(dir.to_owned()))?;
+        Ok(Self::new(dir, manifest, lock))
+    }
+
+    pub(super) fn open_run(dir: &Path, number: u32) -> Result<Self, BackupError> {
+        let lock = lock(dir, FlockArg::LockSharedNonblock)?;
+        Ok(Self { run_number: Some(number), ..Self::new(dir, runs::read(dir, number)?, lock) })
+    }
+
+    fn new(dir: &Path, manifest: Manifest, lock: Option<Flock<File>>) -> Self {
+        let unsynced = Unsynced::default();
+        Self { dir: dir.to_owned(), manifest, run_number: None, unsynced, _lock: lock }
     }
 
     /// Opens a backup, or an empty folder. Its files stay unchanged until [`Self::begin_run`].
@@ -268,13 +346,14 @@ impl Backup {
         make_new_files_private();
         fs::create_dir_all(dir).map_err(error_at(dir))?;
         let lock = lock(dir, FlockArg::LockExclusiveNonblock)?;
-        let found = read(dir)?;
+        let found = read(dir.join(MANIFEST))?;
 
         // Premise: a run overwrites and cuts files only in a backup, and not in one that a broker has written to.
         if found.is_none() {
             let mut entries = fs::read_dir(dir).map_err(error_at(dir))?.flatten();
-            let is_foreign = |name: &str| !["lost+found", UNFINISHED_FILE].contains(&name);
-            if entries.any(|entry| is_foreign(&entry.file_name().to_string_lossy())) {
+            let is_foreign = |name: &str| !["lost+found", RUNS, UNFINISHED_FILE].contains(&name);
+            let has_runs = !runs::list_paths(&dir.join(RUNS))?.is_empty();
+            if has_runs || entries.any(|entry| is_foreign(&entry.file_name().to_string_lossy())) {
                 return Err(BackupError::ForeignFiles(dir.to_owned()));
             }
         }
@@ -283,19 +362,16 @@ impl Backup {
             return Err(BackupError::UsedByBroker(dir.join(LOGS)));
         }
 
-        Ok(Self {
-            dir: dir.to_owned(),
-            manifest: found.unwrap_or(Manifest {
-                version: VERSION,
-                cluster_id: None,
-                is_running: false,
-                is_incomplete: true,
-                topics: Vec::new(),
-                checksum: None,
-            }),
-            unsynced: Unsynced::default(),
-            _lock: lock,
-        })
+        let manifest = found.unwrap_or(Manifest {
+            version: VERSION,
+            cluster_id: None,
+            is_running: false,
+            is_incomplete: true,
+            topics: Vec::new(),
+            run: None,
+            checksum: None,
+        });
+        Ok(Self::new(dir, manifest, lock))
     }
 
     pub(super) fn begin_run(&mut self) -> Result<(), BackupError> {
@@ -325,10 +401,30 @@ impl Backup {
         self.replace(&path, &text).map_err(error_at(&path))
     }
 
+    /// Saves so that an interruption between the two files does not look like damage.
+    pub(super) fn save_between_runs(&mut self) -> Result<(), BackupError> {
+        let was_running = std::mem::replace(&mut self.manifest.is_running, true);
+        self.save()?;
+        self.manifest.is_running = was_running;
+        self.save_manifest()
+    }
+
     fn save_manifest(&self) -> Result<(), BackupError> {
-        let path = self.dir.join(MANIFEST);
-        let text = self.manifest.to_text().map_err(error_at(&path))?;
-        self.replace(&path, &text).map_err(error_at(&path))
+        self.write_manifest(&self.dir.join(MANIFEST), &self.manifest)
+    }
+
+    pub(super) fn write_manifest(
+        &self,
+        path: &Path,
+        manifest: &Manifest,
+    ) -> Result<(), BackupError> {
+        let text = manifest.to_text().map_err(error_at(path))?;
+        self.replace(path, &text).map_err(error_at(path))
+    }
+
+    /// Renames an entry of the backup's own folder, durably.
+    pub(super) fn move_folder(&self, from: &Path, to: &Path) -> Result<(), BackupError> {
+        fs::rename(from, to).and_then(|()| folders::sync(&self.dir)).map_err(error_at(to))
     }
 
     fn replace(&self, path: &Path, text: &str) -> io::Result<()> {
@@ -427,14 +523,67 @@ impl Backup {
         self.dir.join(REPLACED).join(name)
     }
 
+    fn editions_dir(&self, topic: &Topic) -> PathBuf {
+        self.dir.join(FORMER).join(format!("{}.{}", topic.name, topic.generation))
+    }
+
+    /// Whether logs of this generation were moved away. They may outlast its entry in the manifest.
+    pub(super) fn has_moved_logs(&self, topic: &Topic) -> bool {
+        self.replaced_dir(topic).exists() || self.editions_dir(topic).exists()
+    }
+
+    /// Returns the place that the log has once a later edition has begun.
+    pub(super) fn former_dir(&self, topic: &Topic, index: usize) -> PathBuf {
+        let edition = topic.partitions.get(index).map_or(0, |partition| partition.edition);
+        self.editions_dir(topic).join(format!("{index}.{edition}"))
+    }
+
+    /// Moves a log away for the runs that count it, and gives the partition an empty one.
+    pub(super) fn begin_edition(
+        &mut self,
+        topic: &mut Topic,
+        index: usize,
+    ) -> Result<(), BackupError> {
+        let from = self.partition_dir(topic, index);
+        let to = self.former_dir(topic, index);
+        if from != to {
+            // Earlier runs must not find the new log, even if theirs is missing.
+            fs::create_dir_all(&from).map_err(error_at(&from))?;
+            let home = self.editions_dir(topic);
+            if !home.exists() {
+                fs::create_dir_all(&home).map_err(error_at(&home))?;
+                home.ancestors().take(3).try_for_each(folders::sync).map_err(error_at(&home))?;
+            }
+            fs::rename(&from, &to).map_err(error_at(&from))?;
+            self.unsynced.add(&home);
+            self.unsynced.add(&self.dir.join(LOGS));
+        }
+
+        let partition = &mut topic.partitions[index];
+        *partition = Partition {
+            replicas: partition.replicas.clone(),
+            edition: partition.edition + 1,
+            has_failed: true,
+            ..Partition::default()
+        };
+        Ok(())
+    }
+
+    /// Finds a log. The manifest of a run does not know whether a later run has moved it.
     pub(super) fn partition_dir(&self, topic: &Topic, index: usize) -> PathBuf {
+        // A place that cannot be examined counts as taken, because the next one may have another log.
+        let is_taken = |path: &Path| path.try_exists().unwrap_or(true);
+        let former = self.former_dir(topic, index);
+        if is_taken(&former) {
+            return former;
+        }
+
         let name = format!("{}-{index}", topic.name);
         let replaced = self.replaced_dir(topic).join(&name);
-        match topic.state {
-            State::Replaced => replaced,
-            State::Moving if replaced.exists() => replaced,
-            _ => self.dir.join(LOGS).join(name),
+        if topic.state == State::Replaced || is_taken(&replaced) {
+            return replaced;
         }
+        self.dir.join(LOGS).join(name)
     }
 }
 
@@ -458,13 +607,12 @@ pub(super) fn lock(dir: &Path, kind: FlockArg) -> Result<Option<Flock<File>>, Ba
     }
 }
 
-fn read(dir: &Path) -> Result<Option<Manifest>, BackupError> {
+pub(super) fn read(path: PathBuf) -> Result<Option<Manifest>, BackupError> {
     #[derive(Deserialize)]
     struct Versioned {
         version: u32,
     }
 
-    let path = dir.join(MANIFEST);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(error_at(&path))?,

@@ -5,6 +5,8 @@
 //! | --- | --- |
 //! | `error` | all errors, with their texts |
 //! | `manifest` | the backup's folder and its `manifest.json` |
+//! | `runs` | the fixed points in time |
+//! | `prune` | the removal of runs, and of their segments |
 //! | `segments` | the log of one partition in the backup |
 //! | `reader` | the batches of that log, checked against the manifest |
 //! | `verify` | the check of a whole backup |
@@ -24,6 +26,9 @@
 //! | `resume` | the check of a half-restored topic |
 //! | `restore` | the plan to restore a topic, and its execution |
 //! | `log_dir` | the restore into a broker's log directory |
+//! | `restored_log` | one log of that restore |
+//! | `retention` | the restored records that the brokers would delete |
+//! | `salvage` | the intact batches of a damaged log |
 //! | `set_aside` | the records that a broker has cut from a log and has kept |
 
 mod brokers;
@@ -38,10 +43,15 @@ mod log_dir;
 mod lost_markers;
 mod manifest;
 mod partition_copy;
+mod prune;
 mod ranges;
 mod reader;
 mod restore;
+mod restored_log;
 mod resume;
+mod retention;
+mod runs;
+mod salvage;
 mod segments;
 mod set_aside;
 mod suspended;
@@ -69,9 +79,11 @@ use manifest::{Backup, State};
 
 const ABOUT: &str =
     "Backs up the topics of a running cluster with their groups' offsets, and restores them.";
-const USAGE: &str = "kafka-backup.sh --bootstrap-server HOST:9092 --to DIR
+const USAGE: &str = "kafka-backup.sh --bootstrap-server HOST:9092 --to DIR [--keep COUNT]
+       kafka-backup.sh --from DIR --list-runs
+       kafka-backup.sh --from DIR --keep COUNT
        kafka-backup.sh --from DIR --list
-       kafka-backup.sh --from DIR --verify
+       kafka-backup.sh --from DIR --verify [--run NUMBER]
        kafka-backup.sh --bootstrap-server HOST:9092 --from DIR --restore TOPIC [--as NAME] [--execute]
        kafka-backup.sh --from DIR --restore-logs LOG_DIR [--broker-id ID] [--execute]
        kafka-backup.sh --set-aside PATH [--list]
@@ -81,7 +93,8 @@ const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 const CONNECTING: &[&str] = &["to", "restore"];
 const RESTORE: &[&str] = &["restore"];
 const RESTORING: &[&str] = &["restore", "restore-logs"];
-const READING: &[&str] = &["list", "verify", "restore", "restore-logs"];
+const READING: &[&str] = &["list", "list-runs", "verify", "keep", "restore", "restore-logs"];
+const WITH_RUN: &[&str] = &["to", "list", "verify", "restore", "restore-logs"];
 
 options! {
     Options {
@@ -93,6 +106,13 @@ options! {
         accept_missed: bool = flag("Give up the offsets of which no replica has an intact copy").only_with(&["to"]),
         from: Option<String> = takes_value("DIR", "Backup to read").needed_with(READING),
         list: bool = flag("List the topics of the backup"),
+        list_runs: bool = flag("List the runs of the backup"),
+        run: Option<u32> = takes_value(
+            "NUMBER",
+            "Run to list, verify or restore (default: the newest). With --to: the lowest number for the new run",
+        ).only_with(WITH_RUN),
+        keep: Option<u32> = takes_value("COUNT", "Remove all runs but the newest COUNT and the newest complete one"),
+        also_keep: Option<prune::RunList> = takes_value("NUMBERS", "With --keep: further runs to keep, separated by commas").only_with(&["to", "keep"]),
         verify: bool = flag("Read the whole backup, and check that it is complete"),
         restore: Option<String> = takes_value("TOPIC", "Print the plan to restore this topic"),
         new_name: Option<String> = takes_value("TOPIC", "Restore under this name").named("as").only_with(&["restore", "set-aside"]),
@@ -116,6 +136,10 @@ options! {
         broker_id: Option<i32> = takes_value(
             "ID",
             "Restore only the partitions that have a replica on this broker",
+        ).only_with(&["restore-logs"]),
+        broker_default: Vec<String> = takes_value(
+            "KEY=VALUE",
+            "Default that the brokers will have for a topic's key of retention, for the warnings of the plan",
         ).only_with(&["restore-logs"]),
         include_deleted: bool = flag(
             "Also restore the records and topics that the brokers have deleted since they were backed up",
@@ -144,7 +168,10 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 async fn execute(options: &Options) -> Result<i32, BackupError> {
     // With --set-aside, --list is no action of its own.
     let listing = if options.set_aside.is_some() { "set-aside" } else { "list" };
-    let actions = ["to", listing, "verify", "restore", "restore-logs"].map(|name| (name, ()));
+    // With --to, the same holds for --keep.
+    let writing = if options.to.is_some() { "to" } else { "keep" };
+    let actions =
+        [writing, listing, "list-runs", "verify", "restore", "restore-logs"].map(|name| (name, ()));
     let Some((action, ())) = options.action(&actions) else {
         return Err(BackupError::NoAction);
     };
@@ -158,11 +185,18 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         return Err(BackupError::UnfitOption { action, option });
     }
 
+    if options.keep == Some(0) {
+        return Err(BackupError::KeepsNothing);
+    }
+
     let to = parse_folder("--to", options.to.as_deref())?;
     let from = parse_folder("--from", options.from.as_deref())?;
     let log_dir = parse_folder("--restore-logs", options.restore_logs.as_deref())?;
     let advice = match to {
         Some(_) => "The previous backup stays usable. Run the same command again to continue.",
+        None if options.keep.is_some() => {
+            "The remaining runs stay usable. Run the same command again to continue."
+        }
         None => "This run has changed nothing. Run the same command again to start over.",
     };
     progress::start(advice).map_err(BackupError::Signals)?;
@@ -181,12 +215,27 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         return copy::run(&mut brokers, &to, options).await;
     }
 
-    let mut backup = Backup::open_to_read(&from.unwrap_or_default())?;
+    let from = from.unwrap_or_default();
+    if options.list_runs {
+        return runs::print(&from);
+    }
+    if options.keep.is_some() {
+        // A wrong path must not become a new backup.
+        drop(Backup::open_to_read(&from)?);
+        return prune::run(&mut Backup::open_to_write(&from)?, options).map(|()| 0);
+    }
+
+    let is_whole_checked = options.verify && options.run.is_none();
+    let mut backup = if is_whole_checked {
+        Backup::open_to_read(&from)?
+    } else {
+        runs::open(&from, options.run)?
+    };
     if let Some(name) = &options.restore {
         return restore::run(&backup, name, options).await;
     }
     if let Some(log_dir) = log_dir {
-        return log_dir::run(&mut backup, &log_dir, options);
+        return log_dir::run(&backup, &log_dir, options);
     }
 
     if options.verify {

@@ -14,7 +14,7 @@ use super::lost_markers::{self, Markers};
 use super::ranges;
 use super::segments::Writer;
 
-const MAX_FETCH_BYTES: i32 = 4 << 20;
+pub(super) const MAX_FETCH_BYTES: i32 = 4 << 20;
 
 pub(super) struct PartitionCopy<'a> {
     pub(super) name: TopicPartition,
@@ -22,7 +22,7 @@ pub(super) struct PartitionCopy<'a> {
     /// the offsets that the cluster has, and that this run copies
     pub(super) range: Range<i64>,
     pub(super) is_compacted: bool,
-    /// The previous run is older than `delete.retention.ms`.
+    /// The previous run is older than `delete.retention.ms`, and this one has not compared the earlier records.
     pub(super) may_miss_tombstones: bool,
     /// offsets that the brokers have deleted before the backup had them
     pub(super) deleted: Vec<Range<i64>>,
@@ -46,6 +46,7 @@ impl PartitionCopy<'_> {
 
         let mut reader = IntactReader::new(self.name.clone(), self.replicas, self.is_compacted);
         loop {
+            writer.partition.deleted_below = self.range.start;
             let position = writer.partition.end_offset;
             if position < self.range.start {
                 self.deleted.push(position..self.range.start);
@@ -123,7 +124,7 @@ impl PartitionCopy<'_> {
 
         // The old formats do not count the records of a compressed message.
         let has_counts = || Batches::new(bytes).flatten().all(|one| one.header.magic >= 2);
-        let is_thinned = records < offsets && (self.is_compacted || has_counts());
+        let is_thinned = records < offsets && has_counts();
         if is_thinned && std::mem::take(&mut self.may_miss_tombstones) {
             self.warn(
                 "the previous run is older than delete.retention.ms, so the backup may miss tombstones, and a restore may \

@@ -1,14 +1,14 @@
 //! The offsets that the cluster has of many partitions, with a few requests to each broker.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 
-use proto::kafka::Str;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
+use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::brokers::{Brokers, call_fetch};
@@ -90,13 +90,32 @@ async fn ask_leader(
     let ends = list_offsets(brokers, leader, led, LATEST).await.unwrap_or_default();
 
     // A partition whose leader has changed is asked alone, with retries.
+    let mut leaderless = HashSet::new();
     for name in led {
         let range = match starts.get(name).zip(ends.get(name)) {
             Some((start, end)) => Ok(*start..*end),
+            None if leaderless.contains(name) => Err(ErrorCode::LEADER_NOT_AVAILABLE.into()),
             None => fetch_one(brokers, name).await,
         };
+
+        // The wait for one partition of a dead broker counts for its others too.
+        let has_waited =
+            range.as_ref().is_err_and(|why| why.has_code(&[ErrorCode::LEADER_NOT_AVAILABLE]));
+        if has_waited && leaderless.is_empty() {
+            leaderless = list_leaderless(brokers).await.unwrap_or_default();
+        }
         ranges.insert(name.clone(), range);
     }
+}
+
+async fn list_leaderless(brokers: &mut Brokers) -> Result<HashSet<TopicPartition>, BackupError> {
+    let mut names = HashSet::new();
+    for topic in brokers.fetch_metadata(None).await?.topics {
+        let name = topic.name.unwrap_or_default();
+        let leaderless = topic.partitions.iter().filter(|one| one.leader_id < 0);
+        names.extend(leaderless.map(|one| (name.clone(), one.partition_index)));
+    }
+    Ok(names)
 }
 
 async fn fetch_one(

@@ -24,6 +24,7 @@ pub(super) struct Reader<'a> {
     segment: i64,
     file: Option<Take<BufReader<File>>>,
     buffer: Vec<u8>,
+    pub(super) counts_progress: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -36,11 +37,17 @@ impl<'a> Reader<'a> {
         Ok(Self {
             dir,
             expected: partition,
-            found: Partition::default(),
+            found: Partition {
+                bytes: partition.omitted.bytes,
+                checksum: partition.omitted.checksum,
+                open_transactions: partition.omitted.open_transactions.clone(),
+                ..Partition::default()
+            },
             segments,
             segment: 0,
             file: None,
             buffer: Vec::new(),
+            counts_progress: true,
         })
     }
 
@@ -75,7 +82,9 @@ impl<'a> Reader<'a> {
         }
 
         self.found.count(&batch, self.segment);
-        progress::advance(batch.bytes.len() as u64);
+        if self.counts_progress {
+            progress::advance(batch.bytes.len() as u64);
+        }
         Ok(Some(batch))
     }
 
@@ -135,7 +144,8 @@ impl<'a> Reader<'a> {
 
             self.segment = base;
             let file = File::open(segment_path(self.dir, base))?;
-            self.file = Some(BufReader::with_capacity(BUFFER_BYTES, file).take(size));
+            let capacity = size.min(BUFFER_BYTES as u64) as usize;
+            self.file = Some(BufReader::with_capacity(capacity, file).take(size));
         }
     }
 }

@@ -18,8 +18,9 @@ use proto_runtime::process::progress::{self, Unit};
 
 use super::brokers::{Brokers, Producer, is_set_for_topic};
 use super::committed::{Survey, record_bytes};
-use super::error::{BackupError, IncompleteRun};
+use super::error::{BackupError, Consequence, IncompleteRun};
 use super::manifest::{Backup, Topic};
+use super::salvage::{self, ScratchDir};
 use super::suspended::{self, Suspended};
 use super::{Options, connect, describe, disks, resume};
 use crate::shared::settings::parse_key_values;
@@ -41,6 +42,10 @@ struct Plan<'a> {
     surveys: Vec<Survey>,
     /// the topic that `--resume` continues
     partial: Option<PartialTopic>,
+    /// one error for each damaged partition
+    damage: Vec<BackupError>,
+    /// the intact batches of these partitions
+    salvaged: Vec<ScratchDir>,
 }
 
 /// The topic that an interrupted restore has left.
@@ -76,6 +81,8 @@ pub(super) async fn run(
         suspended: Suspended::default(),
         surveys: Vec::new(),
         partial: None,
+        damage: Vec::new(),
+        salvaged: Vec::new(),
     };
 
     plan.configs.extend(parse_key_values(&options.config)?);
@@ -103,10 +110,12 @@ pub(super) async fn run(
     plan.print();
     if !options.execute {
         println!("Nothing was changed. Add --execute to restore.");
-        return Ok(0);
+        return plan.refuse_damage().map(|()| 0);
     }
 
     let code = plan.execute(&mut brokers).await?;
+    plan.refuse_damage()?;
+
     // a failure of the groups' offsets, or of a topic's metadata, marks no partition
     let why = match topic.failed_partitions() {
         0 => backup.manifest.incomplete_reason(),
@@ -230,15 +239,36 @@ impl Plan<'_> {
         Ok(())
     }
 
-    /// Reads all partitions, so that a damaged backup fails before anything is written.
+    /// Reads all partitions, so that damage is known before anything is written.
     fn scan_backup(&mut self, backup: &Backup, includes_deleted: bool) -> Result<(), BackupError> {
         let _step = progress::begin("Verifying the backup", Some(self.topic.bytes()), Unit::Bytes);
         for (index, partition) in self.topic.partitions.iter().enumerate() {
             let dir = backup.partition_dir(self.topic, index);
             let start = partition.first_restored_offset(includes_deleted);
-            self.surveys.push(Survey::scan(dir, partition, start)?);
+            let survey = match Survey::scan(dir.clone(), partition, start) {
+                Err(error) if error.is_damage() => {
+                    let scratch = ScratchDir::create()?;
+                    let copy = scratch.0.join(format!("{}-{index}", self.topic.name));
+                    let intact = salvage::copy_intact(&dir, partition, start, &copy)?;
+                    self.damage.push(error);
+                    self.salvaged.push(scratch);
+                    Survey::scan(copy, &intact, start)?
+                }
+                survey => survey?,
+            };
+            self.surveys.push(survey);
         }
         Ok(())
+    }
+
+    fn refuse_damage(self) -> Result<(), BackupError> {
+        if self.damage.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::DamagedPartitions {
+            errors: self.damage,
+            consequence: Consequence::PartlyRestored,
+        })
     }
 
     /// Checks that the topic of an interrupted restore has only the backup's first records, and learns where they end.

@@ -9,7 +9,9 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use proto::records::{Batch, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
+use proto::records::{
+    Batch, BatchHeader, EndTxnMarker, control_batch, set_base_offset, set_leader_epoch,
+};
 
 use super::brokers::Producer;
 use super::error::BackupError;
@@ -27,7 +29,7 @@ pub(super) fn segment_path(dir: &Path, base_offset: i64) -> PathBuf {
 }
 
 /// Lists the base offsets of the segments, sorted.
-fn base_offsets(dir: &Path) -> io::Result<Vec<i64>> {
+pub(super) fn base_offsets(dir: &Path) -> io::Result<Vec<i64>> {
     let mut bases = Vec::new();
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();
@@ -43,6 +45,9 @@ pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<
     let mut segments = Vec::new();
     if let Some(tail) = partition.tail {
         for base in base_offsets(dir)? {
+            if base < partition.omitted.next_segment {
+                continue;
+            }
             let size = fs::metadata(segment_path(dir, base))?.len();
             if base < tail.segment {
                 segments.push((base, size));
@@ -53,10 +58,10 @@ pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<
     }
 
     let found: u64 = segments.iter().map(|(_, size)| size).sum();
-    if found != partition.bytes {
+    if found != partition.stored_bytes() {
         return Err(io::Error::other(format!(
             "the segments have {found} bytes, and manifest.json counts {}",
-            partition.bytes
+            partition.stored_bytes()
         )));
     }
     Ok(segments)
@@ -147,6 +152,23 @@ pub(super) fn reset(
     Writer::open(dir, partition.clone(), topic_id)?.finish(unsynced).map(drop)
 }
 
+/// Returns the base offset of the segment that gets the next batch.
+pub(super) fn choose_segment(partition: &Partition, header: &BatchHeader) -> i64 {
+    if let Some(tail) = partition.tail {
+        // A broker's index stores offsets relative to the segment's base, in 31 bits.
+        let has_room = tail.segment_bytes < MAX_SEGMENT_BYTES
+            && header.last_offset() - tail.segment <= i64::from(i32::MAX);
+        // Pruning removes whole segments, so new records must not hold deleted ones back.
+        let has_deleted = tail.segment.max(partition.start_offset) < partition.deleted_below;
+        if has_room && !has_deleted {
+            return tail.segment;
+        }
+    }
+
+    // A compressed message of the old formats has the offset of its last record.
+    if header.magic < 2 && header.is_compressed() { partition.end_offset } else { header.offset }
+}
+
 pub(super) struct Writer<'a> {
     dir: &'a Path,
     pub(super) partition: Partition,
@@ -204,25 +226,11 @@ impl<'a> Writer<'a> {
     }
 
     fn write(&mut self, batch: &Batch<'_>) -> io::Result<()> {
-        let header = &batch.header;
-        // A broker's index stores offsets relative to the segment's base, in 31 bits.
-        let has_room = |tail: &Tail| {
-            tail.segment_bytes < MAX_SEGMENT_BYTES
-                && header.last_offset() - tail.segment <= i64::from(i32::MAX)
-        };
-        let segment = match self.partition.tail.filter(has_room) {
-            Some(tail) => tail.segment,
-            None => {
-                self.flush()?;
-                self.unsynced.add(self.dir);
-                // A compressed message of the old formats has the offset of its last record.
-                if header.magic < 2 && header.is_compressed() {
-                    self.partition.end_offset
-                } else {
-                    header.offset
-                }
-            }
-        };
+        let segment = choose_segment(&self.partition, &batch.header);
+        if self.partition.tail.is_none_or(|tail| tail.segment != segment) {
+            self.flush()?;
+            self.unsynced.add(self.dir);
+        }
 
         let file = match &mut self.file {
             Some(file) => file,

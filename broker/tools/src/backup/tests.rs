@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use proto::records::{Batch, BatchBuilder, BatchHeader, BatchOptions, set_leader_epoch};
 
 use super::manifest::{Backup, Partition, Topic};
+use super::reader::Reader;
 use super::segments::Writer;
-use super::verify;
+use super::{salvage, verify};
 
 /// Writes a partition with a gap, rising epochs, two segments, deleted records and an open transaction.
 fn write_backup(dir: &Path) {
@@ -78,6 +79,39 @@ fn every_cut_flip_and_missing_file_is_found() {
         fs::remove_file(&path).unwrap();
         assert!(!is_verified(dir), "{path:?} is missing");
         fs::write(&path, whole).unwrap();
+    }
+}
+
+#[test]
+fn flipped_bit_costs_a_restore_at_most_its_batch() {
+    let dir = tempfile::tempdir().unwrap();
+    let [from, to] = ["from", "to"].map(|name| dir.path().join(name));
+    let mut writer = Writer::open(&from, Partition::default(), None).unwrap();
+    let mut batches = Vec::new();
+    for base_offset in 0..3 {
+        let mut builder =
+            BatchBuilder::new(BatchOptions { base_offset, ..BatchOptions::default() });
+        builder.append(base_offset, None, Some(b"value"), [].into_iter());
+        let bytes = builder.build().unwrap();
+        writer.append(&Batch::first(&bytes).unwrap().unwrap()).unwrap();
+        batches.push(bytes);
+    }
+    let partition = writer.finish(&mut Default::default()).unwrap();
+
+    for bit in 0..batches.concat().len() * 8 {
+        let mut bytes = batches.concat();
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        fs::write(&files(&from)[0], bytes).unwrap();
+        let salvaged = salvage::copy_intact(&from, &partition, 0, &to).unwrap();
+
+        let mut reader = Reader::open(&to, &salvaged).unwrap();
+        for (offset, whole) in (0..).zip(&batches) {
+            if salvaged.missed.iter().any(|lost| lost.contains(&offset)) {
+                assert_eq!(offset as usize, bit / 8 / whole.len(), "bit {bit}");
+            } else {
+                assert_eq!(reader.next_batch().unwrap().unwrap().bytes, whole, "bit {bit}");
+            }
+        }
     }
 }
 

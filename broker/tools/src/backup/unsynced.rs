@@ -16,6 +16,8 @@ use super::error::BackupError;
 use super::manifest::error_at;
 
 const MAX_THREADS: usize = 32;
+/// More paths are synced with their whole file system, because each single sync flushes the cache of the disk.
+const MAX_SINGLE_SYNCS: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Unsynced(BTreeSet<PathBuf>);
@@ -31,6 +33,11 @@ impl Unsynced {
 
     pub(super) fn sync(&mut self) -> Result<(), BackupError> {
         let paths: Vec<PathBuf> = std::mem::take(&mut self.0).into_iter().collect();
+        if paths.len() > MAX_SINGLE_SYNCS
+            && sync_file_system(&paths).map_err(error_at(&paths[0]))?
+        {
+            return Ok(());
+        }
         let per_thread = paths.len().div_ceil(MAX_THREADS).max(1);
 
         thread::scope(|scope| {
@@ -47,6 +54,31 @@ impl Unsynced {
             })
         })
     }
+}
+
+/// Returns false if the paths need single syncs. A FUSE mount, for example, ignores `syncfs`.
+#[cfg(target_os = "linux")]
+fn sync_file_system(paths: &[PathBuf]) -> io::Result<bool> {
+    use std::os::unix::fs::MetadataExt;
+
+    use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, fstatfs};
+
+    let Ok(first) = File::open(&paths[0]) else { return Ok(false) };
+    let device = first.metadata()?.dev();
+    let is_elsewhere = |path: &PathBuf| path.metadata().is_ok_and(|found| found.dev() != device);
+    let is_known =
+        [EXT4_SUPER_MAGIC, BTRFS_SUPER_MAGIC].contains(&fstatfs(&first)?.filesystem_type());
+    if !is_known || paths.iter().any(is_elsewhere) {
+        return Ok(false);
+    }
+
+    nix::unistd::syncfs(&first)?;
+    Ok(true)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn sync_file_system(_paths: &[PathBuf]) -> io::Result<bool> {
+    Ok(false)
 }
 
 fn sync_each(paths: &[PathBuf]) -> Result<(), BackupError> {

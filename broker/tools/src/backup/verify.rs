@@ -1,5 +1,6 @@
-//! Reads a whole backup: for `--verify`, before a run continues it, and before its logs are restored.
+//! Reads a whole backup: for `--verify`, and before a run continues it.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 use proto_runtime::process::progress::{self, Unit};
@@ -7,6 +8,7 @@ use proto_runtime::process::progress::{self, Unit};
 use super::error::{BackupError, Consequence};
 use super::manifest::{Backup, Partition, Topic, error_at};
 use super::reader::Reader;
+use super::runs;
 use super::segments::{PARTITION_METADATA, derived_files, has_content, has_uncounted_bytes};
 
 #[derive(Debug, Default)]
@@ -37,18 +39,13 @@ impl Findings {
     }
 }
 
-/// Reads the chosen topics. The manifest in memory gets the checksums that an earlier version did not write, and the
+/// Reads all topics. The manifest in memory gets the checksums that an earlier version did not write, and the
 /// offsets of the open transactions.
-pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> Findings {
-    let chosen = backup.manifest.topics.iter().filter(|one| is_chosen(one));
-    let total = chosen.map(Topic::bytes).sum();
+pub(super) fn scan(backup: &mut Backup) -> Findings {
+    let total = backup.manifest.topics.iter().map(Topic::bytes).sum();
     let _step = progress::begin("Verifying the backup", Some(total), Unit::Bytes);
     let mut findings = Findings::default();
     for at in 0..backup.manifest.topics.len() {
-        if !is_chosen(&backup.manifest.topics[at]) {
-            continue;
-        }
-
         for index in 0..backup.manifest.topics[at].partitions.len() {
             match scan_partition(
                 backup,
@@ -59,8 +56,12 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
                     let partition = &mut backup.manifest.topics[at].partitions[index];
                     partition.checksum = found.checksum;
                     partition.open_offsets = found.open_offsets;
+                    partition.prefixes = found.prefixes;
                 }
-                Err(error) => findings.damage.push(error),
+                Err(error) => {
+                    backup.manifest.topics[at].partitions[index].is_damaged = true;
+                    findings.damage.push(error);
+                }
             }
         }
     }
@@ -70,8 +71,8 @@ pub(super) fn scan(backup: &mut Backup, is_chosen: impl Fn(&Topic) -> bool) -> F
         findings.wrong_files.push(path);
     }
 
-    // An interrupted run has changed these files on purpose.
-    if backup.manifest.is_running {
+    // An interrupted or a later run has changed these files on purpose.
+    if backup.manifest.is_running || backup.run_number.is_some() {
         findings.wrong_files.clear();
     }
     findings
@@ -86,6 +87,9 @@ fn scan_partition(
     let dir = backup.partition_dir(topic, at.partition);
     let partition = &topic.partitions[at.partition];
     let found = Reader::verify(&dir, partition)?;
+    if backup.run_number.is_some() {
+        return Ok(found);
+    }
 
     let mut needs_reset = has_uncounted_bytes(&dir, partition).unwrap_or(true);
     let files = derived_files(&dir, partition, topic.id.as_deref()).map_err(error_at(&dir))?;
@@ -104,9 +108,41 @@ fn scan_partition(
     Ok(found)
 }
 
+/// Reads the manifests of the runs, and the logs that only they count.
+fn scan_runs(backup: &Backup, findings: &mut Findings) -> Result<(), BackupError> {
+    let _step = progress::begin("Verifying the earlier runs", None, Unit::Bytes);
+    let log_id = |topic: &Topic, index: usize| {
+        (topic.name.clone(), topic.generation, index, topic.partitions[index].edition)
+    };
+    let mut scanned = HashSet::new();
+    for topic in &backup.manifest.topics {
+        scanned.extend((0..topic.partitions.len()).map(|index| log_id(topic, index)));
+    }
+
+    // Of the runs that begin a log at the same segment, the newest counts the bytes of all.
+    let mut starts = HashSet::new();
+    for number in runs::list_numbers(backup.dir())?.into_iter().rev() {
+        let run = runs::read(backup.dir(), number).map_err(|error| findings.damage.push(error));
+        for topic in run.iter().flat_map(|run| &run.topics) {
+            for (index, partition) in topic.partitions.iter().enumerate() {
+                let id = log_id(topic, index);
+                if !scanned.contains(&id) && starts.insert((id, partition.omitted.next_segment)) {
+                    let dir = backup.partition_dir(topic, index);
+                    findings.damage.extend(Reader::verify(&dir, partition).err());
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Carries out `--verify`. Returns the lines of its report.
 pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
-    let findings = scan(backup, |_| true);
+    let mut findings = scan(backup);
+    if backup.run_number.is_none() {
+        scan_runs(backup, &mut findings)?;
+    }
+
     let manifest = &backup.manifest;
     let dir = backup.dir().display();
     let findings = findings.refuse_damage(Consequence::NotWhole(backup.dir().to_owned()))?;

@@ -16,13 +16,14 @@ use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
-use super::brokers::{Brokers, is_set_for_topic};
+use super::brokers::{Brokers, is_set_for_topic, is_stored_for_brokers};
 use super::disks::DiskGuard;
 use super::error::{BackupError, Consequence};
 use super::intact::Replicas;
 use super::manifest::{Backup, Partition, State, Topic};
 use super::ranges::{self, Ranges};
-use super::{Options, census, segments, topic_list, verify};
+use super::runs::{self, RunDetails};
+use super::{Options, census, prune, retention, segments, topic_list, verify};
 use crate::shared::options::TopicFilter;
 
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
@@ -79,6 +80,8 @@ struct Run<'a> {
     /// by topic
     groups: BTreeMap<Str, GroupOffsets>,
     share_groups: BTreeSet<String>,
+    has_all_groups: bool,
+    details: &'a mut RunDetails,
     pauses: Pauses,
     accepts_missed: bool,
     failures: usize,
@@ -88,27 +91,50 @@ struct Run<'a> {
     bytes: u64,
 }
 
+/// The results that carry over from one pass of a run to the next.
+#[derive(Default)]
+struct Passes {
+    seen: Vec<Topic>,
+    /// A later pass does not find the records again that the brokers have deleted.
+    misses: usize,
+    has_found_damage: bool,
+    details: RunDetails,
+}
+
 /// Begins again if a topic vanishes meanwhile. The census of the next pass decides whether it was deleted.
 pub(super) async fn run(
     brokers: &mut Brokers,
     dir: &Path,
     options: &Options,
 ) -> Result<i32, BackupError> {
-    let mut seen = Vec::new();
-    let mut passes = 0;
+    let mut backup = Backup::open_to_write(dir)?;
+    let mut passes = Passes::default();
+    passes.details.time_ms = now_ms();
 
-    // A later pass does not find the records again that the brokers have deleted.
-    let mut misses = 0;
-    loop {
-        passes += 1;
-        let mut backup = Backup::open_to_write(dir)?;
-        let result = run_pass(brokers, &mut backup, options, &mut seen, &mut misses).await;
-        let is_incomplete = matches!(result, Err(BackupError::PartsFailed(_)));
-        if !is_incomplete || passes == MAX_PASSES || !brokers.has_lost_topic().await {
-            return result;
+    let mut count = 0;
+    let result = loop {
+        count += 1;
+        let result = run_pass(brokers, &mut backup, options, &mut passes).await;
+        match result {
+            Err(BackupError::PartsFailed(_))
+                if count < MAX_PASSES && brokers.has_lost_topic().await => {}
+            Ok(_) | Err(BackupError::PartsFailed(_) | BackupError::RecordsMissed) => break result,
+            Err(error) => return Err(error),
         }
         println!("A topic has vanished during the backup, so the backup lists the topics again.");
+    };
+
+    let number = runs::save(&backup, passes.details, options.run)?;
+    let state = if result.is_ok() { "complete" } else { "incomplete" };
+    println!("Saved run {number}, which is {state}.");
+    if options.keep.is_some() {
+        prune::run(&mut backup, options)?;
     }
+
+    if result.is_ok() && passes.has_found_damage {
+        return Err(BackupError::EarlierRunsDamaged);
+    }
+    result
 }
 
 /// Returns the name and the replicas of a topic.
@@ -123,24 +149,34 @@ fn outline_topic(topic: &MetadataResponseTopic) -> Topic {
     Topic { name: name_of(topic).to_owned(), partitions: partitions.collect(), ..Topic::default() }
 }
 
-/// Verifies the backup, lists the topics, and copies them. `seen` and `misses` carry over from one pass to the next.
+/// Verifies the backup, lists the topics, and copies them.
 async fn run_pass(
     brokers: &mut Brokers,
     backup: &mut Backup,
     options: &Options,
-    seen: &mut Vec<Topic>,
-    misses: &mut usize,
+    passes: &mut Passes,
 ) -> Result<i32, BackupError> {
+    let Passes { seen, misses, has_found_damage, details } = passes;
     let list = options.topic.as_deref();
     let filter = list.map(TopicFilter::new).transpose()?;
     let filter = filter.as_ref();
 
-    let findings = verify::scan(backup, |_| true).refuse_damage(Consequence::NotContinued)?;
+    // Without a checksum, the damage may be that of the manifest.
+    let mut findings = verify::scan(backup);
+    if !backup.manifest.has_checksums() {
+        findings = findings.refuse_damage(Consequence::NotContinued)?;
+    }
+    for damage in &findings.damage {
+        eprintln!("{damage}");
+        *has_found_damage = true;
+    }
+
     let is_wanted = |name: &str| filter.is_none_or(|filter| filter.allows(name));
     let (metadata, doubts) =
         census::list_topics(brokers, &backup.manifest, seen, is_wanted).await?;
     check_cluster(backup, metadata.cluster_id.as_deref())?;
 
+    runs::save_inherited(backup)?;
     backup.begin_run()?;
     repair_files(backup, findings)?;
 
@@ -165,6 +201,8 @@ async fn run_pass(
         backup,
         groups: BTreeMap::new(),
         share_groups: BTreeSet::new(),
+        has_all_groups: false,
+        details,
         pauses: Pauses { since_save: Clock::start(), disk },
         accepts_missed: options.accept_missed,
         failures: 0,
@@ -364,6 +402,7 @@ impl Run<'_> {
     }
 
     async fn read_groups(&mut self) {
+        let earlier_failures = self.failures;
         let coordinators = self.brokers.wait_for_coordinators().await;
         self.ok_or_report("The list of groups", coordinators);
         let groups = self.brokers.list_groups().await;
@@ -381,6 +420,7 @@ impl Run<'_> {
                 of_group.insert(partition as usize, offset);
             }
         }
+        self.has_all_groups = self.failures == earlier_failures;
     }
 
     /// Reads the configs of a topic, and takes the offsets of its partitions out of `ranges`.
@@ -425,6 +465,7 @@ impl Run<'_> {
         let mut min_in_sync = 1;
         for config in self.brokers.fetch_configs(name).await? {
             let is_set = is_set_for_topic(&config);
+            let is_stored = is_stored_for_brokers(&config);
             let Some(value) = config.value else { continue };
             source.is_compacted |= config.name == "cleanup.policy" && value.contains("compact");
             if config.name == "delete.retention.ms" {
@@ -435,6 +476,11 @@ impl Run<'_> {
             }
             if is_set {
                 source.configs.insert(config.name.into(), value.into());
+            } else if retention::DEFAULTS.iter().any(|(key, _)| config.name == *key) {
+                if is_stored {
+                    self.details.stored_keys.insert(config.name.to_string());
+                }
+                self.details.defaults.insert(config.name.into(), value.into());
             }
         }
 

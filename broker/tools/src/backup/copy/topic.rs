@@ -12,6 +12,7 @@ use crate::backup::generation::{self, Continuation};
 use crate::backup::intact::IntactReader;
 use crate::backup::manifest::{Partition, State, Topic};
 use crate::backup::partition_copy::PartitionCopy;
+use crate::backup::reader::Reader;
 use crate::backup::segments::{self, Writer};
 
 /// Partitions of a topic whose first batches are fetched together.
@@ -40,13 +41,62 @@ impl Run<'_> {
             }
         }
 
-        Ok(Topic {
+        let mut topic = Topic {
             name: source.name.to_string(),
             generation,
             time_ms: source.time_ms,
             configs: source.configs.clone(),
             ..Topic::default()
-        })
+        };
+        while self.backup.has_moved_logs(&topic) {
+            topic.generation += 1;
+        }
+        Ok(topic)
+    }
+
+    /// Begins a new edition of each log that is damaged, or that has records which compaction has removed since.
+    async fn renew_logs(
+        &mut self,
+        source: &mut Source,
+        topic: &mut Topic,
+    ) -> Result<(), BackupError> {
+        for index in 0..topic.partitions.len() {
+            if source.is_compacted {
+                self.prefetch(source, &topic.partitions, index, |known| known.tail.map(|_| 0))
+                    .await;
+            }
+
+            let is_outdated = self.is_outdated(source, topic, index).await;
+            match self.ok_or_report(&format!("{}-{index}", topic.name), is_outdated) {
+                Some(true) => self.backup.begin_edition(topic, index)?,
+                Some(false) => {}
+                None => source.ranges[index] = None,
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_outdated(
+        &mut self,
+        source: &Source,
+        topic: &Topic,
+        index: usize,
+    ) -> Result<bool, BackupError> {
+        let Some(range) = &source.ranges[index] else { return Ok(false) };
+        let known = &topic.partitions[index];
+
+        // An interrupted run may have moved the log already.
+        if known.is_damaged || self.backup.former_dir(topic, index).exists() {
+            return Ok(true);
+        }
+        if !source.is_compacted || known.tail.is_none() {
+            return Ok(false);
+        }
+
+        let dir = self.backup.partition_dir(topic, index);
+        let saved = Reader::open(&dir, known)?;
+        let reader = IntactReader::new(source.partition(index), &source.replicas[index], true);
+        generation::is_rewritten(self.brokers, reader, saved, range.start..known.end_offset).await
     }
 
     /// Fetches the batches at `offset_of` for a chunk of [`PREFETCHED_PARTITIONS`], if `first` begins such a chunk.
@@ -129,7 +179,9 @@ impl Run<'_> {
         }
 
         let mut topic = saved.clone();
-        let bytes_before = saved.bytes();
+        self.renew_logs(&mut source, &mut topic).await?;
+
+        let bytes_before = topic.bytes();
         let mut index = 0;
         while index < count {
             self.prefetch(&source, &topic.partitions, index, |known| Some(known.end_offset)).await;
@@ -169,7 +221,12 @@ impl Run<'_> {
 
     /// Adds the groups' offsets to `topic`, each at most the end of its partition in the backup.
     fn store_group_offsets(&mut self, source: &Source, topic: &mut Topic) {
-        // Groups that the cluster no longer lists stay: their coordinator may be offline.
+        // While a coordinator is offline, the groups that the cluster does not list stay.
+        if self.has_all_groups {
+            topic.groups.clear();
+            topic.share_groups.clear();
+        }
+
         for (group, mut offsets) in self.groups.remove(&source.name).unwrap_or_default() {
             offsets.retain(|index, _| *index < source.ranges.len());
             for (index, offset) in &mut offsets {
@@ -253,7 +310,9 @@ impl Run<'_> {
             replicas: &source.replicas[index],
             range,
             is_compacted: source.is_compacted,
-            may_miss_tombstones: writer.partition.tail.is_some() && is_previous_run_old,
+            may_miss_tombstones: writer.partition.tail.is_some()
+                && is_previous_run_old
+                && !source.is_compacted,
             deleted: Vec::new(),
             failure: None,
         };

@@ -67,6 +67,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
     "broker/planner/src/machine/peers.rs",
+    "broker/tools/src/backup/salvage.rs",
     "scripts/deploy/machine/backup.sh",
     "scripts/deploy/machine/health.sh",
     "scripts/deploy/machine/units.sh",

@@ -5,6 +5,7 @@
     reason = "a test with real processes and files"
 )]
 
+mod nights;
 mod share_groups;
 mod source_damage;
 mod topic_faults;

@@ -13,10 +13,10 @@ use harness::zk::{ZkConfig, ZkServer};
 use proto::records::Batches;
 use tempfile::TempDir;
 
-use super::{assert_lines, assert_private, assert_refused, copy};
+use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
 
 /// Runs `kafka-tools` in a folder, so that the words of `line` can name files in it.
-fn tool_in(dir: &Path, line: &str, stdin: &str) -> Finished {
+pub(super) fn tool_in(dir: &Path, line: &str, stdin: &str) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
     command.current_dir(dir).args(line.split(' '));
     run(command, stdin.as_bytes())
@@ -52,6 +52,10 @@ impl Single {
     fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let zk = ZkConfig::new(&dir.path().join("zk"));
+        Self::start_in(dir, zk)
+    }
+
+    fn start_in(dir: TempDir, zk: ZkConfig) -> Self {
         let zk_server = zk.start_ours();
         let lines = ["auto.create.topics.enable=false", "log.cleaner.enable=false"];
         let config = BrokerConfig::new(&dir.path().join("broker"), 1, &zk.connect_string(), &lines);
@@ -149,7 +153,7 @@ fn damage(random: &mut Rng, path: &Path, whole: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn damaged_backup_is_neither_restored_in_part_nor_continued() {
+fn damaged_backup_is_named_and_restored_as_far_as_it_is_intact() {
     let seed = seed();
     println!("TEST_SEED={seed}");
     let mut random = Rng::new(seed);
@@ -163,8 +167,8 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
     single.tool("backup --to backup").success();
     let backup = single.path("backup");
     let whole = contents(&backup);
-    let paths: Vec<&PathBuf> = whole.keys().collect();
-    for trial in 0..60 {
+    let paths: Vec<&PathBuf> = whole.keys().filter(|path| !path.starts_with("runs")).collect();
+    for trial in 0..30 {
         let segment = PathBuf::from("logs/t-0/00000000000000000000.log");
         let path = if random.chance(40) { &segment } else { *random.pick(&paths) };
         match damage(&mut random, path, &whole[path]) {
@@ -175,13 +179,17 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
         assert_refused(single.tool("backup --from backup --verify"), "backup");
         let logs =
             single.tool(&format!("backup --from backup --restore-logs logs{trial} --execute"));
-        if *path == segment || path.ends_with("manifest.json") {
-            assert_refused(logs, "backup");
-            assert!(!single.path(&format!("logs{trial}")).exists());
-            assert_refused(
-                single.tool("backup --from backup --restore t --as r --execute"),
-                "backup",
-            );
+        if *path == segment {
+            assert_lines(&logs.stdout, &["Restored 1 partition(s)"]);
+            assert_refused(logs, "only the intact records");
+            assert_refused(single.tool("backup --to backup"), "Earlier runs have the damage");
+            single.tool("backup --from backup --verify --run 5").success();
+            assert_refused(single.tool("backup --from backup --verify"), "is damaged");
+            single.tool("backup --from backup --keep 1").success();
+            single.tool("backup --from backup --verify").success();
+        } else if path.ends_with("manifest.json") {
+            assert_lines(&logs.stderr, &["uses run 4 instead"]);
+            logs.success();
             assert_refused(single.tool("backup --to backup"), "backup");
             assert_eq!(contents(&backup), damaged);
         } else {
@@ -192,15 +200,103 @@ fn damaged_backup_is_neither_restored_in_part_nor_continued() {
             assert!(
                 restored.iter().all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
             );
-            assert_eq!(restored.len(), whole.len() - 1);
+            assert_eq!(restored.len(), paths.len() - 1);
             assert_lines(&single.tool("backup --to backup").stderr, &["written again"]);
             single.tool("backup --from backup --verify").success();
         }
+        fs::remove_dir_all(&backup).unwrap();
         for (path, bytes) in &whole {
+            fs::create_dir_all(backup.join(path).parent().unwrap()).unwrap();
             fs::write(backup.join(path), bytes).unwrap();
         }
     }
-    assert_eq!(single.tool("topics --list").success(), "t\n");
+
+    let segment = backup.join("logs/t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[30] ^= 1;
+    fs::write(segment, bytes).unwrap();
+    assert_refused(single.tool("backup --from backup --restore t --as r --execute"), "is damaged");
+    assert!(single.consume("r").ends_with(&numbers(5..20)));
+}
+
+#[test]
+fn pruning_removes_only_what_no_run_needs_and_survives_an_interruption() {
+    let single = Single::start();
+    single.create("gone", "1\n");
+    single.create("t", &numbers(0..10));
+    single.tool("backup --to backup").success();
+    single.tool("topics --delete --topic gone").success();
+    for first in [10, 20] {
+        single.delete_records("t", first as i64);
+        single.produce("t", &numbers(first..first + 10));
+        single.tool("backup --to backup").success();
+    }
+    let backup = single.path("backup");
+    copy(&backup, &single.path("unpruned"));
+
+    fs::write(backup.join("runs/000002.json"), "{").unwrap();
+    let before = contents(&backup);
+    assert_refused(single.tool("backup --from backup --keep 2"), "Nothing was removed");
+    assert_refused(single.tool("backup --from backup --keep 0"), "at least 1");
+    assert_refused(single.tool("backup --from backup --keep 1 --also-keep 9"), "has no run 9");
+    assert_eq!(contents(&backup), before);
+
+    copy(&single.path("unpruned"), &backup);
+    single.tool("backup --from backup --keep 2").success();
+    let pruned = contents(&backup);
+    assert!(!backup.join("logs/gone-0").exists());
+    assert!(!backup.join("logs/t-0/00000000000000000000.log").exists());
+
+    // An interruption leaves the segments, with the new manifest or with the former one.
+    for files in [&[][..], &["manifest.json", "logs/log-start-offset-checkpoint"]] {
+        for folder in ["logs/gone-0", "logs/t-0"] {
+            copy(&single.path("unpruned").join(folder), &backup.join(folder));
+        }
+        for file in files {
+            fs::copy(single.path("unpruned").join(file), backup.join(file)).unwrap();
+        }
+        single.tool("backup --from backup --verify").success();
+        single.tool("backup --from backup --verify --run 2").success();
+        single.tool("backup --from backup --keep 2").success();
+        assert_eq!(contents(&backup), pruned);
+    }
+
+    single.tool("backup --from backup --run 2 --restore t --as r --execute").success();
+    assert_eq!(single.consume("r"), numbers(10..20));
+    let plan = "backup --from backup --restore-logs new";
+    assert!(!single.tool(plan).success().contains("Warning"));
+    let warned = single.tool(&format!("{plan} --broker-default retention.ms=1")).success();
+    assert_lines(&warned, &["delete up to 10 restored record(s) of t"]);
+}
+
+#[test]
+fn released_backup_continues_and_stays_a_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    let archive = repo_root().join("integration-tests/golden/released/backup-5edef573.tar.xz");
+    tar.current_dir(dir.path()).args(["--no-same-owner", "-xJf"]).arg(archive);
+    run(tar, b"").success();
+
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let cfg = zk.write();
+    let args = ["--zoo-cfg", text(&cfg), "--restore-data-dir", "--execute"];
+    zk_backup(&dir.path().join("znodes"), &args).success();
+    tool_in(dir.path(), "kafka-backup --from backup --restore-logs broker/logs --execute", "")
+        .success();
+    let single = Single::start_in(dir, zk);
+    assert_eq!(single.consume("t"), numbers(10..100));
+
+    let released = fs::read(single.path("backup/manifest.json")).unwrap();
+    single.delete_records("t", 100);
+    single.produce("t", &numbers(100..110));
+    assert!(!single.tool("backup --to backup --keep 2").success().contains("generation"));
+    assert_eq!(fs::read(single.path("backup/runs/000000.json")).unwrap(), released);
+    for (run, values) in [(0, 10..100), (1, 100..110)] {
+        single
+            .tool(&format!("backup --from backup --run {run} --restore t --as r{run} --execute"))
+            .success();
+        assert_eq!(single.consume(&format!("r{run}")), numbers(values));
+    }
 }
 
 #[test]

@@ -355,7 +355,7 @@ fn deleted_topic_and_lost_cluster_are_restored() {
         fs::write(&damaged, bytes).unwrap();
     };
     flip_bit();
-    let refused = restore(&cluster, "test --as test3 --generation 1 --execute");
+    let refused = restore(&cluster, "test --as test3 --generation 1");
     assert_refused(refused, "is damaged");
     flip_bit();
 

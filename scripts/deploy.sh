@@ -20,6 +20,9 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --accept-loss         with --set or --unset: applies a change although it deletes many records
   --backup DIR          adds ids, settings, keys, znodes, ACLs, offsets and the new records to a backup on this computer
   --restore DIR         restores such a backup onto machines without data, which have their former names
+  --keep COUNT          with --backup: then removes all runs but the newest COUNT and the newest complete one
+  --list, --verify      with --backup: lists the runs, or reads one of them whole, and adds none
+  --run NUMBER          with --restore or --verify: takes this run in the place of the newest
   --secure              turns TLS and ACLs on, or renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
   --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
@@ -41,7 +44,7 @@ TEXT
 }
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
-for part in deploy/{ssh,output,packages,keys,client_files,machine/backup,backup,restore,steps,verdict} setup; do
+for part in deploy/{ssh,output,packages,keys,client_files,machine/backup,backup_runs,backup,restore,steps,verdict} setup; do
   # shellcheck disable=SC1090 # each is checked by itself
   . "$root/scripts/$part.sh"
 done
@@ -105,6 +108,9 @@ while [ $# -gt 0 ]; do
       esac
       shift
       ;;
+    --list | --verify) backup_query+=$1 ;;
+    --keep | --run) set_run_option "$1" "${2:-}"; shift ;;
+    --keep=* | --run=*) set_run_option "${1%%=*}" "${1#*=}" ;;
     -h | --help) usage; exit 0 ;;
     -*) fail "unknown option $(printf %q "$1"). --help lists the options" 2 ;;
     *) add_machine "$1" stays ;;
@@ -114,9 +120,12 @@ done
 
 [ ${#consents[@]} = 0 ] || [ ${#changes[@]} != 0 ] || fail "--accept-loss needs --set or --unset" 2
 other_options=${joining[*]}${leaving[*]}${wishes[*]}
-[ ${#changes[@]} = 0 ] || [ -z "$other_options$backup" ] || fail "--set and --unset need a run of their own" 2
+[ ${#changes[@]} = 0 ] || [ -z "$other_options${backup_option#--restore}" ] || [ "$other_options$backup_option" = --secure--restore ] ||
+  fail "--set and --unset need a run of their own" 2
 [ -z "$backup" ] || [ -z "${other_options#--secure}" ] || fail "--backup and --restore need a run of their own" 2
+check_run_options
 [ -z "$backup" ] || find_last_run
+[ -z "$backup_query" ] || answer_backup_query
 case $backup_option in
   --backup) check_backup_folder; wishes+=(--backup) ;;
   --restore) open_backup; wishes+=("--restore $restored_id") ;;
@@ -157,12 +166,15 @@ heading "Checking ${names[*]} (log: $(realpath --relative-base=. "$log"))"
 for n in "${!names[@]}"; do
   if [ "${parts[n]}" = leaves ] && ! run_ssh "$n" true < /dev/null; then
     report "${names[n]}" "it does not answer, so it leaves without any change to it"
+  elif is_wished --backup && is_off "$n"; then
+    absent_machines+=("${names[n]}")
   else
     connect "$n"
     inspect_system "$n"
     progress "$n" "${fact[$n.architecture]:-unknown architecture}, ${fact[$n.version]:-no package}"
   fi
 done
+[ ${#absent_machines[@]} != ${#names[@]} ] || fail_for_ssh "$n" "$work/ssh.errors"
 find_packages
 stop_for_problems
 build_packages
@@ -179,7 +191,7 @@ if is_removal; then
   exit 0
 fi
 if is_wished --backup; then
-  heading "The backup in $backup is complete"
+  report_backup
   exit 0
 fi
 

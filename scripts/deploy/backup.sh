@@ -2,13 +2,11 @@
 # Carries out the steps of --backup. Sourced by deploy.sh, never run.
 # The folder $backup has the records in kafka, and all else in runs/NUMBER. A run grows in runs/next, and counts when it is renamed.
 
-# The folder of the newest complete run, if there is one.
-last_run=
-has_missed_records=no
+has_missed_records=no has_found_damage=no absent_machines=()
 
-find_last_run() {
-  local run
-  for run in "$backup"/runs/[0-9][0-9][0-9][0-9][0-9][0-9]; do [ ! -d "$run" ] || last_run=$run; done
+is_off() { # number
+  ! run_ssh "$1" true < /dev/null 2> "$work/ssh.errors" || return 1
+  cat "$work/ssh.errors" >&2
 }
 
 check_backup_folder() {
@@ -27,15 +25,15 @@ lock_backup() { # --shared|--exclusive
   [ "$last_run" = "$planned_run" ] || fail "another run of deploy.sh has just changed $backup. Run this again"
 }
 
-records_checksum() { [ ! -e "$backup/kafka/manifest.json" ] || sha256sum < "$backup/kafka/manifest.json"; }
-
 # Prints the name and the id of each topic of a log directory. An old topic has no id.
 list_topic_ids() { # folder
-  local partition name
+  local partition name id
   for partition in "$1"/{,.}*-0; do
     [ -d "$partition" ] || continue
     name=${partition##*/}
-    echo "${name%-0} $(grep -s topic_id "$partition/partition.metadata" || true)"
+    id=
+    [ ! -e "$partition/partition.metadata" ] || { read -r _ && read -r id; } < "$partition/partition.metadata" || true
+    echo "${name%-0} $id"
   done | sort
 }
 
@@ -84,20 +82,50 @@ save_files() { # number
   say "Note: ${names[$1]}: a backup has no units and no links. Keep your own copy of ${unsaved//$'\n'/, }"
 }
 
+reuse_files() { # number
+  local file=machines/${names[$1]}.tar
+  is_finished[$1]=yes
+  (cd "$last_run" && grep -F "  ./$file" checksums | sha256sum --check --quiet >&2) && cp -p "$last_run/$file" "$next_run/$file" ||
+    stop_rollout "$last_run/$file is damaged. Move that run away"
+  [ ! -e "$last_run/unsaved" ] || awk -v name="${names[$1]}:" -v file="$next_run/unsaved" '$1 == name { print >> file }' "$last_run/unsaved"
+}
+
 save_records() { # addresses, whether they have TLS
-  local before line status=0 options=()
+  local line saved previous=${last_run##*/} status=0 options=()
   [ "$2" = false ] || options=(--command-config "$keys/client/client.properties")
-  before=$(records_checksum)
 
   show_progress records "fetching from $1"
-  run_kafka_backup --bootstrap-server "$1" "${options[@]}" --to "$backup/kafka" || status=$?
+  run_kafka_backup --bootstrap-server "$1" "${options[@]}" --to "$backup/kafka" --run $((10#${previous:-0} + 1)) || status=$?
   while IFS= read -r line; do report records "$line"; done < "$work/tool.output"
-  [ $status != 0 ] || return 0
 
   # The records that a failed run has saved need their znodes too.
-  has_missed_records=yes
-  [ $status = 1 ] && [ "$(records_checksum)" != "$before" ] && grep -q '^Added ' "$work/tool.output" ||
-    stop_rollout "the records were not backed up"
+  saved=$(grep '^Saved run ' "$work/tool.output") || stop_rollout "the records were not backed up"
+  printf '%06d\n' "${saved//[!0-9]/}" > "$next_run/number"
+  if [[ $saved == *incomplete* ]]; then has_missed_records=yes; elif [ $status != 0 ]; then has_found_damage=yes; fi
+}
+
+# Prints a checksum of the snapshots, epochs and transactions, whichever files have the transactions.
+hash_znodes() ( # folder
+  cd "$1/version-2" || exit
+  {
+    find . -type f ! -name 'log.*' ! -name backup.json -exec sha256sum {} + | sort
+    # A log has a header of 16 bytes, and a name with a hexadecimal number.
+    find . -name 'log.*' | awk '{ print length, $0 }' | sort -n | cut -d' ' -f2 | xargs -r tail -qc +17
+  } | sha256sum
+)
+
+# Replaces the new copy of the znodes with the previous run's files and a log of the later transactions, if that is the same.
+share_znodes() {
+  local file fresh=$next_run/zookeeper continued=$next_run/continued
+  if cp -a "$last_run/zookeeper" "$continued" && "$tools_of_zookeeper/zkBackup.sh" --from "$fresh" --to "$continued" &> /dev/null &&
+    [ "$(hash_znodes "$continued")" = "$(hash_znodes "$fresh")" ]; then
+    rm -r "$fresh"
+    mv "$continued" "$fresh"
+    while read -r _ file; do
+      ln -f "$last_run/zookeeper/$file" "$fresh/$file" 2> /dev/null || true
+    done < <(list_checksums "$fresh" | comm -12 - "$work/known")
+  fi
+  rm -rf "$continued"
 }
 
 save_znodes() { # number
@@ -114,6 +142,7 @@ save_znodes() { # number
     ln "$last_run/zookeeper/$file" "$folder/$file" 2> /dev/null || cp -p "$last_run/zookeeper/$file" "$folder/$file"
   done < "$work/known"
   rm "$next_run/unchanged"
+  [ -z "$last_run" ] || share_znodes
   verify_znodes "$next_run" || stop_rollout "the copy of the znodes is damaged"
 }
 
@@ -129,19 +158,30 @@ check_saved_topics() { # the topics from before the run...
 }
 
 end_backup() { # topic...
-  local number=${last_run##*/}
+  local n number
+  number=$(< "$next_run/number")
   check_saved_topics "$@"
   [ $has_missed_records = no ] || : > "$next_run/incomplete"
-  records_checksum > "$next_run/records"
+  sha256sum < "$backup/kafka/runs/$number.json" > "$next_run/records"
   list_topic_ids "$backup/kafka/logs" > "$next_run/topics"
   date '+%F %T %z' > "$next_run/time"
   list_checksums "$next_run" > "$work/checksums"
   cp "$work/checksums" "$next_run/checksums"
 
   find "$next_run" -exec sync {} +
-  printf -v last_run '%s/runs/%06d' "$backup" $((10#${number:-0} + 1))
+  last_run=$backup/runs/$number
   mv -T "$next_run" "$last_run"
   sync "$backup/runs" "$backup"
+
+  [ $has_missed_records = no ] || return 0
+  for n in "${!planners[@]}"; do call "$n" note_backup || say "Warning: ${names[n]} has not noted the time of this backup."; done
+}
+
+report_backup() {
   [ $has_missed_records = no ] ||
     fail "the backup in $backup is incomplete, for the reasons above. See \"When a run fails\" in docs/reference/backup.md"
+  [ $has_found_damage = no ] || fail "the new run in $backup has all records and znodes, but earlier runs are damaged: see above"
+  [ ${#absent_machines[@]} = 0 ] ||
+    fail "the new run in $backup has all records and znodes, but not the present settings of ${absent_machines[*]}"
+  heading "The backup in $backup is complete"
 }

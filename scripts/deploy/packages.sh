@@ -130,10 +130,10 @@ send_planners() {
   stop_for_problems
 }
 
-# Older tools report success for a backup that has missed records.
+# Older tools keep no runs.
 use_tools_in() { # folder of Kafka's scripts, folder of ZooKeeper's
   tools_of_kafka=$1 tools_of_zookeeper=$2
-  [[ $("$1/kafka-backup.sh" --help 2>&1) == *--accept-missed* ]] && "$2/zkBackup.sh" --version > /dev/null 2>&1
+  [[ $("$1/kafka-backup.sh" --help 2>&1) == *--list-runs* ]] && "$2/zkBackup.sh" --version > /dev/null 2>&1
 }
 
 use_tools_of() { # package

@@ -2,17 +2,23 @@
 # Carries out the steps of --restore. Sourced by deploy.sh after backup.sh, never run.
 # kafka-backup.sh restores the logs into a temporary folder of this computer, so a machine needs room only for its own partitions.
 
-# Checks the newest run, and sets restored_id.
+# Checks the chosen run, and sets restored_id and the options that select its records.
 open_backup() {
+  local number
   [ -n "$last_run" ] ||
     fail "$backup has no finished run of deploy.sh --backup. For other backups see \"Restore a cluster by hand\" in docs/reference/backup.md"
   (cd "$last_run" && sha256sum --check --strict --quiet checksums >&2) ||
-    fail "$last_run is damaged. Use another copy of the backup, or move that folder away to use the run before it"
-  [ -e "$backup/kafka/manifest.json" ] || fail "$backup/kafka has no backup of the records"
-  restored_id=$({ cat "$last_run/checksums"; records_checksum; } | sha256sum | cut -c1-32)
+    fail "$last_run is damaged. Use another copy of the backup, or choose another run with --run"
+
+  number=$(find_records_of "$last_run")
+  records_file=$backup/kafka/manifest.json records_options=(--from "$backup/kafka")
+  [ -z "$number" ] || records_file=$backup/kafka/runs/$number.json records_options+=(--run "$number")
+  [ -e "$records_file" ] || fail "$backup/kafka has no backup of the records"
+  restored_id=$({ cat "$last_run/checksums"; sha256sum < "$records_file"; } | sha256sum | cut -c1-32)
 }
 
-verify_backup() {
+verify_backup() { # the brokers' defaults for topics...
+  local warnings
   find_local_tools
   [ ! -e "$backup/runs/lock" ] || lock_backup --shared
   verify_znodes "$last_run" || stop_rollout "the backup of the znodes is damaged"
@@ -20,7 +26,7 @@ verify_backup() {
   staging=$(mktemp -d "${TMPDIR:-/var/tmp}/deploy-restore.XXXXXX")
   show_progress records "verifying them, and unpacking them into $staging"
   # The tool also fails after it has restored all records of an incomplete backup.
-  run_kafka_backup --from "$backup/kafka" --restore-logs "$staging" --execute || has_missed_records=yes
+  run_kafka_backup "${records_options[@]}" --restore-logs "$staging" "${@/#/--broker-default=}" --execute || has_missed_records=yes
   detail "$(< "$work/tool.output")"
   grep -q '^Restored ' "$work/tool.output" ||
     stop_rollout "the records cannot be restored. If ${staging%/*} has no room for them, set TMPDIR to another folder"
@@ -30,12 +36,25 @@ verify_backup() {
   say "The backup is of $(< "$last_run/time")."
   [ ! -e "$last_run/unsaved" ] ||
     say "Warning: It does not have these files. If one turns logins on, put it back before the servers start:" "$(< "$last_run/unsaved")"
-  [ "$(records_checksum)" = "$(< "$last_run/records")" ] || compare_topics
+  has_records_of "$last_run" "$records_file" || compare_topics
+
+  warnings=$(grep '^Warning: ' "$work/tool.output") || return 0
+  say "$warnings" "The backup keeps them. To keep them in the cluster, add --set log.retention.ms=-1 or --set log.retention.bytes=-1." \
+    "For a topic with its own limit, see \"Retention after a restore\" in docs/reference/deploy.md"
 }
 
-# Names the topics in which records and znodes differ, after a later run has changed only the records.
+# Names the topics in which records and znodes differ, if the folder has only the records of a later run.
 compare_topics() {
   local topic unknown
+  if [ -e "$last_run/number" ]; then
+    say "Warning: This run's list of records is damaged or missing, so the restore takes the newest records."
+    has_missed_records=yes
+  fi
+  while read -r topic; do
+    say "Warning: Records of $topic that this run may have had are left out. Get them with: kafka-backup.sh --restore $topic --include-deleted --as NAME"
+    has_missed_records=yes
+  done < <(sed -n 's/^leave out the deleted records of \([^ ]*\) .*/\1/p' "$work/tool.output")
+
   while read -r topic; do
     say "Warning: The topic $topic was deleted after this backup, and starts empty. Get its records with: kafka-backup.sh --restore $topic --as NAME"
     has_missed_records=yes

@@ -56,7 +56,7 @@ describe_machine() { # number
 
 # Sends the options and fresh facts of all machines to the planner on the first one.
 ask_planner() { # plan|addresses
-  local n jobs=()
+  local n jobs=() answering=("${!planners[@]}")
   for n in "${!planners[@]}"; do
     describe_machine "$n" > "$work/$n.facts" &
     jobs[n]=$!
@@ -68,11 +68,12 @@ ask_planner() { # plan|addresses
     printf '%s\n' "${wishes[@]}" "${changes[@]}" "${consents[@]}" "target ${targets[0]}" "options $repeated_options"
     [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
+    describe_runs
     for n in "${!names[@]}"; do
       printf '%s\n' "machine ${names[n]}" "${parts[n]}"
       [ -z "${planners[n]:-}" ] || cat "$work/$n.facts"
     done
-  } | call_with_input 0 run_planner "$1" || fail "the planner on ${names[0]} has failed"
+  } | call_with_input "${answering[0]}" run_planner "$1" || fail "the planner on ${names[answering[0]]} has failed"
 }
 
 run_plan() {
@@ -134,7 +135,9 @@ run_steps() { # line...
       save-records) save_records "${words[@]}" ;;
       save-znodes) save_znodes "$n" ;;
       end-backup) end_backup "${words[@]}" ;;
-      verify-backup) verify_backup ;;
+      reuse-files) reuse_files "$n" ;;
+      prune-backup) prune_backup "${words[@]}" ;;
+      verify-backup) verify_backup "${words[@]}" ;;
       check-folders) check_folders "$n" "${words[@]}" ;;
       restore-keys) restore_keys ;;
       restore-files) restore_files "$n" "${words[@]}" ;;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::health::Cluster;
 use crate::holdings::Holdings;
 use crate::notify::NotifierConfig;
-use crate::saved::SavedCluster;
+use crate::saved::{SavedCluster, SavedRun};
 use crate::settings::{Changes, Settings};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -216,7 +216,7 @@ pub(crate) enum Part {
 pub(crate) struct Machine {
     pub name: String,
     pub part: Part,
-    /// True if ssh fails. Only a machine that leaves may be unreachable, and its facts are then unknown.
+    /// True if ssh fails. Its facts are then unknown. Only a backup, or the removal of this machine, allows that.
     pub is_unreachable: bool,
     pub installed: Option<String>,
     /// The version to install, if the machine has another package or none.
@@ -257,6 +257,9 @@ pub(crate) struct Options {
     pub restored_id: Option<String>,
     /// The cluster in the folder of `--backup` or `--restore`.
     pub saved: Option<SavedCluster>,
+    /// The number of `--keep`, and the earlier runs of that folder, oldest first.
+    pub kept_runs: Option<usize>,
+    pub saved_runs: Vec<SavedRun>,
     /// False for a script of the first protocol, which does not know the lines of the short output.
     pub wants_summary: bool,
     /// True if the script has named [`crate::ADDITIONS`].

@@ -16,6 +16,9 @@ pub(crate) struct SavedCluster {
     pub authority: String,
     pub users_authority: String,
     pub machines: Vec<SavedMachine>,
+    /// The machines that have answered in no run. A restore sets them up like a new card.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsaved: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -33,6 +36,13 @@ pub(crate) struct SavedServer {
     pub settings: Settings,
     /// The text of `tls/authority.pem`, without white space.
     pub trusts: String,
+}
+
+/// A finished run in the folder of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
+pub(crate) struct SavedRun {
+    pub number: u32,
+    pub is_complete: bool,
 }
 
 impl SavedCluster {

@@ -37,6 +37,8 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             }
             ("--backup", _) => options.goal = Goal::Backup,
             ("--restore", _) => options.restored_id = Some(value.into()),
+            ("--keep", _) => options.kept_runs = Some(serde_json::from_str(value)?),
+            ("saved-run", _) => options.saved_runs.push(serde_json::from_str(value)?),
             ("saved", _) => options.saved = Some(SavedCluster::parse(value)?),
             ("protocol", _) if value == ADDITIONS => options.knows_additions = true,
             ("protocol", _) => options.wants_summary = value == PROTOCOL,
@@ -72,7 +74,9 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
     }
 
     let is_complete = machines.first().is_some_and(|first| first.part == Part::Stays)
-        && machines.iter().all(|one| !one.is_unreachable || one.part == Part::Leaves);
+        && machines.iter().all(|one| {
+            !one.is_unreachable || one.part == Part::Leaves || options.goal == Goal::Backup
+        });
     if is_complete { Ok((machines, options)) } else { Err(Failure::Request("machine".into())) }
 }
 
@@ -218,7 +222,12 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
         }
         Step::SaveZnodes => vec![format!("save-znodes {n}")],
         Step::EndBackup(topics) => vec![format!("end-backup {n} {}", topics.join(" "))],
-        Step::VerifyBackup => vec![format!("verify-backup {n}")],
+        Step::ReuseFiles => vec![format!("reuse-files {n}")],
+        Step::PruneBackup { removed, reserve } => {
+            let removed = Vec::from_iter(removed.iter().map(u32::to_string)).join(" ");
+            vec![format!("prune-backup {n} {} {removed}", json!(reserve))]
+        }
+        Step::VerifyBackup(defaults) => vec![format!("verify-backup {n} {}", defaults.join(" "))],
         Step::CheckFolders { broker_id, folders } => {
             vec![format!("check-folders {n} {broker_id} {}", folders.join(" "))]
         }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Reads a machine's part of a backup. Only temporary files are written. deploy.sh also sources this file, for list_checksums.
+# Reads a machine's part of a backup. It writes only temporary files and its time. deploy.sh also sources this file, for list_checksums.
 
 list_checksums() ( # folder
   cd "$1" && find . -name lost+found -prune -o -type f -exec sha256sum {} + | sort
@@ -75,4 +75,10 @@ pack_znodes() {
   list_checksums zookeeper | comm -12 - known > unchanged
   cut -c67- unchanged | (cd zookeeper && xargs -r -d '\n' rm)
   tar -c zookeeper replicas unchanged
+}
+
+# The doctor and the status page read the times of the last runs.
+note_backup() {
+  mkdir -p $state
+  { tail -n 14 $state/backups 2> /dev/null || true; date +%s; } | replace_file $state/backups
 }

@@ -4,8 +4,8 @@
 
 # No broker starts next to a folder of this name.
 restore_guard=restore.copying
-# The space that a broker needs in addition to its records.
-restore_reserve_mb=500
+# The space that the package and a start need in addition to the records. The former disk may have been nearly full.
+restore_reserve_mb=100
 
 log_dir() { echo "${server[kafka.folders]%%$'\n'*}"; }
 

@@ -1,4 +1,4 @@
-//! Plans `--backup`, which changes no machine. It refuses a cluster that `--restore` could not bring back.
+//! Plans `--backup`, which changes no server. It refuses a cluster that `--restore` could not bring back.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +16,15 @@ const BY_HAND: &str = "Follow \"Back up by hand\" in docs/reference/backup.md";
 
 impl Layout<'_> {
     pub(super) fn check_backup(&mut self) {
-        for n in self.all() {
+        for n in self.reachable() {
             self.check_saved_machine(n);
+        }
+        for n in self.select(|n| self.machines[n].is_unreachable) {
+            let consequence = match self.find_saved(n) {
+                Some(_) => "This run takes its settings from the previous one",
+                None => "No run has its settings, so a restore sets it up like a new card",
+            };
+            self.notes.push(format!("{}: it does not answer. {consequence}.", self.name(n)));
         }
         self.check_identities();
         if !self.problems.is_empty() {
@@ -87,6 +94,10 @@ impl Layout<'_> {
         }
     }
 
+    fn find_saved(&self, n: usize) -> Option<&SavedMachine> {
+        self.options.saved.as_ref()?.machine(self.name(n))
+    }
+
     fn cluster_id(&self) -> Option<String> {
         self.machines.iter().find_map(|machine| machine.facts.cluster_id.clone())
     }
@@ -94,10 +105,16 @@ impl Layout<'_> {
     pub(super) fn order_backup(&self) -> Vec<(usize, Step)> {
         let mut steps = vec![(0, Step::Heading("Backing up".into()))];
         steps.push((0, Step::BeginBackup(self.describe_cluster())));
-        steps.extend(self.all().map(|n| (n, Step::SaveFiles)));
+        for n in self.all() {
+            if !self.machines[n].is_unreachable {
+                steps.push((n, Step::SaveFiles));
+            } else if self.find_saved(n).is_some() {
+                steps.push((n, Step::ReuseFiles));
+            }
+        }
 
         let has_tls = self.first_stage() > Stage::Plain;
-        let addresses = self.all().map(|n| {
+        let addresses = self.reachable().into_iter().map(|n| {
             let settings = self.settings(n, Kafka);
             let name = self.name(n);
             join_address(if has_tls {
@@ -109,7 +126,7 @@ impl Layout<'_> {
         steps.push((0, Step::SaveRecords { addresses: addresses.collect(), has_tls }));
 
         // The znodes are last, so that they know each topic of the records. A follower's log may be behind.
-        let leader = self.all().max_by_key(|n| {
+        let leader = self.reachable().into_iter().max_by_key(|n| {
             let facts = &self.machines[*n].facts;
             (facts.is_leader, facts.is_serving)
         });
@@ -119,22 +136,39 @@ impl Layout<'_> {
         let mut topics = BTreeSet::from_iter(partitions.map(|partition| partition.topic.clone()));
         topics.remove(TRANSACTIONS_TOPIC);
         steps.push((0, Step::EndBackup(topics.into_iter().collect())));
+        steps.extend(self.options.kept_runs.map(|count| (0, self.choose_pruned(count))));
         steps
     }
 
+    /// Keeps `count` runs with the new one. Failed runs must not displace the last complete one.
+    fn choose_pruned(&self, count: usize) -> Step {
+        let runs = &self.options.saved_runs;
+        let older = runs.iter().rev().skip(count.saturating_sub(1)).rev();
+        Step::PruneBackup {
+            removed: older.map(|run| run.number).collect(),
+            reserve: runs.iter().rfind(|run| run.is_complete).map(|run| run.number),
+        }
+    }
+
     fn describe_cluster(&self) -> SavedCluster {
-        let machines = self.machines.iter().map(|machine| {
+        let unsaved =
+            self.select(|n| self.machines[n].is_unreachable && self.find_saved(n).is_none());
+        let machines = self.machines.iter().enumerate().filter_map(|(n, machine)| {
+            if machine.is_unreachable {
+                return self.find_saved(n).cloned();
+            }
+
             let [zookeeper, kafka] = SERVICES.map(|service| {
                 let server = machine.facts.server(service);
                 SavedServer { settings: server.settings.clone(), trusts: server.trusts.clone() }
             });
-            SavedMachine {
+            Some(SavedMachine {
                 name: machine.name.clone(),
                 myid: machine.facts.zookeeper.stored_id,
                 broker_id: machine.facts.broker_id().unwrap_or_default(),
                 zookeeper,
                 kafka,
-            }
+            })
         });
 
         let mut saved = SavedCluster {
@@ -143,6 +177,7 @@ impl Layout<'_> {
             authority: String::new(),
             users_authority: String::new(),
             machines: machines.collect(),
+            unsaved: unsaved.into_iter().map(|n| self.name(n).to_owned()).collect(),
         };
         if self.has_tls() {
             saved.authority.clone_from(&self.options.authority);

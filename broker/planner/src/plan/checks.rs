@@ -79,7 +79,9 @@ impl Layout<'_> {
             return;
         }
 
-        for (disk, free) in facts.free_mb.iter().filter(|(_, free)| **free < MIN_FREE_MB) {
+        // Restored records may fill a disk as far as they have filled the former one.
+        let min_free_mb = if facts.restore.is_some() { 0 } else { MIN_FREE_MB };
+        for (disk, free) in facts.free_mb.iter().filter(|(_, free)| **free < min_free_mb) {
             self.refuse(
                 n,
                 format!("the disk of {disk} has {free} MB free, and needs {MIN_FREE_MB}"),

@@ -7,7 +7,7 @@
 //! - A ZooKeeper server that has lost its znodes starts only next to a quorum that has them.
 //! - A broker without data gets no setting that would delete records which the others keep.
 //! - The stages of TLS on the machines differ by at most one.
-//! - A restore writes only to machines without data, and a backup changes no machine.
+//! - A restore writes only to machines without data, and a backup only notes its time on them.
 
 mod backup;
 mod changes;
@@ -96,6 +96,8 @@ pub(crate) enum Step {
     BeginBackup(SavedCluster),
     /// Copies the machine's configuration folders into the backup.
     SaveFiles,
+    /// Takes these folders from the previous run, because the machine does not answer.
+    ReuseFiles,
     SaveRecords {
         addresses: Vec<String>,
         has_tls: bool,
@@ -103,7 +105,13 @@ pub(crate) enum Step {
     SaveZnodes,
     /// Makes the new files a part of the backup, which must have these topics unless they were deleted.
     EndBackup(Vec<String>),
-    VerifyBackup,
+    /// Removes earlier runs. The one in `reserve` stays if the new run is incomplete.
+    PruneBackup {
+        removed: Vec<u32>,
+        reserve: Option<u32>,
+    },
+    /// Verifies the run, and warns of the records that these defaults for topics would delete.
+    VerifyBackup(Vec<String>),
     /// Checks that the data folders of the backup's settings are empty, and that the first has room for the records.
     CheckFolders {
         broker_id: i64,

@@ -5,10 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use super::layout::Layout;
 use super::new_files::DISK_LIMIT_KEY;
 use super::{Edit, Preparation, Problems, Step};
-use crate::facts::Service::Kafka;
-use crate::facts::{Facts, Machine, SERVICES};
+use crate::facts::Service::{Kafka, ZooKeeper};
+use crate::facts::{Facts, Machine, SERVICES, Service};
 use crate::saved::{SavedCluster, SavedMachine};
 use crate::settings::Settings;
 
@@ -41,7 +42,8 @@ pub(super) fn refuse_unfinished(machines: &[Machine]) -> Result<(), Problems> {
 
 impl Preparation {
     pub(super) fn restore(&mut self, id: &str, saved: &SavedCluster) -> Result<(), Problems> {
-        let names = BTreeSet::from_iter(saved.machines.iter().map(|one| one.name.as_str()));
+        let mut names = BTreeSet::from_iter(saved.machines.iter().map(|one| one.name.as_str()));
+        names.extend(saved.unsaved.iter().map(String::as_str));
         if names != self.machines.iter().map(|one| one.name.as_str()).collect() {
             return Err(vec![format!(
                 "the backup is of the machines {}. Give your machines these names, and name all of them or none",
@@ -54,7 +56,9 @@ impl Preparation {
             self.check_blank(id)?;
         }
         if !self.options.is_second_plan {
-            self.checks.push((0, Step::VerifyBackup));
+            let first =
+                saved.machines.first().map(|one| self.apply_changes(Kafka, &one.kafka.settings));
+            self.checks.push((0, Step::VerifyBackup(list_retention(&first.unwrap_or_default()))));
             self.steps.push((0, Step::Heading("Restoring".into())));
             self.restore_keys(saved)?;
             if is_starting {
@@ -87,7 +91,8 @@ impl Preparation {
                 // The last steps remove one mark after the other.
                 None => facts.kafka.stored_id.is_some() && facts.cluster_id == saved.cluster_id,
             };
-            is_of_backup && facts.zookeeper.data.is_some()
+            (is_of_backup && facts.zookeeper.data.is_some())
+                || saved.unsaved.contains(&machine.name)
         };
         is_copy_complete(&self.machines) && self.machines.iter().all(is_restored)
     }
@@ -136,9 +141,16 @@ impl Preparation {
         Ok(())
     }
 
+    /// Applies `--set` and `--unset`. They precede the first start, at which the former retention would delete records.
+    fn apply_changes(&self, service: Service, saved: &Settings) -> Settings {
+        let mut settings = saved.clone();
+        Layout::read(&self.machines, &self.options).apply_changes(service, &mut settings);
+        settings
+    }
+
     fn restore_machine(&mut self, n: usize, saved: &SavedMachine) {
-        let broker = complete_broker_settings(saved);
-        let zookeeper = &saved.zookeeper.settings;
+        let broker = self.apply_changes(Kafka, &complete_broker_settings(saved));
+        let zookeeper = &self.apply_changes(ZooKeeper, &saved.zookeeper.settings);
         let log_dirs = broker.get("log.dirs").or(broker.get("log.dir")).unwrap_or_default();
         let mut folders = Vec::from_iter(log_dirs.split(',').map(|one| one.trim().to_owned()));
         folders.extend(
@@ -157,7 +169,10 @@ impl Preparation {
             self.steps.extend([(n, Step::Send), (n, Step::Install)]);
         }
 
-        let files = vec![(Kafka, saved.kafka.settings.changes_to(&broker))];
+        let mut files = vec![(Kafka, saved.kafka.settings.changes_to(&broker))];
+        if *zookeeper != saved.zookeeper.settings {
+            files.push((ZooKeeper, saved.zookeeper.settings.changes_to(zookeeper)));
+        }
         let edit = Edit { files, new_files: Vec::new(), myid: saved.myid };
         self.steps.push((n, Step::RestoreFiles { edit, folders }));
         self.steps.push((n, Step::RestoreRecords(saved.broker_id)));
@@ -171,6 +186,18 @@ impl Preparation {
         }
         machine.facts.zookeeper.stored_id = saved.myid;
     }
+}
+
+/// Returns the retention that a broker's file gives to topics, as words `KEY=VALUE`.
+fn list_retention(settings: &Settings) -> Vec<String> {
+    let number = |unit: &str| settings.get(&format!("log.retention.{unit}"))?.parse::<i64>().ok();
+    let minutes = number("minutes").unwrap_or(number("hours").unwrap_or(168).saturating_mul(60));
+    let policy = settings.get("log.cleanup.policy").unwrap_or("delete");
+    vec![
+        format!("retention.ms={}", number("ms").unwrap_or(minutes.saturating_mul(60_000))),
+        format!("retention.bytes={}", number("bytes").unwrap_or(-1)),
+        format!("cleanup.policy={}", policy.replace(' ', "")),
+    ]
 }
 
 /// Adds what the broker had only in its data folder, or by default.

@@ -76,6 +76,7 @@ pub(super) fn name_common_action(step: &Step) -> Option<String> {
         Step::RemoveAcls(user) => format!("remove all ACLs of {user}"),
         Step::SaveRecords { .. } => "back up the new records and offsets".into(),
         Step::SaveZnodes => "back up the znodes".into(),
+        Step::PruneBackup { removed, .. } => format!("remove {} earlier run(s)", removed.len()),
         Step::RestoreKeys => "restore the folder of the keys if it is missing".into(),
         _ => return None,
     })

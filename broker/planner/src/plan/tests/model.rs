@@ -201,7 +201,10 @@ impl World {
         let is_first = !marks.any(|mark| mark.has_started);
         if let Some(mark) = &mut self.facts(n).restore {
             mark.has_started = true;
-            let is_whole = self.machines().iter().all(|one| one.facts.kafka.data.is_some());
+            let is_whole = self
+                .machines()
+                .iter()
+                .all(|one| one.facts.kafka.data.is_some() || one.facts.restore.is_none());
             assert!(is_whole || !is_first, "pi{n} starts before all machines have their records");
         }
 

@@ -3,7 +3,7 @@
 use super::model::World;
 use super::{Event, run_after};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Goal, Options, Part};
+use crate::facts::{Facts, Goal, Options, Part};
 use crate::plan::{Step, plan, summary};
 
 fn set(options: &mut Options, key: &str, value: &str) {
@@ -136,6 +136,46 @@ fn restore_continues_after_each_step_with_the_former_ids() {
             assert_eq!(pi.started, former.started);
             assert_eq!(pi.machine.facts, former.machine.facts);
         }
+    }
+}
+
+#[test]
+fn restore_applies_settings_before_the_first_start() {
+    let mut world = World::running(3, false);
+    let mut options = world.back_up();
+    world.lose_all_cards();
+    set(&mut options, "log.retention.ms", "-1");
+
+    world.run(&options, usize::MAX).unwrap();
+    assert!(!world.done.iter().any(|(_, step)| matches!(step, Step::Restart(_))));
+    assert!(
+        world.pis[..3].iter().all(|pi| pi.started[Kafka as usize].has("log.retention.ms", "-1"))
+    );
+}
+
+#[test]
+fn backup_without_one_machine_restores_all() {
+    for (dead, has_earlier_run) in [(0, true), (0, false), (2, true), (2, false)] {
+        let mut world = World::running(3, true);
+        let mut restore = world.back_up();
+        let mut machines = world.machines();
+        machines[dead].is_unreachable = true;
+        machines[dead].facts = Facts::default();
+
+        let saved = if has_earlier_run { restore.saved.take() } else { None };
+        let authority = world.authority.clone();
+        let options = Options { goal: Goal::Backup, saved, authority, ..Options::default() };
+        let steps = plan(&machines, &options).unwrap().steps;
+        assert_eq!(steps.contains(&(dead, Step::ReuseFiles)), has_earlier_run);
+        assert!(
+            !steps.contains(&(dead, Step::SaveFiles)) && !steps.contains(&(dead, Step::SaveZnodes))
+        );
+
+        let Step::BeginBackup(saved) = &steps[1].1 else { panic!("{steps:?}") };
+        restore.saved = Some(saved.clone());
+        world.lose_all_cards();
+        world.run(&restore, usize::MAX).unwrap();
+        assert_eq!(world.facts(dead).kafka.stored_id, Some(dead as i64 + 1));
     }
 }
 

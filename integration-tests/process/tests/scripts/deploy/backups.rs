@@ -93,20 +93,33 @@ fn backup_reports_missed_records_and_restores_only_onto_a_blank_machine() {
     let offsets = r#"{"version":1,"partitions":[{"topic":"short","partition":0,"offset":2}]}"#;
     fs::write(life.pis.path("offsets"), offsets).unwrap();
     life.tool("kafka-delete-records --offset-json-file offsets");
-    assert!(deploy(&life, "--backup backup", 1).contains("is incomplete"));
+    assert!(deploy(&life, "--backup backup --keep 1", 1).contains("is incomplete"));
+    let runs = deploy(&life, "--backup backup --list", 0);
+    assert!(
+        !runs.contains("run 2:") && runs.contains("run 3:") && runs.contains("run 4:"),
+        "{runs}"
+    );
+    deploy(&life, "--backup backup --verify --run 3", 0);
+    shell("find backup/runs/000004 -name 'log.*' -links 2 | grep .", &life.pis.path(""));
+    life.pis.on(0, "{ kafka-doctor.sh || true; } | grep 'The last complete backup is'");
 
     life.pis.replace_disk(0);
-    for file in ["kafka/logs/orders-0/*.log", "runs/000004/replicas"] {
+    for file in ["kafka/logs/orders-0/*.log", "runs/000003/replicas"] {
         shell(
             &format!("rm -rf damaged; cp -r backup damaged; truncate -s 9 damaged/{file}"),
             &life.pis.path(""),
         );
-        deploy(&life, "--restore damaged", 1);
+        deploy(&life, "--backup damaged --verify --run 3", 1);
     }
+    assert!(deploy(&life, "--restore damaged --run 3", 1).contains("choose another run"));
     life.pis.on(0, "test ! -e /opt/kafka; install -D /etc/hosts /opt/kafka_data/mine");
     assert!(deploy(&life, "--restore backup", 1).contains("mine is in a data folder"));
     life.pis.on(0, "test ! -e /opt/kafka; rm /opt/kafka_data/mine");
-    assert!(deploy(&life, "--restore backup", 1).contains("that backup has missed records"));
+    let plan = deploy(&life, "--restore backup --run 3 --set log.retention.ms=1 --dry-run", 0);
+    assert!(plan.contains("delete up to 1 restored record(s) of short"), "{plan}");
+    let log = deploy(&life, "--restore backup --set log.retention.ms=-1", 1);
+    assert!(log.contains("that backup has missed records"), "{log}");
+    life.pis.on(0, &format!("grep -x log.retention.ms=-1 {BROKER_FILE}"));
     life.end();
 }
 
@@ -129,6 +142,8 @@ fn backup_that_has_not_ended_is_restored_with_keys_in_another_folder() {
     life.tool("kafka-topics --create --topic later");
     life.tool("kafka-topics --create --topic recreated");
     life.tool("kafka-backup --to backup/kafka");
+    // Without the list of its own records, a run gets the newest ones.
+    fs::remove_dir_all(life.pis.path("backup/kafka/runs")).unwrap();
 
     (0..3).for_each(|n| life.pis.replace_disk(n));
     fs::remove_dir_all(life.pis.path("keys")).unwrap();

@@ -23,7 +23,7 @@ _kafka__backup.sh() {
 
     case "${cmd}" in
         kafka__backup.sh)
-            opts="-h --bootstrap-server --command-config --timeout --to --topic --accept-missed --from --list --verify --restore --as --generation --replication-factor --config --resume --restore-logs --broker-id --include-deleted --set-aside --execute --version --help"
+            opts="-h --bootstrap-server --command-config --timeout --to --topic --accept-missed --from --list --list-runs --run --keep --also-keep --verify --restore --as --generation --replication-factor --config --resume --restore-logs --broker-id --broker-default --include-deleted --set-aside --execute --version --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -79,6 +79,27 @@ _kafka__backup.sh() {
                     fi
                     return 0
                     ;;
+                --run)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --keep)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --also-keep)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
                 --restore)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
@@ -122,6 +143,13 @@ _kafka__backup.sh() {
                     return 0
                     ;;
                 --broker-id)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --broker-default)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

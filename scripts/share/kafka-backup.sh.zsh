@@ -21,6 +21,9 @@ _kafka-backup.sh() {
 '*--to=[Add the new records to the backup in this folder]:DIR:_files -/' \
 '*--topic=[Back up only these topics]:REGEX:' \
 '*--from=[Backup to read]:DIR:_files -/' \
+'*--run=[Run to list, verify or restore (default\: the newest). With --to\: the lowest number for the new run]:NUMBER:' \
+'*--keep=[Remove all runs but the newest COUNT and the newest complete one]:COUNT:' \
+'*--also-keep=[With --keep\: further runs to keep, separated by commas]:NUMBERS:' \
 '*--restore=[Print the plan to restore this topic]:TOPIC:' \
 '*--as=[Restore under this name]:TOPIC:' \
 '*--generation=[Generation to restore, for a topic that was deleted and created again]:NUMBER:' \
@@ -28,9 +31,11 @@ _kafka-backup.sh() {
 '*--config=[Key of the restored topic that replaces the one in the backup]:KEY=VALUE:' \
 '*--restore-logs=[Print the plan to restore all logs into this empty log directory of a stopped broker]:DIR:_files -/' \
 '*--broker-id=[Restore only the partitions that have a replica on this broker]:ID:' \
+'*--broker-default=[Default that the brokers will have for a topic'\''s key of retention, for the warnings of the plan]:KEY=VALUE:' \
 '*--set-aside=[Print the values of records that a broker has cut from a log and has kept. With --as\: copy the records into a topic. With --list\: list the cuts in a log directory]:PATH:' \
 '*--accept-missed[Give up the offsets of which no replica has an intact copy]' \
 '*--list[List the topics of the backup]' \
+'*--list-runs[List the runs of the backup]' \
 '*--verify[Read the whole backup, and check that it is complete]' \
 '*--resume[Continue an interrupted restore of the topic]' \
 '*--include-deleted[Also restore the records and topics that the brokers have deleted since they were backed up]' \

@@ -342,6 +342,9 @@ impl Run<'_> {
         }
         self.pauses.disk.check(work.bytes)?;
 
+        // A compaction during the run may remove a value whose successor is beyond the run's end, so these topics are first.
+        sources.sort_by_key(|source| !source.is_compacted);
+
         let _step = progress::begin("Backing up", Some(work.offsets), Unit::Items("records"));
         for source in sources {
             self.copy_topic(source).await?;

@@ -210,7 +210,14 @@ fn copy_and_sync(chosen: &Chosen<'_>, log_starts: &str, to: &Path) -> Result<(),
     remove_unchosen(&copying, chosen).map_err(error_at(&copying))?;
     let mut unsynced = Unsynced::default();
     for (name, log) in chosen {
-        log.write(&copying.join(name), &mut unsynced)?;
+        let dir = copying.join(name);
+        if dir.exists() {
+            if log.reuse(&dir, &mut unsynced)? {
+                continue;
+            }
+            fs::remove_dir_all(&dir).map_err(error_at(&dir))?;
+        }
+        log.write(&dir, &mut unsynced)?;
     }
 
     let mut complete = || {

@@ -90,14 +90,18 @@ impl<'a> RestoredLog<'a> {
         Ok(())
     }
 
-    /// Writes the log. Keeps an intact copy of an interrupted restore.
+    /// Completes the copy of an interrupted restore. Returns false if it is not intact.
+    pub(super) fn reuse(&self, dir: &Path, unsynced: &mut Unsynced) -> Result<bool, BackupError> {
+        if self.damage.is_some() || Reader::verify(dir, &self.expected).is_err() {
+            return Ok(false);
+        }
+        segments::reset(dir, &self.expected, self.topic_id, unsynced).map(|()| true)
+    }
+
     pub(super) fn write(&self, dir: &Path, unsynced: &mut Unsynced) -> Result<(), BackupError> {
         if self.damage.is_some() {
             let salvaged = salvage::copy_intact(&self.from, self.saved, self.start, dir)?;
             return segments::reset(dir, &salvaged, self.topic_id, unsynced);
-        }
-        if dir.exists() && Reader::verify(dir, &self.expected).is_ok() {
-            return segments::reset(dir, &self.expected, self.topic_id, unsynced);
         }
 
         let mut writer = Writer::open(dir, Partition::starting_at(self.start), self.topic_id)?;

@@ -168,6 +168,8 @@ fn damaged_backup_is_named_and_restored_as_far_as_it_is_intact() {
     let backup = single.path("backup");
     let whole = contents(&backup);
     let paths: Vec<&PathBuf> = whole.keys().filter(|path| !path.starts_with("runs")).collect();
+    single.tool("backup --from backup --restore-logs intact --execute").success();
+    let intact_logs = contents(&single.path("intact"));
     for trial in 0..30 {
         let segment = PathBuf::from("logs/t-0/00000000000000000000.log");
         let path = if random.chance(40) { &segment } else { *random.pick(&paths) };
@@ -179,7 +181,7 @@ fn damaged_backup_is_named_and_restored_as_far_as_it_is_intact() {
         assert_refused(single.tool("backup --from backup --verify"), "backup");
         let logs =
             single.tool(&format!("backup --from backup --restore-logs logs{trial} --execute"));
-        if *path == segment {
+        if text(path).ends_with(".log") {
             assert_lines(&logs.stdout, &["Restored 1 partition(s)"]);
             assert_refused(logs, "only the intact records");
             assert_refused(single.tool("backup --to backup"), "Earlier runs have the damage");
@@ -195,12 +197,7 @@ fn damaged_backup_is_named_and_restored_as_far_as_it_is_intact() {
         } else {
             // The other files follow from the manifest.
             logs.success();
-            let mut restored = contents(&single.path(&format!("logs{trial}")));
-            restored.remove(Path::new("partition-inventory")).unwrap();
-            assert!(
-                restored.iter().all(|(path, bytes)| whole[&Path::new("logs").join(path)] == *bytes)
-            );
-            assert_eq!(restored.len(), paths.len() - 1);
+            assert_eq!(contents(&single.path(&format!("logs{trial}"))), intact_logs);
             assert_lines(&single.tool("backup --to backup").stderr, &["written again"]);
             single.tool("backup --from backup --verify").success();
         }

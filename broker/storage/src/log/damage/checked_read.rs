@@ -35,6 +35,8 @@ const INDEX_SLACK_BYTES: usize = 8 << 10;
 pub(in crate::log) struct CheckedRange {
     offsets: Range<i64>,
     end_position: u64,
+    /// The first and the last batch of the latest check. Its reader continues at the last, and others often begin at the first.
+    latest: [BatchPosition; 2],
     has_transactions: bool,
     /// The file's modification time before the check.
     modified_ns: i128,
@@ -47,6 +49,11 @@ impl CheckedRange {
         self.offsets.end = walked.last.last_offset + 1;
         self.end_position = walked.last.position + walked.last.size as u64;
         self.has_transactions |= walked.has_transactions;
+        self.latest = [walked.first, walked.last];
+    }
+
+    fn remembered_batch(&self, offset: i64) -> Option<BatchPosition> {
+        self.latest.into_iter().find(|one| (one.first_offset..=one.last_offset).contains(&offset))
     }
 
     fn span_from(&self, first: BatchPosition) -> Span {
@@ -232,6 +239,7 @@ impl Log {
                 None => CheckedRange {
                     offsets: offset..offset,
                     end_position: 0,
+                    latest: [walked.first, walked.last],
                     has_transactions: false,
                     modified_ns,
                     tick,
@@ -258,8 +266,13 @@ impl Log {
     ) -> Result<Span, NoSpan> {
         let bound = self.visible_end(limits.isolation);
 
+        let located = match self.segments[index].checked[at].remembered_batch(offset) {
+            None => self.segments[index].locate(offset, limits.disk)?,
+            remembered => remembered,
+        };
+
         // Only the batch before a gap shows that no wrong index has caused it.
-        let first = match self.segments[index].locate(offset, limits.disk)? {
+        let first = match located {
             Some(first) if first.first_offset <= offset => first,
             _ => self.walk(index, offset, 1, limits)?.first,
         };

@@ -93,6 +93,7 @@ impl Log {
             last_flush_ms: now_ms,
             files_to_delete: Vec::new(),
             dir_changed: true,
+            dir_sync_end: 0,
             lineage: Lineage::default(),
             cleaned_to,
             sole_isr: SoleIsr::default(),

@@ -82,6 +82,8 @@ pub struct Log {
     pub(super) files_to_delete: Vec<FileToDelete>,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
+    /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
+    pub(super) dir_sync_end: i64,
     /// Shows whether the result of a flush, a compaction or a repair still applies.
     pub(super) lineage: Lineage,
     /// everything below was compacted once
@@ -141,7 +143,7 @@ pub struct FlushJob {
     epochs: Option<EpochWrite>,
     snapshot: Option<PathBuf>,
     /// only when files came or went since it was last synced
-    dir: Option<PathBuf>,
+    pub(super) dir: Option<PathBuf>,
     ticket: FlushTicket,
     times: Option<Arc<Latency>>,
 }
@@ -507,7 +509,11 @@ impl Log {
         let data = self.segments[active].handle();
         files.push(self.poison_on_error(data)?);
         let ticket = self.flush_ticket(self.log_end);
-        let dir = std::mem::take(&mut self.dir_changed).then(|| self.dir.clone());
+        if std::mem::take(&mut self.dir_changed) {
+            self.dir_sync_end = self.log_end;
+        }
+
+        let dir = (self.recovery_point < self.dir_sync_end).then(|| self.dir.clone());
         Ok(Some(FlushJob {
             files,
             epochs: self.epoch_file.to_write(&self.epochs),

@@ -94,6 +94,23 @@ fn whether_a_log_has_everything_after_a_power_cut() {
     assert_eq!(log.last_active_epoch(), LeaderEpoch::MAX);
 }
 
+#[test]
+fn flush_that_overtakes_another_syncs_the_folder_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let next_job = |log: &mut Log| {
+        append(log, &[vec![0]], NOW);
+        log.flush_job().unwrap().unwrap()
+    };
+
+    let slow = next_job(&mut log);
+    let quick = next_job(&mut log);
+    assert!(slow.dir.is_some() && quick.dir.is_some());
+
+    log.on_flush_done(quick.ticket(), quick.run(), NOW).unwrap();
+    assert_eq!(next_job(&mut log).dir, None);
+}
+
 /// The copy of a log that moves to another log directory gets its name at the end.
 #[test]
 fn renamed_log_syncs_and_removes_its_files() {

@@ -99,10 +99,20 @@ pub struct KeptTopic {
     pub name_state: NameState,
 }
 
-/// The producers whose transactions were open at a deletion, and must not be aborted.
+/// The producers whose transactions were open at a deletion, by their outcomes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnOutcomes {
     pub committed: BTreeSet<i64>,
     /// The coordinators will write these markers.
     pub ongoing: BTreeSet<i64>,
+    pub aborted: BTreeSet<i64>,
+    /// The operator gives up the transactions of all other producers. A coordinator knows only a producer's last outcome.
+    pub aborts_unknown: bool,
+}
+
+impl TxnOutcomes {
+    pub fn decides(&self, producer_id: i64) -> bool {
+        let known = [&self.committed, &self.ongoing, &self.aborted];
+        self.aborts_unknown || known.iter().any(|ids| ids.contains(&producer_id))
+    }
 }

@@ -50,6 +50,9 @@ fn find_forbidden(call: &Call, order: &Order) -> Option<String> {
         Order::Recreate { .. } | Order::RestoreOffsets { .. } if !may(Operation::Create) => {
             Some(format!("create topic {topic}"))
         }
+        Order::RestoreOffsets { .. } if !may(Operation::Read) => {
+            Some(format!("read topic {topic}"))
+        }
         Order::RestoreOffsets { group, .. }
             if !call.authorize(Operation::Read, ResourceType::Group, group) =>
         {

@@ -391,17 +391,21 @@ impl Broker {
         &self,
         request: &UpdateMetadataRequest,
     ) -> UpdateMetadataResponse {
-        if !self.replicas.accept_controller(ControllerEpoch(request.controller_epoch)) {
+        // The note is durable before the groups lose their offsets. Another controller may take over meanwhile.
+        let is_current =
+            || self.replicas.accept_controller(ControllerEpoch(request.controller_epoch));
+        if is_current() {
+            if let Some(offsets) = DeletedOffsets::collect(self, request) {
+                offsets.store(self).await;
+            }
+        }
+
+        if !is_current() {
             let error_code = ErrorCode::STALE_CONTROLLER_EPOCH;
             return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
 
-        let deleted_offsets = DeletedOffsets::collect(self, request);
         self.adopt_metadata(request);
-        if let Some(offsets) = deleted_offsets {
-            offsets.store(self).await;
-        }
-
         self.replicas.give_up_unassigned(request).await;
         UpdateMetadataResponse::default()
     }

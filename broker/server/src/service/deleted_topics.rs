@@ -53,7 +53,8 @@ pub(super) enum ReturnError {
     #[error("the offsets of group {0} cannot be stored: {1:?}")]
     Offsets(String, ErrorCode),
     #[error(
-        "a transaction was open at the deletion, and the coordinators have not reported its outcome"
+        "a transaction was open at the deletion, and its outcome is unknown. If all brokers run, add --partial to abort its \
+         records in this topic"
     )]
     UnknownOutcome,
     #[error(transparent)]
@@ -95,10 +96,12 @@ impl DeletedOffsets {
         }
 
         let groups = broker.groups.get()?;
-        let has_all_groups = groups.with_machine(|groups, _| groups.collect_offsets(&mut topics));
+        let has_loaded = groups.with_machine(|groups, _| groups.collect_offsets(&mut topics));
         let partitions =
             image.topic(OFFSETS_TOPIC).into_iter().flat_map(|one| one.partitions.values());
-        let coordinators = partitions.map(|one| one.leader).filter(|id| *id >= 0).collect();
+        let (coordinators, absent): (BTreeSet<i32>, BTreeSet<i32>) =
+            partitions.map(|one| one.leader).partition(|id| *id >= 0);
+        let has_all_groups = has_loaded && absent.is_empty();
         let topics = topics.into_iter().map(|(name, groups)| {
             let id = image.topic_id(&name);
             (name, id, groups)
@@ -306,9 +309,16 @@ pub(super) async fn end_transactions(
     outcomes: Option<TxnOutcomes>,
 ) -> Result<(), ReturnError> {
     let name = partition.to_string();
-    let ended = broker.shards().run_on(partition, move |hosted| match &outcomes {
-        Some(outcomes) => append_markers(&name, &mut hosted.log, outcomes).map(|()| true),
-        None => Ok(hosted.log.active_producers().all(|(_, one)| one.txn_first_offset.is_none())),
+    let outcomes = outcomes.unwrap_or_default();
+    let ended = broker.shards().run_on(partition, move |hosted| {
+        let is_decided = hosted
+            .log
+            .active_producers()
+            .all(|(id, one)| one.txn_first_offset.is_none() || outcomes.decides(id));
+        if is_decided {
+            append_markers(&name, &mut hosted.log, &outcomes)?;
+        }
+        Ok(is_decided)
     });
 
     let is_settled = ended.await.map_err(FolderError::from)?.map_err(FolderError::from)?;

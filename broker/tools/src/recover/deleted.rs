@@ -132,6 +132,14 @@ impl Deletion {
             let closest = notes.min_by_key(|note| note.time_ms.abs_diff(self.time_on(broker)));
             groups.extend(closest.into_iter().flat_map(|note| note.groups.clone()));
         }
+
+        // If a partition returns shorter, its groups must not skip the new records.
+        if self.name_state() == NameState::Free {
+            for one in groups.values_mut().flatten() {
+                let logs = self.kept().filter_map(|kept| kept.logs.get(&one.partition));
+                one.offset = one.offset.min(logs.map(|log| log.end).max().unwrap_or(0));
+            }
+        }
         groups
     }
 

@@ -179,7 +179,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             deleted::select(&facts, topic, options.topic_id.as_deref()).map_err(refuse)?
         {
             let plan = deletion.plan_restore(&facts, options.partial).map_err(refuse)?;
-            return undelete::run(&mut cluster, &facts, deletion, plan, options.execute).await;
+            return undelete::run(&mut cluster, &facts, deletion, plan, options).await;
         }
     }
 

@@ -18,13 +18,13 @@ use crate::errors::Failure;
 /// The offsets of an order become one batch, which has to fit into `max.message.bytes`.
 const MAX_OFFSETS_PER_ORDER: usize = 25;
 
-/// Prints a plan of [`Deletion::plan_restore`], and carries it out if `executes`. Returns the exit code.
+/// Prints a plan of [`Deletion::plan_restore`], and carries it out with `--execute`. Returns the exit code.
 pub(super) async fn run(
     cluster: &mut Cluster,
     facts: &Facts,
     deletion: &Deletion,
     mut plan: Plan,
-    executes: bool,
+    options: &super::Options,
 ) -> Result<i32, Failure> {
     let groups = deletion.groups();
     let mut gaps = deletion.describe_gaps(facts);
@@ -34,13 +34,19 @@ pub(super) async fn run(
             .map(|name| format!("Group {name} gets its offsets back, unless it has newer ones.")),
     );
     print_lines(&text::describe_plan(&plan, &[]));
-    if !executes {
+    if !options.execute {
         print_lines(&gaps);
         println!("Nothing was changed. Add --execute to carry this out.");
         return Ok(i32::from(!gaps.is_empty()));
     }
 
     // The offsets go first: a running consumer asks for them as soon as the topic exists.
+    if !groups.is_empty() {
+        println!(
+            "If this restore fails and you give it up, run kafka-consumer-groups.sh --delete-offsets for this topic. The groups would \
+             otherwise skip records of a new topic with its name."
+        );
+    }
     for (group, offsets) in &groups {
         if !restore_group(cluster, facts, deletion, group, offsets).await? {
             gaps.push(format!("The offsets of group {group} are missing, because no coordinator takes this command's orders."));
@@ -52,6 +58,7 @@ pub(super) async fn run(
     let mut elections = plan.split_off_leaders();
     requests::execute(cluster, &plan).await?;
     let found = fetch_outcomes(cluster, facts, deletion).await;
+    let found = found.map(|known| TxnOutcomes { aborts_unknown: options.partial, ..known });
     for step in &mut elections.steps {
         if let Order::EndTransactions { outcomes, .. } = &mut step.order {
             outcomes.clone_from(&found);
@@ -125,6 +132,7 @@ async fn fetch_outcomes(
                 "PrepareCommit" | "CompleteCommit" => {
                     _ = outcomes.committed.insert(one.producer_id)
                 }
+                "PrepareAbort" | "CompleteAbort" => _ = outcomes.aborted.insert(one.producer_id),
                 _ => {}
             }
         }

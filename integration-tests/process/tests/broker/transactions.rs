@@ -455,4 +455,26 @@ fn transactions_that_were_open_at_a_deletion_end_after_the_return() {
     let answer = reader.call(11, &FetchRequest { isolation_level: 1, ..fetch(TOPIC, 0) }).unwrap();
     let listed = answer.responses[0].partitions[0].aborted_transactions.iter().flatten();
     assert_eq!(Vec::from_iter(listed.map(|one| one.first_offset)), [1]);
+
+    // After a producer's restart, its coordinator no longer knows the outcome.
+    let mut forgotten = Producer::new(config.addr(), "forgotten");
+    forgotten.write("forgotten", "forgotten");
+    let mut bystander = RawKafka::connect(config.addr()).unwrap();
+    tool("kafka-topics --delete").success();
+    wait_until("the deletion to end", || tool("kafka-recover --restore").status.success());
+    forgotten.end("forgotten", true);
+    let restart = InitProducerIdRequest {
+        transactional_id: Some("forgotten".into()),
+        transaction_timeout_ms: 60_000,
+        ..Default::default()
+    };
+    wait_until("a new epoch", || {
+        bystander.call(1, &restart).unwrap().error_code == ErrorCode::NONE
+    });
+
+    let refused = tool("kafka-recover --restore --execute");
+    assert!(!refused.status.success());
+    assert!((refused.stdout + &refused.stderr).contains("outcome is unknown"));
+    tool("kafka-recover --restore --partial --execute").success();
+    wait_until("the abort", || end_of(&mut reader, TOPIC, 1) >= Some(8));
 }

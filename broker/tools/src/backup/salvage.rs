@@ -1,6 +1,7 @@
 //! Copies the intact batches of a damaged log of the backup into a new log.
 #![allow(clippy::disallowed_methods, reason = "reads the folder that the user names")]
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::ops::Range;
@@ -9,9 +10,10 @@ use std::path::{Path, PathBuf};
 use proto::records::{Batch, NO_LEADER_EPOCH, set_leader_epoch};
 use proto_runtime::process::progress;
 
+use super::brokers::Producer;
 use super::error::{BackupError, Offsets};
 use super::manifest::{Partition, error_at};
-use super::segments::{Writer, base_offsets, segment_path};
+use super::segments::{Abort, Writer, base_offsets, segment_path};
 use super::unsynced::Unsynced;
 
 /// A private temporary folder for salvaged logs.
@@ -49,18 +51,21 @@ pub(super) fn copy_intact(
     if let Some(tail) = partition.tail {
         let counted = partition.omitted.next_segment..=tail.segment;
         let bases = base_offsets(from).unwrap_or_default();
-        for base in bases.into_iter().filter(|base| counted.contains(base)) {
+        let mut doubted = BTreeSet::new();
+        for (at, &base) in bases.iter().enumerate().filter(|(_, base)| counted.contains(base)) {
             // The bytes after an error of the disk count as lost.
             let mut bytes = Vec::new();
             let limit = if base == tail.segment { tail.segment_bytes } else { u64::MAX };
             let file = File::open(segment_path(from, base));
             let _ = file.and_then(|file| file.take(limit).read_to_end(&mut bytes));
 
-            let candidates = find_candidates(&bytes, base..tail.next_offset);
-            append_in_sequence(&mut writer, &candidates, base, tail.leader_epoch)?;
+            let end =
+                bases.get(at + 1).map_or(tail.next_offset, |next| tail.next_offset.min(*next));
+            let candidates = find_candidates(&bytes, base..end);
+            append_in_sequence(&mut writer, &candidates, base, tail.leader_epoch, &mut doubted)?;
         }
         if writer.partition.end_offset < tail.next_offset {
-            writer.skip_missed(tail.next_offset)?;
+            skip_lost(&mut writer, tail.next_offset)?;
         }
     }
     writer.partition.end_offset = partition.end_offset;
@@ -70,6 +75,17 @@ pub(super) fn copy_intact(
         progress::suspend(|| eprintln!("{name}: the backup has lost the offsets {offsets}"));
     }
     writer.finish(&mut Unsynced::default())
+}
+
+fn skip_lost(writer: &mut Writer<'_>, offset: i64) -> Result<(), BackupError> {
+    for producer in writer.partition.open_transactions.keys() {
+        progress::suspend(|| {
+            eprintln!(
+                "The transaction of producer {producer} that is open at the damage before offset {offset} counts as aborted."
+            );
+        });
+    }
+    writer.skip_missed(offset)
 }
 
 fn find_candidates(mut bytes: &[u8], offsets: Range<i64>) -> Vec<Candidate<'_>> {
@@ -104,12 +120,14 @@ fn find_candidates(mut bytes: &[u8], offsets: Range<i64>) -> Vec<Candidate<'_>> 
     candidates
 }
 
-/// No CRC covers the offset and the epoch of a batch, so its neighbours must confirm them.
+/// No CRC covers the offset and the epoch of a batch, so its neighbours must confirm them. `doubted` has the producers whose
+/// markers may be lost.
 fn append_in_sequence(
     writer: &mut Writer<'_>,
     candidates: &[Candidate<'_>],
     base: i64,
     last_epoch: i32,
+    doubted: &mut BTreeSet<i64>,
 ) -> Result<(), BackupError> {
     let mut floor = writer.partition.tail.map_or(base, |tail| tail.next_offset.max(base));
     let mut has_loss = false;
@@ -131,7 +149,20 @@ fn append_in_sequence(
         // A compressed message of the old formats does not show its first offset.
         let has_first_offset = header.magic >= 2 || !header.is_compressed();
         if follows_loss && has_first_offset && header.offset > writer.partition.end_offset {
-            writer.skip_missed(header.offset)?;
+            skip_lost(writer, header.offset)?;
+            // A short gap has no room for the aborts of all open transactions.
+            doubted.extend(writer.partition.open_transactions.keys());
+        }
+
+        if header.is_control() && doubted.remove(&header.producer_id) {
+            let producer = Producer { id: header.producer_id, epoch: header.producer_epoch };
+            let leader_epoch =
+                writer.partition.tail.map_or(NO_LEADER_EPOCH, |tail| tail.leader_epoch);
+            writer.append_abort(
+                header.offset,
+                Abort { producer, leader_epoch, timestamp: header.max_timestamp },
+            )?;
+            continue;
         }
 
         let mut bytes = batch.bytes.to_vec();

@@ -4,7 +4,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use proto::records::{Batch, BatchBuilder, BatchHeader, BatchOptions, set_leader_epoch};
+use proto::records::{
+    Batch, BatchBuilder, BatchHeader, BatchOptions, EndTxnMarker, control_batch, set_base_offset,
+    set_leader_epoch,
+};
 
 use super::manifest::{Backup, Partition, Topic};
 use super::reader::Reader;
@@ -113,6 +116,42 @@ fn flipped_bit_costs_a_restore_at_most_its_batch() {
             }
         }
     }
+}
+
+#[test]
+fn later_marker_does_not_commit_a_transaction_whose_abort_is_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let [from, to] = ["from", "to"].map(|name| dir.path().join(name));
+    let records = |producer_id| {
+        let options = BatchOptions {
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            transactional: true,
+            ..BatchOptions::default()
+        };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(0, None, Some(b"value"), [].into_iter());
+        builder.build().unwrap()
+    };
+    let marker =
+        |commit| control_batch(EndTxnMarker { commit, coordinator_epoch: 0 }, 0, 2, 0).unwrap();
+
+    let mut batches = [records(1), records(2), marker(false), records(2), marker(true)];
+    let mut writer = Writer::open(&from, Partition::default(), None).unwrap();
+    for (offset, bytes) in (0..).zip(&mut batches) {
+        set_base_offset(bytes, offset);
+        writer.append(&Batch::first(bytes).unwrap().unwrap()).unwrap();
+    }
+    let partition = writer.finish(&mut Default::default()).unwrap();
+
+    *batches[2].last_mut().unwrap() ^= 1;
+    fs::write(super::segments::segment_path(&from, 0), batches.concat()).unwrap();
+    salvage::copy_intact(&from, &partition, 0, &to).unwrap();
+
+    let mut abort = marker(false);
+    set_base_offset(&mut abort, 4);
+    assert!(fs::read(super::segments::segment_path(&to, 0)).unwrap().ends_with(&abort));
 }
 
 #[test]

@@ -174,10 +174,8 @@ impl<'a> Layout<'a> {
                 continue;
             }
 
-            // Without ZooKeeper, each topic counts as one that follows the broker's file.
-            let unknown = StoredSettings::default();
             for dir in self.machines[n].holdings.log_dirs.as_ref()? {
-                losses.add(dir, self.stored().unwrap_or(&unknown), &former, &changed);
+                losses.add(dir, self.stored()?, &former, &changed);
             }
         }
         Some(losses)
@@ -198,7 +196,7 @@ impl<'a> Layout<'a> {
                 is_harmful_slip || losses.is_large()
             }
             None => {
-                sentences.push("The logs of a broker cannot be read, so this change may delete any number of records.".into());
+                sentences.push("The logs of a broker or the topics' settings cannot be read, so this change may delete any number of records.".into());
                 true
             }
         };

@@ -14,6 +14,8 @@ use crate::settings::Settings;
 const MINUTE_MS: i64 = 60_000;
 /// With a shorter retention, all records are gone before their owner can notice a slip.
 const HOUR_MS: i64 = 60 * MINUTE_MS;
+/// With a smaller limit, all present records are gone after the next roll.
+const TINY_BYTES: u64 = 1000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Amount {
@@ -43,7 +45,10 @@ impl<'a> Losses<'a> {
             let is_compacted = |broker| Policy::read(&log.topic, stored, broker).compacts;
             let begins_compaction = is_compacted(changed) && !is_compacted(former);
             let policy = Policy::read(&log.topic, stored, changed);
-            let expires_soon = is_fleeting && policy.deletes && !policy.has_own_age;
+            let former_bytes =
+                Policy::read(&log.topic, stored, former).max_bytes.unwrap_or(u64::MAX);
+            let is_tiny = policy.max_bytes.is_some_and(|max| max < former_bytes.min(TINY_BYTES));
+            let expires_soon = policy.deletes && (is_tiny || (is_fleeting && !policy.has_own_age));
             let end =
                 if begins_compaction || expires_soon { log.segments.len() } else { after[at] };
 

@@ -58,7 +58,8 @@ impl<'a> Layout<'a> {
             let present = machine.facts.notifier.as_ref();
             match wanted(n) {
                 Some(config) if machine.part != Part::Leaves => {
-                    if is_asked || machine.offered.is_some() || present != Some(&config) {
+                    let is_outdated = machine.offered.is_some() || present != Some(&config);
+                    if is_asked || is_outdated {
                         steps.push((n, Step::InstallNotifier(config)));
                     }
                 }

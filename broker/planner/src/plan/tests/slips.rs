@@ -55,7 +55,7 @@ fn probable_slip_shows_its_amount_and_needs_consent() {
         ("", "log.retention.hours=0", "2,000"),
         ("", "log.retention.hours=30", "1,800"),
         ("", "log.retention.hours", "1,300"),
-        ("", "log.retention.bytes=20", "1,900"),
+        ("", "log.retention.bytes=20", "2,000"),
         ("", "log.cleanup.policy=compact", "2,000"),
         ("", "log.dir.limit=8%", "1,200"),
         ("2 log.dir.limit.exempt.topics=other", "log.dir.limit=2MB", "1,800"),
@@ -79,6 +79,10 @@ fn unknown_records_are_not_taken_for_none() {
     machines[1].holdings.log_dirs = None;
     assert!(plan(&machines, &command("log.retention.hours=999")).is_err());
     assert!(plan(&machines, &command("num.partitions=2")).is_ok());
+
+    let mut machines = machines_with_records("");
+    machines.iter_mut().for_each(|machine| machine.holdings.stored = None);
+    assert!(plan(&machines, &command("log.retention.hours=999")).is_err());
 }
 
 #[test]

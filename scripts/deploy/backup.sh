@@ -68,7 +68,11 @@ begin_backup() { # the planner's description of the cluster
   printf '%s\n' "${targets[@]}" > "$next_run/targets"
 }
 
-save_keys() { cp -rL "$keys" "$next_run/keys" || stop_rollout "$keys could not be copied"; }
+# The folder clusters has the keys of other clusters.
+save_keys() {
+  mkdir "$next_run/keys"
+  tar -C "$keys" -ch --exclude=./clusters . | tar -C "$next_run/keys" -x --no-same-owner || stop_rollout "$keys could not be copied"
+}
 
 save_files() { # number
   local unsaved

@@ -55,6 +55,7 @@ list_runs() {
   [ -n "$last_run" ] || fail "$backup has no finished run of deploy.sh --backup"
   for run in "${all_runs[@]}"; do
     if [ -e "$run/incomplete" ]; then result=INCOMPLETE; else result=complete; fi
+    [ ! -e "$run/number" ] || [ -n "$(find_records_of "$run")" ] || result="RECORDS MISSING"
     echo "run $((10#${run##*/})): $(cat "$run/time"), $(list_topics_of "$run" | wc -l) topic(s), $result"
   done
 }

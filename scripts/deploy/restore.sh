@@ -39,7 +39,7 @@ verify_backup() { # the brokers' defaults for topics...
   has_records_of "$last_run" "$records_file" || compare_topics
 
   warnings=$(grep '^Warning: ' "$work/tool.output") || return 0
-  say "$warnings" "The backup keeps them. To keep them in the cluster, add --set log.retention.ms=-1 or --set log.retention.bytes=-1." \
+  say "$warnings" "The backup keeps them. To keep them in the cluster, interrupt this before the servers start, and add --set log.retention.ms=-1 or --set log.retention.bytes=-1." \
     "For a topic with its own limit, see \"Retention after a restore\" in docs/reference/deploy.md"
 }
 

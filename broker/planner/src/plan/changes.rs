@@ -99,7 +99,7 @@ impl Layout<'_> {
     /// Returns the steps in which each machine's programs check the changed files.
     pub(super) fn order_settings_checks(&self) -> Vec<(usize, Step)> {
         let mut checks = Vec::new();
-        for n in self.all() {
+        for n in self.select(|n| !self.is_new(n, Kafka)) {
             let mut edit = Edit::default();
             for service in SERVICES {
                 let changes =
@@ -119,7 +119,7 @@ impl Layout<'_> {
         if self.options.changes.is_empty() {
             return;
         }
-        if self.has_new_server() {
+        if self.has_new_server() && self.options.restored_id.is_none() {
             let problem = "not all machines are set up. First run this without --set and --unset";
             return self.problems.push(problem.into());
         }
@@ -142,7 +142,7 @@ impl Layout<'_> {
             }
         }
         if self.problems.is_empty() {
-            for n in self.all() {
+            for n in self.select(|n| !self.is_new(n, Kafka)) {
                 self.check_changed_stages(n);
                 self.check_changed_broker(n);
             }

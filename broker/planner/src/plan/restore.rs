@@ -56,9 +56,7 @@ impl Preparation {
             self.check_blank(id)?;
         }
         if !self.options.is_second_plan {
-            let first =
-                saved.machines.first().map(|one| self.apply_changes(Kafka, &one.kafka.settings));
-            self.checks.push((0, Step::VerifyBackup(list_retention(&first.unwrap_or_default()))));
+            self.order_verification(saved);
             self.steps.push((0, Step::Heading("Restoring".into())));
             self.restore_keys(saved)?;
             if is_starting {
@@ -74,12 +72,25 @@ impl Preparation {
              The backup keeps them."
                 .into(),
         );
+        self.notes.push("A backup has no address for notifications. If you had one, run this with --notify afterwards.".into());
         for n in 0..self.machines.len() {
             if let Some(own) = saved.machine(&self.machines[n].name) {
                 self.restore_machine(n, own);
             }
         }
         Ok(())
+    }
+
+    fn order_verification(&mut self, saved: &SavedCluster) {
+        let files = saved.machines.iter().map(|one| self.apply_changes(Kafka, &one.kafka.settings));
+        let mut limits = Vec::from_iter(files.map(|settings| list_retention(&settings)));
+        limits.dedup();
+
+        // The run may have older settings of a machine that was off.
+        if limits.len() > 1 {
+            self.notes.push("The saved brokers differ in their retention, so they may delete more than the forecast says. Give them one value with --set.".into());
+        }
+        self.checks.push((0, Step::VerifyBackup(limits.into_iter().next().unwrap_or_default())));
     }
 
     /// Whether an earlier run has copied this backup to all machines, and has begun to start them.

@@ -173,9 +173,11 @@ fn backup_without_one_machine_restores_all() {
 
         let Step::BeginBackup(saved) = &steps[1].1 else { panic!("{steps:?}") };
         restore.saved = Some(saved.clone());
+        set(&mut restore, "log.retention.ms", "-1");
         world.lose_all_cards();
         world.run(&restore, usize::MAX).unwrap();
         assert_eq!(world.facts(dead).kafka.stored_id, Some(dead as i64 + 1));
+        assert!(world.pis[dead].started[Kafka as usize].has("log.retention.ms", "-1"));
     }
 }
 

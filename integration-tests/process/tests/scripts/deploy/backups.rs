@@ -115,7 +115,11 @@ fn backup_reports_missed_records_and_restores_only_onto_a_blank_machine() {
     life.pis.on(0, "test ! -e /opt/kafka; install -D /etc/hosts /opt/kafka_data/mine");
     assert!(deploy(&life, "--restore backup", 1).contains("mine is in a data folder"));
     life.pis.on(0, "test ! -e /opt/kafka; rm /opt/kafka_data/mine");
-    let plan = deploy(&life, "--restore backup --run 3 --set log.retention.ms=1 --dry-run", 0);
+    let plan = deploy(
+        &life,
+        "--restore backup --run 3 --set log.retention.ms=1 --accept-loss --dry-run",
+        0,
+    );
     assert!(plan.contains("delete up to 1 restored record(s) of short"), "{plan}");
     let log = deploy(&life, "--restore backup --set log.retention.ms=-1", 1);
     assert!(log.contains("that backup has missed records"), "{log}");

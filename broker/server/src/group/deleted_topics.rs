@@ -15,7 +15,8 @@ use super::effect::{CommittedOffset, Now, Reply, Token};
 use super::state::Group;
 
 impl GroupCoordinator {
-    /// Adds the committed offsets to each of these topics. Returns false if some groups are not loaded yet.
+    /// Adds the committed offsets to each of these topics. Returns false if some groups are not loaded yet, or have offsets
+    /// in an open transaction.
     pub(crate) fn collect_offsets(&self, topics: &mut BTreeMap<String, GroupOffsets>) -> bool {
         for group in self.groups.values() {
             for (at, entry) in &group.offsets.committed {
@@ -27,7 +28,9 @@ impl GroupCoordinator {
                 });
             }
         }
-        self.deleted_during_load.is_empty()
+
+        let mut undecided = self.groups.values().flat_map(|group| group.offsets.in_transactions());
+        self.deleted_during_load.is_empty() && !undecided.any(|at| topics.contains_key(&*at.topic))
     }
 
     /// Commits the offsets that a group does not have, even if it has members. `topic_id` is the id with which the topic returns.

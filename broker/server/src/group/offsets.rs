@@ -56,9 +56,12 @@ impl Offsets {
 
     /// Partitions that have an offset, or are about to get one. A partition may occur several times.
     pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        let in_transactions = self.transactional.values().flat_map(HashMap::keys);
         let pending = self.pending.values().flat_map(|commit| commit.offsets.keys());
-        self.committed.keys().chain(in_transactions).chain(pending)
+        self.committed.keys().chain(self.in_transactions()).chain(pending)
+    }
+
+    pub(super) fn in_transactions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.transactional.values().flat_map(HashMap::keys)
     }
 
     /// Applies or discards the offsets of the producer's transaction.

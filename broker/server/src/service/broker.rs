@@ -405,7 +405,13 @@ impl Broker {
             return UpdateMetadataResponse { error_code, ..UpdateMetadataResponse::default() };
         }
 
+        // The groups may have committed while the note was written.
+        let latest = DeletedOffsets::collect(self, request);
         self.adopt_metadata(request);
+        if let Some(offsets) = latest {
+            offsets.store(self).await;
+        }
+
         self.replicas.give_up_unassigned(request).await;
         UpdateMetadataResponse::default()
     }

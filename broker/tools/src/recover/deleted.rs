@@ -155,7 +155,7 @@ impl Deletion {
                 continue;
             }
             let why = if facts.reporting.contains(id) {
-                "it does not keep all of them, or your login may not see them"
+                "it does not keep all of them, the latest were in an open transaction, or your login may not see them"
             } else {
                 "it does not report. If it is down, start it and repeat this command before you start the consumers"
             };
@@ -302,9 +302,17 @@ impl Deletion {
             sources.extend(self.find_source(facts, &name, *broker)?);
         }
 
-        // A longer log outside the ISR has records that were never committed. Among equals, the first replica leads.
+        // Apache's controller leaves any one member in the ISR. A longer log of the same epoch has all of that member's records.
+        let members = sources.iter().filter(|one| self.was_in_sync(one.broker, name.index));
+        let is_in_sync = |one: &Source| {
+            let extends = |other: Extent| {
+                other.epoch >= 0 && one.extent.epoch == other.epoch && one.extent.end > other.end
+            };
+            members.clone().any(|member| member.broker == one.broker || extends(member.extent))
+        };
+
+        // Among equals, the first replica leads.
         let rank = ranking(sources.iter().map(|one| one.extent));
-        let is_in_sync = |one: &Source| self.was_in_sync(one.broker, name.index);
         let best = sources
             .iter()
             .min_by_key(|one| Reverse((is_in_sync(one), rank(one.extent), one.extent.start)));

@@ -20,6 +20,8 @@
 #   --shrink N       divides the sizes of the group scale by N, to try it out
 #   --binaries DIR   measures the programs of another build in place of this one
 #
+# integration-tests/benchmarks.md describes the groups and the loads.
+#
 # Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. The group scale needs 5 GB in /dev/shm, and a
 # limit of 20,000 open files. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail

@@ -277,10 +277,10 @@ pub(super) enum Consequence {
         "A damaged backup is not continued, and nothing was changed. Keep it, and name a new folder."
     )]
     NotContinued,
-    #[error("{} cannot be restored whole. A restore brings back its intact records, and another run may be whole.", .0.display())]
+    #[error("{} cannot be restored whole. A restore brings back its intact records. To find a run without damage, use --verify with --run NUMBER.", .0.display())]
     NotWhole(PathBuf),
     #[error(
-        "The restore has only the intact records of these partitions. Another run may have the others."
+        "The restore has only the intact records of these partitions. Any lost offsets are named above, and another run may have them."
     )]
     PartlyRestored,
 }

@@ -172,6 +172,7 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
 
     let bytes: u64 = manifest.topics.iter().map(Topic::bytes).sum();
     let topics = manifest.topics.len();
-    lines.push(format!("Verified {bytes} bytes of {topics} topic(s): {dir} is complete."));
+    let run = backup.run_number.map(|number| format!("run {number} of ")).unwrap_or_default();
+    lines.push(format!("Verified {bytes} bytes of {topics} topic(s): {run}{dir} is complete."));
     Ok(lines)
 }

@@ -21,7 +21,7 @@ const KERNEL_THREAD: u64 = 0x0020_0000;
 /// The position of the time in `/proc/stat` that a hypervisor has given to other guests.
 const STEAL_FIELD: usize = 8;
 
-/// What has happened in a run, apart from its figures.
+/// The course of a run, apart from its figures.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// The parts that have not ended.

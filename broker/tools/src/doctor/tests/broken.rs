@@ -79,7 +79,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         },
         "log.dir.limit.exempt.topics is a,b for server.properties of pi2; not set for",
     ),
-    ("differs", |f| line(f, Kind::Broker, "message.max.bytes", "9"), "can refuse"),
+    ("differs", |f| line(f, Kind::Broker, "message.max.bytes", "9000"), "can refuse"),
     (
         "unreadable",
         |f| {

@@ -79,6 +79,13 @@ impl LeaderEpochs {
         }
     }
 
+    /// Returns the epoch of the batch after the known ones. If the following batch has an earlier epoch that fits the known ones,
+    /// damage has raised this one.
+    pub(super) fn confirm(&self, epoch: i32, following: Option<i32>) -> LeaderEpoch {
+        let latest = self.latest().map_or(0, |entry| entry.epoch.get());
+        LeaderEpoch(following.filter(|next| (latest..epoch).contains(next)).unwrap_or(epoch))
+    }
+
     /// Returns whether a batch at this offset may have this epoch. A follower of a compacted log records an epoch at the first
     /// batch that it gets, so the epoch may have begun earlier.
     pub(super) fn allows(&self, epoch: LeaderEpoch, offset: i64) -> bool {

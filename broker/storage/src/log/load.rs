@@ -269,16 +269,28 @@ impl Log {
 
     fn rebuild_epochs(&mut self) -> Result<(), LogError> {
         self.epochs.clear();
+
+        // No checksum covers an epoch, so each batch waits for the next one to confirm it.
+        let mut unconfirmed = None;
         for segment in &mut self.segments {
             let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
             let mut scanner = segment.scan(0);
             while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
                 let header = judged.header;
-                if header.magic >= 2 {
-                    self.epochs.recover(LeaderEpoch(header.leader_epoch), header.offset);
+                if header.magic < 2 {
+                    continue;
+                }
+                if let Some(previous) = unconfirmed.replace(header) {
+                    let epoch =
+                        self.epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
+                    self.epochs.recover(epoch, previous.offset);
                 }
             }
             segment.close_handles();
+        }
+
+        if let Some(last) = unconfirmed {
+            self.epochs.recover(LeaderEpoch(last.leader_epoch), last.offset);
         }
         Ok(())
     }

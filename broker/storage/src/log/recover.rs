@@ -271,10 +271,7 @@ impl Log {
             return LeaderEpoch(judged.right_epoch.unwrap_or(epoch));
         }
 
-        // The next batch has an earlier epoch, which fits the batches before this one.
-        let latest = self.epochs.latest().map_or(0, |entry| entry.epoch.get());
-        let following = judged.following.map(|header| header.leader_epoch);
-        LeaderEpoch(following.filter(|next| (latest..epoch).contains(next)).unwrap_or(epoch))
+        self.epochs.confirm(epoch, judged.following.map(|header| header.leader_epoch))
     }
 
     /// Cuts off what follows a segment's sound batches, and returns how much that was. Anything more than an interrupted

@@ -111,6 +111,31 @@ fn flush_that_overtakes_another_syncs_the_folder_too() {
     assert_eq!(next_job(&mut log).dir, None);
 }
 
+#[test]
+fn raised_epoch_of_one_batch_does_not_enter_the_rebuilt_epochs() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    while log.segment_count() < 3 {
+        append(&mut log, &[vec![0; 200]], NOW);
+    }
+    let epochs = log.epochs.entries().to_vec();
+    let recovery_point = log.log_end();
+    log.close(NOW).unwrap();
+
+    let path = dir.path().join("00000000000000000000.log");
+    let whole = std::fs::read(&path).unwrap();
+    let batch_bytes = proto::records::Batch::first(&whole).unwrap().unwrap().bytes.len();
+    for position in (0..whole.len()).step_by(batch_bytes) {
+        let mut damaged = whole.clone();
+        proto::records::set_leader_epoch(&mut damaged[position..], 1 << 14);
+        std::fs::write(&path, damaged).unwrap();
+        std::fs::write(dir.path().join("leader-epoch-checkpoint"), "damaged").unwrap();
+
+        let stopped = LoadOptions { clean: true, recovery_point, ..options(config()) };
+        assert_eq!(Log::load(dir.path(), stopped).unwrap().epochs.entries(), epochs, "{position}");
+    }
+}
+
 /// The copy of a log that moves to another log directory gets its name at the end.
 #[test]
 fn renamed_log_syncs_and_removes_its_files() {

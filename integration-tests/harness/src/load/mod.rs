@@ -3,6 +3,5 @@
 
 pub mod kafka_load;
 pub mod process;
-mod producer;
 pub mod round;
 pub mod wire;

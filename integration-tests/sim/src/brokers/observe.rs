@@ -87,7 +87,10 @@ impl World {
         }
         for broker in in_sync {
             let node = &self.nodes[broker];
-            let has_log = |process: &Process| process.shard.has_partition(partition);
+            // A start may cut a damaged log. The broker reports that before it registers, and cannot lead until then.
+            let has_log = |process: &Process| {
+                process.epoch.known().is_some() && process.shard.has_partition(partition)
+            };
             let is_here = node.process.as_ref().is_some_and(has_log);
             let is_exempt = node.damaged.contains_key(partition) || &*partition.topic == UNCLEAN;
             if !is_here || is_exempt || self.has_expired(broker, partition, offset) {
@@ -419,10 +422,14 @@ impl World {
             // the operator's inspections end the run
             return;
         }
-        // the session of a process that could not close it has to expire first
+        // The session of a process that could not close it has to expire first. Its registration may still wait for a slow sync.
         let mut brokers = 0..self.nodes.len();
-        let is_orphan =
-            |at: usize| self.nodes[at].registered_by.is_some() && !self.is_registered(at);
+        let is_syncing = self.zookeeper.sync_backlog(now) > 0;
+        let is_orphan = |at: usize| {
+            let node = &self.nodes[at];
+            let may_register_late = is_syncing && node.process.is_none();
+            (node.registered_by.is_some() || may_register_late) && !self.is_registered(at)
+        };
         let longer = match brokers.any(is_orphan) {
             true => (self.plan.session_timeout_ms() * MS).saturating_sub(SESSION_IN_THAT),
             false => 0,

@@ -179,6 +179,13 @@ impl Log {
             self.rebuild_epochs()?;
         }
 
+        // Recovery derives the epochs from the batches that compaction has left. The first entry must still show the log's start.
+        if let Some((first, derived)) = stored.earliest().zip(self.epochs.earliest()) {
+            if (self.segments[0].base_offset..derived.start_offset).contains(&first.start_offset) {
+                self.epochs.insert(first.epoch, first.start_offset);
+            }
+        }
+
         self.epochs.truncate_from_end(self.log_end);
         self.epochs.truncate_from_start(checkpointed_start.min(self.shared_start()));
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use broker_common::ids::BrokerId;
-use broker_common::log_files::Flaw;
+use broker_common::log_files::{EpochEntry, Flaw};
 use broker_common::set_aside::{Cause, Note};
 
 use super::pieces::RebuildError;
@@ -39,6 +39,8 @@ pub(super) struct Replacement {
     pub(super) unsupplied: Vec<Range<i64>>,
     pub(super) state: RepairState,
     pub(super) accepted: Vec<Range<i64>>,
+    /// The leader epochs that begin earlier than the log has recorded, as a splice has found.
+    pub(super) earlier_epochs: Vec<EpochEntry>,
 }
 
 impl Drop for Replacement {
@@ -152,6 +154,13 @@ impl Log {
         let mut missing: Vec<_> = holes.map(|hole| hole.range.offsets.clone()).collect();
         let is_complete = repaired.accepted.is_empty() && missing.is_empty();
         missing.insert(0, repaired.target.offsets.start..base);
+
+        // Without these entries, the next inspection would take the epochs of the new batches for damage.
+        for entry in &repaired.earlier_epochs {
+            self.epochs.insert(entry.epoch, entry.start_offset);
+            let stored = self.epoch_file.write(&self.epochs);
+            self.poison_on_error(stored)?;
+        }
 
         // After a crash, the files of an unfinished compaction would make the start discard the new segments.
         crate::log::remove_unfinished(&self.dir);

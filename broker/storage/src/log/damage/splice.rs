@@ -3,8 +3,8 @@
 use std::io;
 use std::ops::Range;
 
-use broker_common::ids::BrokerId;
-use broker_common::log_files::{Continuity, first_offset};
+use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::log_files::{Continuity, EpochEntry, first_offset};
 use proto::records::{Batch, BatchHeader, Batches, NO_LEADER_EPOCH};
 
 use super::install::{Replacement, Target};
@@ -43,6 +43,7 @@ pub(super) struct Splice {
     search: Search,
     rebuild: Rebuild,
     successors: Vec<Successor>,
+    earlier_epochs: Vec<EpochEntry>,
     /// The segment has to be written even if no replica supplies a batch.
     needs_rewrite: bool,
     /// The offsets from this one on lie in a gap, which several segments may fill.
@@ -162,6 +163,7 @@ impl Splice {
             search: Search::new(wanted, peers.unwrap_or_default()),
             rebuild: Rebuild::new(blueprint),
             successors,
+            earlier_epochs: Vec::new(),
             needs_rewrite: has_wrong_epoch
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
             gap_start: last_hole.map_or(end_offset, |hole| hole.offsets.start),
@@ -292,8 +294,19 @@ impl Splice {
                 return Err(Stop::SegmentFull);
             }
             self.rebuild.push(batch).map_err(|error| Stop::Failed(error.into()))?;
+            self.note_epoch(&batch.header);
         }
         Ok(())
+    }
+
+    /// Notes an epoch that begins in a hole. Epochs that were rebuilt from the batches let it begin only after the hole.
+    fn note_epoch(&mut self, header: &BatchHeader) {
+        let epoch = LeaderEpoch(header.leader_epoch);
+        let is_unrecorded =
+            (0..header.leader_epoch).contains(&self.rebuild.epoch_at(header.offset));
+        if is_unrecorded && self.earlier_epochs.last().is_none_or(|last| last.epoch < epoch) {
+            self.earlier_epochs.push(EpochEntry { epoch, start_offset: header.offset });
+        }
     }
 
     fn has_entered_gap(&self) -> bool {
@@ -324,6 +337,7 @@ impl Splice {
             sources: self.search.sources,
             unsupplied: self.search.unsupplied,
             accepted: std::mem::take(&mut self.rebuild.accepted),
+            earlier_epochs: self.earlier_epochs,
         }
     }
 }

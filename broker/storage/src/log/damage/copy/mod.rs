@@ -169,6 +169,7 @@ impl Writing {
             unsupplied: Vec::new(),
             state: RepairState::Pending,
             accepted: Vec::new(),
+            earlier_epochs: Vec::new(),
         };
         Ok(NewLog { replacement, source: self.source, epochs: self.segments.epochs.clone() })
     }

@@ -92,6 +92,7 @@ impl Log {
             set_aside: SetAsideState::default(),
             last_flush_ms: now_ms,
             files_to_delete: Vec::new(),
+            has_rebuilt_epochs: false,
             dir_changed: true,
             dir_sync_end: 0,
             lineage: Lineage::default(),
@@ -276,6 +277,7 @@ impl Log {
 
     fn rebuild_epochs(&mut self) -> Result<(), LogError> {
         self.epochs.clear();
+        self.has_rebuilt_epochs = true;
 
         // No checksum covers an epoch, so each batch waits for the next one to confirm it.
         let mut unconfirmed = None;

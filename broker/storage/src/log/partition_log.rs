@@ -80,6 +80,8 @@ pub struct Log {
     pub(super) last_flush_ms: i64,
     /// renamed to `.deleted`, to be removed by others
     pub(super) files_to_delete: Vec<FileToDelete>,
+    /// The start has rebuilt the leader epochs from the batches, so they have none that lies in a hole.
+    pub(super) has_rebuilt_epochs: bool,
     /// files came or went since the directory was last synced
     pub(super) dir_changed: bool,
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.

@@ -43,6 +43,7 @@ pub(super) struct Splice {
     search: Search,
     rebuild: Rebuild,
     successors: Vec<Successor>,
+    has_rebuilt_epochs: bool,
     earlier_epochs: Vec<EpochEntry>,
     /// The segment has to be written even if no replica supplies a batch.
     needs_rewrite: bool,
@@ -163,6 +164,7 @@ impl Splice {
             search: Search::new(wanted, peers.unwrap_or_default()),
             rebuild: Rebuild::new(blueprint),
             successors,
+            has_rebuilt_epochs: log.has_rebuilt_epochs,
             earlier_epochs: Vec::new(),
             needs_rewrite: has_wrong_epoch
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
@@ -269,10 +271,16 @@ impl Splice {
             return false;
         }
 
-        // The file of epochs has no checksum. A later batch of the same leader also shows that this log had the earlier one.
-        self.successors
-            .iter()
-            .any(|later| later.leader_epoch == epoch && later.offset > header.offset)
+        // Rebuilt epochs only show between which two the batches of a hole must lie.
+        let mut later = self.successors.iter().filter(|later| later.offset > header.offset);
+        if self.has_rebuilt_epochs {
+            return later
+                .next()
+                .is_some_and(|next| (recorded..=next.leader_epoch).contains(&epoch));
+        }
+
+        // The file of epochs may be wrong. A later batch of the same leader also shows that this log had the earlier one.
+        later.any(|later| later.leader_epoch == epoch)
     }
 
     fn take(&mut self, batches: &[Batch<'_>], wanted_offset: i64) -> Result<(), Stop> {

@@ -1,29 +1,29 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 25 minutes, and
-# writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. Nothing else
-# should run on the machine.
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 45 minutes, and
+# writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. It writes them
+# only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
 #   scripts/bench.sh [OPTION]...
 #
 #   --rounds N       rounds of each load (5); the pages need at least 5
-#   --seconds S      seconds of a round (1.5)
+#   --seconds S      seconds of a round (1)
 #   --baseline DIR   measures another build of ours too
 #   --dir FOLDER     a folder on the disk to be measured (the system's folder for temporary files)
 #
 # With one of these options the pages stay as they are:
 #
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
-#                    security, disk, groups, scrub, tails, temporary, scale (each of the last five alone writes its own results)
+#                    reads, security, disk, groups, scrub, tails, temporary, scale
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
 #   --apache-only    only Apache's servers
 #   --shrink N       divides the sizes of the group scale by N, to try it out
 #   --binaries DIR   measures the programs of another build in place of this one
 #
-# The group scale also writes its results with --only, --ours-only or --apache-only, and keeps the recorded results of the rest.
+# integration-tests/benchmarks.md describes the groups and the loads.
 #
-# Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. Only root can measure the wear of
-# a disk. If a load fails, the pages get the results of the others, and the exit status is 1.
+# Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. The group scale needs 5 GB in /dev/shm, and a
+# limit of 20,000 open files. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail
 case ${1:-} in
   -h | --help)

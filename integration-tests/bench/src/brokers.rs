@@ -22,7 +22,7 @@ use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
 
 const TOPIC: &str = "load";
 const LARGE_PRODUCE_LOAD: &str = "produce 64 KB to three, 4 in flight";
-const SMALL_PRODUCE_LOAD: &str = "produce 1 KB to three, 16 in flight";
+const SMALL_PRODUCE_LOAD: &str = "produce 1 KB to three, 5 in flight";
 const KILLED: &str = "leader killed";
 const CONTROLLER: &str = "controller killed, 10000 partitions";
 /// Of a thousand partitions each.
@@ -107,7 +107,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     })?;
     let per_request: fn(&Round) -> f64 = Round::cpu_us_per_operation;
     for (name, size, window, metric, cpu) in [
-        (SMALL_PRODUCE_LOAD, 1_000, 16, CPU_PER_REQUEST, per_request),
+        (SMALL_PRODUCE_LOAD, 1_000, 5, CPU_PER_REQUEST, per_request),
         (LARGE_PRODUCE_LOAD, 64_000, 4, CPU_PER_GB, Round::cpu_s_per_gb),
     ] {
         if wants(name) {

@@ -10,16 +10,17 @@ use anyhow::Result;
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::{Round, Until};
 
-use crate::bare_broker;
 use crate::installation::{BROKERS, Single};
 use crate::measure::{Kind, Measured, compare};
 use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
-use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, IDLE, Report};
+use crate::rest::await_rest;
 use crate::side::{Side, add_starts};
+use crate::{bare_broker, tails};
 
 pub(crate) const START: &str = "broker, start";
-pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 16 in flight";
+pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 5 in flight";
 const LONE: &str = "produce 1 KB, 1 in flight";
 pub(crate) const LARGE_PRODUCE: &str = "produce 64 KB, 4 in flight";
 pub(crate) const FETCH: &str = "fetch 1 MB, 2 in flight";
@@ -34,6 +35,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Kafka, load);
     if !plan.wants_any(Group::Kafka, [START, SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH])
         && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
+        && !plan.wants_any(Group::Tails, [tails::LOAD, tails::BURSTS])
     {
         return Ok(());
     }
@@ -55,7 +57,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         })
     };
     let mut sides = connect(TOPIC)?;
-    for (name, window) in [(SMALL_PRODUCE, 16), (LONE, 1)] {
+    for (name, window) in [(SMALL_PRODUCE, 5), (LONE, 1)] {
         if wants(name) {
             let produce = |load: &mut KafkaLoad, until| load.produce(1_000, window, until);
             let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
@@ -70,6 +72,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         report.add(LARGE_PRODUCE, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
         report.add_latencies(LARGE_PRODUCE, &rounds);
     }
+    tails::run(plan, sides, report)?;
     if wants(FETCH) {
         let mut sides = connect(FETCHED_TOPIC)?;
         let _bare = add_bare(&mut sides, dir, FETCHED_TOPIC)?;
@@ -81,6 +84,10 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     if plan.wants(Group::Logs, transactions::LOAD) {
         transactions::run(plan, &brokers, report)?;
     }
+    if wants(START) {
+        let idle = brokers.try_map(|_, single| await_rest(&[single.broker.pid()]))?;
+        report.add_values(START, IDLE, &[idle], |cores| cores * 1000.0);
+    }
     if plan.wants(Group::Logs, cleaning::LOAD) {
         cleaning::run(plan, &brokers, report)?;
     }
@@ -90,6 +97,6 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
 /// Starts a bare program, which takes the last turn of each round. It ends with the result.
 fn add_bare(sides: &mut Each<Measured<KafkaLoad>>, dir: &Path, topic: &str) -> Result<Side> {
     let bare = bare_broker::single::start(&dir.join(format!("bare-{topic}")))?;
-    sides.push(Program::Bare, Measured::new([&bare], KafkaLoad::connect(bare.addr, topic, 1)?));
+    sides.push(Program::Bare, Measured::new([&bare], KafkaLoad::connect(bare.addr, topic, -1)?));
     Ok(bare)
 }

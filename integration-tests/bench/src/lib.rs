@@ -12,19 +12,23 @@ pub mod bare_broker;
 mod brokers;
 mod chart;
 mod cluster;
+pub mod conditions;
 mod disk;
 mod ensemble;
 mod groups;
 mod installation;
 mod kafka;
+mod large_znodes;
 mod logs;
 mod many;
 mod measure;
 pub mod pages;
 pub mod plan;
 pub mod program;
+mod reads;
 pub mod relay;
 pub mod report;
+mod rest;
 mod scale;
 mod scrub;
 mod security;
@@ -40,6 +44,7 @@ mod wear;
 mod zk_load;
 mod zookeeper;
 
+use conditions::{LoadMeter, MAX_FOREIGN_LOAD, Outcome};
 use plan::Plan;
 use report::Report;
 
@@ -47,7 +52,10 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 23] = [
+const RUNS: [(&str, Run); 24] = [
+    ("large installations", scale::run),
+    ("consumers and their producers", reads::run),
+    ("large znodes", large_znodes::run),
     ("three brokers at a steady rate", steady::three),
     ("allocations", steady::allocations),
     ("one zk-server", zookeeper::on_disk),
@@ -55,7 +63,6 @@ const RUNS: [(&str, Run); 23] = [
     ("an ensemble", ensemble::under_load),
     ("a million znodes", ensemble::znodes),
     ("one broker", kafka::run),
-    ("long rounds of large produces", tails::run),
     ("consumer groups and queues", groups::run),
     ("restarts with many partitions", logs::restarts),
     ("syncs before acknowledgements", logs::flush),
@@ -70,25 +77,54 @@ const RUNS: [(&str, Run); 23] = [
     ("the wear of one sensor", wear::run),
     ("the scrub", scrub::run),
     ("a node for tests", temporary::run),
-    ("large installations", scale::run),
 ];
 
-/// Runs the loads of a plan in a folder. One that fails leaves the rows of the others. Returns those that failed.
+/// Runs the loads of a plan in a folder. If the run `is_published`, a part that fails or is disturbed gets a second attempt.
+#[allow(clippy::print_stderr, reason = "the benchmark's output")]
+pub fn run(plan: &Plan, dir: &Path, is_published: bool) -> (Report, Outcome) {
+    let mut report = Report::default();
+    let mut outcome = Outcome::default();
+    for (name, run) in RUNS {
+        let rows = report.rows.len();
+        let mut shares = attempt(name, run, plan, dir, &mut report);
+        if is_published && shares.is_none_or(|[foreign, _]| foreign > MAX_FOREIGN_LOAD) {
+            eprintln!("{name}: this attempt is discarded, and the part runs again");
+            report.rows.truncate(rows);
+            outcome.repeated.push(name);
+            shares = attempt(name, run, plan, dir, &mut report);
+        }
+
+        let Some([foreign, stolen]) = shares else {
+            outcome.failed.push(name);
+            continue;
+        };
+        outcome.foreign_load = outcome.foreign_load.max(foreign);
+        outcome.stolen = outcome.stolen.max(stolen);
+    }
+    (report, outcome)
+}
+
+/// Runs one part. Returns the shares of [`LoadMeter`], or `None` if the part has failed.
 #[allow(clippy::disallowed_methods, reason = "reads the clock, removes the servers' folder")]
 #[allow(clippy::print_stderr, reason = "the benchmark's output")]
-pub fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Vec<&'static str> {
-    let mut failed = Vec::new();
-    for (name, run) in RUNS {
-        let dir = dir.join("servers");
-        let (begun, rows) = (Instant::now(), report.rows.len());
-        if let Err(error) = run(plan, &dir, report) {
-            eprintln!("{name}: {error:#}");
-            failed.push(name);
-        } else if report.rows.len() > rows {
-            eprintln!("{name}: done after {} s", begun.elapsed().as_secs());
-        }
-        // The next one needs the room. The folder is missing if no server has started.
-        let _ = std::fs::remove_dir_all(dir);
+fn attempt(name: &str, run: Run, plan: &Plan, dir: &Path, report: &mut Report) -> Option<[f64; 2]> {
+    let dir = dir.join("servers");
+    let begun = Instant::now();
+    let rows = report.rows.len();
+    let measured = LoadMeter::start().and_then(|meter| {
+        run(plan, &dir, report)?;
+        meter.shares()
+    });
+
+    // The next one needs the room. The folder is missing if no server has started.
+    let _ = std::fs::remove_dir_all(dir);
+
+    let shares = measured.inspect_err(|error| eprintln!("{name}: {error:#}")).ok()?;
+    if report.rows.len() == rows {
+        return Some([0.0; 2]);
     }
-    failed
+
+    let seconds = begun.elapsed().as_secs();
+    eprintln!("{name}: done after {seconds} s, with a foreign load of {:.1} %", shares[0] * 100.0);
+    Some(shares)
 }

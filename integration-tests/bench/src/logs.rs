@@ -19,7 +19,8 @@ use crate::program::{Each, Program};
 use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
 use crate::side::Side;
 
-const FLUSH: &str = "produce 1 KB with acks=all, 16 in flight";
+pub(crate) const UNSYNCED: &str = "produce 1 KB, log.flush.before.ack=false";
+pub(crate) const SYNCED: &str = "produce 1 KB, log.flush.before.ack=true";
 
 /// Name, topics of a thousand partitions, and how the broker ends.
 type Restart = (&'static str, i32, fn(&mut Side) -> Result<()>);
@@ -82,10 +83,12 @@ fn await_end_of_session(zookeeper: SocketAddr) -> Result<()> {
 
 /// Cost of `log.flush.before.ack`, a key that Apache's broker does not have.
 pub(crate) fn flush(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
-    if !plan.wants(Group::Logs, FLUSH) {
+    if !plan.wants_any(Group::Logs, [UNSYNCED, SYNCED]) {
         return Ok(());
     }
-    for line in ["log.flush.before.ack=false", "log.flush.before.ack=true"] {
+    for (load, line) in
+        [(UNSYNCED, "log.flush.before.ack=false"), (SYNCED, "log.flush.before.ack=true")]
+    {
         let start = |program| Single::start(plan, program, &dir.join(line), line);
         let brokers = Each::try_new(&[Program::Ours], start)?;
         let mut sides = brokers.try_map(|_, Single { broker, .. }| {
@@ -94,11 +97,10 @@ pub(crate) fn flush(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> 
             load.await_append()?;
             Ok(Measured::new([broker], load))
         })?;
-        let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 16, until);
+        let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 5, until);
         let rounds = compare(plan, &mut sides, Kind::Timed, &produce)?;
-        let load = format!("{FLUSH}, {line}");
-        report.add(&load, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
-        report.add_latencies(&load, &rounds);
+        report.add(load, CPU_PER_REQUEST, &rounds, Round::cpu_us_per_operation);
+        report.add_latencies(load, &rounds);
     }
     Ok(())
 }

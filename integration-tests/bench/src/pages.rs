@@ -6,74 +6,66 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result};
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::process::clock::now_ms;
 
+use crate::conditions::Outcome;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::Report;
-use crate::summary::{Bound, GOALS, GROUP_GOALS, Goal, HEADLINES, SCRUB_GOALS, TEMPORARY_GOALS};
-use crate::{chart, scale, tails};
+use crate::summary::{self, Bound, DETAILS, GROUP_GOALS, HEADLINES, Headline, TEMPORARY_GOALS};
+use crate::{chart, scale};
 
 /// Paths in the repository.
 pub const CSV: &str = "docs/reference/performance.csv";
-pub const SCALE_CSV: &str = "integration-tests/scale.csv";
 const CHART: &str = "docs/reference/performance.svg";
 const MANUAL: &str = "docs/reference/performance.md";
 const METHOD: &str = "integration-tests/benchmarks.md";
+pub const FILES: [&str; 4] = [CSV, CHART, MANUAL, METHOD];
 
 const GOALS_HEADER: &str =
     "| load | metric | as a multiple of | goal | ours | |\n| --- | --- | --- | --- | --- | --- |\n";
 
 /// Returns the path and the content of each file that follows from a report.
 pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4]> {
+    let groups = GROUP_GOALS.map(|(load, metric, _)| (load, metric));
+    let temporary = TEMPORARY_GOALS.map(|goal| (goal.load, goal.metric));
+    let manual = [
+        (
+            "headlines",
+            labelled_table(report, &HEADLINES, &[Program::Ours, Program::Apache, Program::Kraft]),
+        ),
+        ("details", labelled_table(report, &DETAILS, &[Program::Ours, Program::Apache])),
+        ("scale", scale::tables::costs(report)),
+        ("comparison", scale::tables::comparison(report)),
+        ("groups", table_next_to_kraft(report, groups)),
+        ("temporary", table_next_to_kraft(report, temporary)),
+    ];
+    let method = [("goals", goals(report)), ("scale", scale::tables::goals(report))];
+
     Ok([
         (CSV, report.to_csv()),
         (CHART, chart::draw(report)),
-        (MANUAL, with_section(root, MANUAL, "headlines", &headlines(report))?),
-        (METHOD, with_section(root, METHOD, "goals", &goals(report))?),
+        (MANUAL, with_sections(root, MANUAL, &manual)?),
+        (METHOD, with_sections(root, METHOD, &method)?),
     ])
 }
 
-/// Returns the path and the content of each file that follows from a report of `--loads scale`.
-pub fn render_scale(root: &Path, report: &Report) -> Result<[(&'static str, String); 3]> {
-    Ok([
-        (SCALE_CSV, report.to_csv()),
-        (MANUAL, with_section(root, MANUAL, "scale", &scale::tables::costs(report))?),
-        (METHOD, with_section(root, METHOD, "scale", &scale::tables::goals(report))?),
-    ])
-}
-
-pub fn write(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
+/// Replaces all published figures with those of one run, unless that run was unfinished or disturbed.
+pub fn write(
+    root: &Path,
+    plan: &Plan,
+    commit: &str,
+    report: &Report,
+    outcome: &Outcome,
+) -> Result<()> {
+    outcome.check()?;
     write_files(root, &render(root, report)?)?;
-    write_section(root, MANUAL, "tails", &describe_run(&tails::with_long_rounds(plan)))?;
-    write_section(root, MANUAL, "run", &describe_run(plan))?;
-    write_section(root, METHOD, "build", &describe_build(plan))
-}
 
-/// Writes the sections on Kafka 4's groups: the values into the manual, and the goals next to the method.
-pub fn write_groups(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let values = table_next_to_kraft(report, GROUP_GOALS.map(|(load, metric, _)| (load, metric)));
-    let mut goals = GOALS_HEADER.to_owned();
-    for (load, metric, bound) in GROUP_GOALS {
-        goals += &goal_line(report, load, metric, Some(Program::Kraft), bound);
-    }
-    write_section(root, MANUAL, "groups", &format!("{values}\n{}", describe_run(plan)))?;
-    write_section(root, METHOD, "groups", &format!("{goals}\n{}", describe_build(plan)))
-}
-
-/// Writes the sections on a node for tests: the values into the manual, and the goals next to the method.
-pub fn write_temporary(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let values = table_next_to_kraft(report, TEMPORARY_GOALS.map(|goal| (goal.load, goal.metric)));
-    let run =
-        format!("Measured on {}, in {} rounds.\n{}", today(), plan.rounds, describe_machine());
-    write_section(root, MANUAL, "temporary", &format!("{values}\n{run}"))?;
-
-    let goals = goal_table(report, &TEMPORARY_GOALS);
-    write_section(root, METHOD, "temporary", &format!("{goals}\n{}", describe_build(plan)))
+    let run = [("run", describe_run(plan, commit, outcome))];
+    write_files(root, &[(MANUAL, with_sections(root, MANUAL, &run)?)])
 }
 
 /// Returns a table with a row for each load and metric.
@@ -89,46 +81,6 @@ fn table_next_to_kraft<const N: usize>(report: &Report, rows: [(&str, &str); N])
     table
 }
 
-/// Writes the goals of the scrub next to the method.
-pub fn write_scrub(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let run = describe_run(plan) + &describe_build(plan);
-    write_section(root, METHOD, "scrub", &format!("{}\n{run}", scrub_goals(report)))
-}
-
-/// Replaces the rows of the long rounds, and keeps the other recorded rows.
-pub fn write_tails(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let report = merge_with_recorded(root, CSV, report)?;
-    write_files(root, &render(root, &report)?)?;
-    write_section(root, MANUAL, "tails", &describe_run(&tails::with_long_rounds(plan)))
-}
-
-/// Replaces the results of the programs and jobs that have run, and keeps the other recorded ones.
-pub fn write_scale(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    let report = merge_with_recorded(root, SCALE_CSV, report)?;
-    write_files(root, &render_scale(root, &report)?)?;
-
-    let run = format!("were measured on {}.\n{}", today(), describe_machine());
-    if !plan.apache_only {
-        let text = format!("Our servers {run}{}", describe_build(plan));
-        write_section(root, METHOD, "scale, ours", &text)?;
-    }
-    if !plan.ours_only {
-        write_section(root, METHOD, "scale, Apache's", &format!("Apache's servers {run}"))?;
-    }
-    Ok(())
-}
-
-fn merge_with_recorded(root: &Path, path: &str, report: &Report) -> Result<Report> {
-    let text =
-        fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"))?;
-
-    let mut merged = Report::from_csv(&text)?;
-    for row in &report.rows {
-        merged.put(&row.load, &row.metric, &row.samples);
-    }
-    Ok(merged)
-}
-
 fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
     for (path, text) in files {
         fs::write(root.join(path), text).with_context(|| format!("cannot write {path}"))?;
@@ -136,39 +88,36 @@ fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
     Ok(())
 }
 
-fn headlines(report: &Report) -> String {
-    let programs = [Program::Ours, Program::Apache, Program::Kraft];
-    let titles = programs.map(Program::title).join(" | ");
-    let mut table = format!("| | {titles} |\n| --- | --- | --- | --- |\n");
-    for headline in &HEADLINES {
+fn labelled_table(report: &Report, headlines: &[Headline], programs: &[Program]) -> String {
+    let titles: Vec<_> = programs.iter().map(|program| program.title()).collect();
+    let mut table =
+        format!("| | {} |\n|{}\n", titles.join(" | "), " --- |".repeat(1 + titles.len()));
+    for headline in headlines {
         if let Some(row) = report.row(headline.load, headline.metric) {
-            let cells = programs.map(|program| row.cell(program, headline.unit));
+            let cells: Vec<_> = programs.iter().map(|&one| row.cell(one, headline.unit)).collect();
             let _ = writeln!(table, "| {} | {} |", headline.label, cells.join(" | "));
         }
     }
     table
 }
 
-/// The table of all goals of a run without options.
+/// Returns the table of all goals, apart from those of the large jobs.
 pub fn goals(report: &Report) -> String {
-    goal_table(report, &GOALS)
+    let mut table = GOALS_HEADER.to_owned();
+    for goal in summary::goals() {
+        table +=
+            &goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit));
+    }
+    for (load, metric, bound) in GROUP_GOALS {
+        table += &goal_line(report, load, metric, Some(Program::Kraft), bound);
+    }
+    table
 }
 
-/// The table of the goals of `--loads scrub`.
-pub fn scrub_goals(report: &Report) -> String {
-    goal_table(report, &SCRUB_GOALS)
-}
-
-/// The tables of `--loads scale`.
+/// Returns the tables of the large jobs.
 pub fn scale_tables(report: &Report) -> String {
-    format!("{}\n{}", scale::tables::costs(report), scale::tables::goals(report))
-}
-
-fn goal_table(report: &Report, goals: &[Goal]) -> String {
-    let lines = goals.iter().map(|goal| {
-        goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit))
-    });
-    format!("{GOALS_HEADER}{}", lines.collect::<String>())
+    use scale::tables::{comparison, costs, goals};
+    [costs(report), comparison(report), goals(report)].join("\n")
 }
 
 fn goal_line(
@@ -192,15 +141,15 @@ fn goal_line(
     format!("| {load} | {metric} | {} | {goal} | {result} |\n", next_to.map_or("-", Program::title))
 }
 
-fn write_section(root: &Path, path: &str, name: &str, content: &str) -> Result<()> {
-    let text = with_section(root, path, name, content)?;
-    write_files(root, &[(path, text)])
-}
-
-fn with_section(root: &Path, path: &str, name: &str, content: &str) -> Result<String> {
-    let text =
+/// Returns a page with new contents for the named sections.
+fn with_sections(root: &Path, path: &str, sections: &[(&str, String)]) -> Result<String> {
+    let mut text =
         fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"))?;
-    replaced(&text, name, content).with_context(|| format!("{path} has no section {name}"))
+    for (name, content) in sections {
+        text = replaced(&text, name, content)
+            .with_context(|| format!("{path} has no section {name}"))?;
+    }
+    Ok(text)
 }
 
 fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
@@ -210,18 +159,23 @@ fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
     Some(format!("{}{content}{}", &text[..from], &text[to..]))
 }
 
-fn describe_build(plan: &Plan) -> String {
-    let version = Command::new(plan.binaries.join("broker")).arg("--version").output();
-    let version = version.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
-    let version = String::from_utf8_lossy(&version);
-    let version = version.lines().find(|line| line.contains("commit")).unwrap_or("unknown");
-    format!("The measured build is `{version}`.\n")
-}
-
 /// Describes when and where the figures were measured.
-fn describe_run(plan: &Plan) -> String {
+fn describe_run(plan: &Plan, commit: &str, outcome: &Outcome) -> String {
     let Plan { rounds, time, .. } = plan;
-    format!("Measured on {}, in {rounds} rounds of {time:?}.\n{}", today(), describe_machine())
+    let mut text = format!(
+        "One run of `scripts/bench.sh` has measured all tables of this page on {}, with commit `{commit}`, in {rounds} rounds of {} s.\n{}\
+         In each part of the run, other programs took at most {:.1} % of the machine, and a hypervisor withheld at most {:.1} %.\n",
+        today(),
+        time.as_secs_f64(),
+        describe_machine(),
+        outcome.foreign_load * 100.0,
+        outcome.stolen * 100.0,
+    );
+    if !outcome.repeated.is_empty() {
+        let _ =
+            writeln!(text, "These parts needed a second attempt: {}.", outcome.repeated.join(", "));
+    }
+    text
 }
 
 fn today() -> String {
@@ -247,25 +201,15 @@ mod tests {
 
     #[test]
     fn pages_have_the_sections_that_a_run_writes() {
-        for (path, name) in [
-            (MANUAL, "run"),
-            (MANUAL, "groups"),
-            (METHOD, "build"),
-            (METHOD, "groups"),
-            (METHOD, "scrub"),
-            (MANUAL, "temporary"),
-            (METHOD, "temporary"),
-            (MANUAL, "tails"),
-            (METHOD, "scale, ours"),
-            (METHOD, "scale, Apache's"),
-        ] {
-            with_section(harness::proc::repo_root(), path, name, "").unwrap();
-        }
+        with_sections(harness::proc::repo_root(), MANUAL, &[("run", String::new())]).unwrap();
     }
 
     #[test]
     fn goal_without_a_row_is_listed_as_not_measured() {
-        assert_eq!(goals(&Report::default()).matches("not measured").count(), GOALS.len());
+        assert_eq!(
+            goals(&Report::default()).matches("not measured").count(),
+            summary::goals().count() + GROUP_GOALS.len()
+        );
     }
 
     #[test]

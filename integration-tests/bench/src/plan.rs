@@ -9,12 +9,16 @@ use clap::ValueEnum;
 use crate::program::Program;
 use crate::summary;
 
+/// Rounds that a figure of the manual needs.
+pub const MIN_PUBLISHED_ROUNDS: usize = 5;
+
 /// The loads of one subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Group {
     Zookeeper,
     Ensemble,
     Kafka,
+    Reads,
     Groups,
     Logs,
     Brokers,
@@ -49,11 +53,20 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Returns whether the plan measures everything that the manual shows.
+    pub fn is_whole(&self) -> bool {
+        let has_all_loads =
+            self.groups.is_empty() && self.only.is_empty() && self.shrink.get() == 1;
+        let has_both_sides = !self.ours_only && !self.apache_only;
+        has_all_loads && has_both_sides && self.rounds >= MIN_PUBLISHED_ROUNDS
+    }
+
     pub(crate) fn wants(&self, group: Group, load: &str) -> bool {
         let is_named = self.only.iter().any(|part| load.contains(part));
         match (self.groups.is_empty(), self.only.is_empty()) {
-            (true, true) => summary::has_load(load),
-            (true, false) => is_named,
+            (true, true) => group == Group::Scale || summary::has_load(load),
+            // The names of the large jobs share words with those of short loads.
+            (true, false) => is_named && group != Group::Scale,
             (false, is_whole) => self.groups.contains(&group) && (is_whole || is_named),
         }
     }

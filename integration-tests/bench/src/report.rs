@@ -14,7 +14,7 @@ const CSV_HEADER: &str = "load,metric,program,round,value,behind";
 pub struct Sample {
     pub program: Program,
     pub value: f64,
-    /// the program did not keep up with the load's rate, or did not end a job within its time limit
+    /// the program did not keep up with the load's rate
     pub is_behind: bool,
 }
 
@@ -233,6 +233,7 @@ impl Report {
 /// Names of metrics that several loads have.
 pub(crate) const CPU_PER_REQUEST: &str = "CPU us/request";
 pub(crate) const CPU_PER_GB: &str = "CPU s/GB";
+pub(crate) const IDLE: &str = "CPU ms of an idle second";
 pub(crate) const RESIDENT: &str = "resident MiB";
 pub(crate) const FIRST_ANSWER: &str = "s to the first answer";
 pub(crate) const P50: &str = "p50 ms";

@@ -1,7 +1,8 @@
-//! Jobs of large installations. Ours runs each at its full size and at a tenth of it, and Apache's at the full size.
+//! Jobs of large installations. Ours runs each at its full size and at a tenth of it, and Apache's at the tenth, because
+//! its idle brokers would fill a small machine at the full size.
 //!
-//! A job runs once, because the large ones take minutes. The jobs on partitions share one cluster. If one of them fails or
-//! reaches its time limit, the next one gets a new cluster, so that it does not pay for the unfinished work.
+//! A job runs once, because the large ones take minutes. The jobs on partitions share one cluster. If one of them fails,
+//! the next one gets a new cluster, so that it does not pay for the unfinished work.
 
 mod admin;
 mod backup;
@@ -23,7 +24,7 @@ use crate::plan::{Group, Plan};
 use crate::program::Program;
 use crate::report::Report;
 use jobs::Job;
-use meter::{Meter, Size, TimeLimitReached};
+use meter::{Meter, Size};
 use site::Site;
 
 /// Jobs that depend on each other, and the function that runs them.
@@ -37,12 +38,13 @@ type OnSharedCluster = fn(&mut Meter, &mut Site) -> Result<()>;
 /// Starts servers of its own in a folder.
 type OnOwnServers = fn(&mut Meter, &Path) -> Result<()>;
 
-const SHARED_STAGES: [Stage<OnSharedCluster>; 11] = [
+const SHARED_STAGES: [Stage<OnSharedCluster>; 12] = [
     Stage { jobs: &[jobs::SETTINGS], run: admin::change_settings },
     Stage { jobs: &[jobs::CREATE_ACLS, jobs::DELETE_ACLS], run: admin::change_acls },
     Stage { jobs: &[jobs::USERS], run: admin::add_users },
     Stage { jobs: &[jobs::GROUPS], run: groups::join_and_commit },
     Stage { jobs: &[jobs::DELETE], run: admin::delete_topic },
+    Stage { jobs: &[jobs::IDLE], run: shared::stay_idle },
     Stage {
         jobs: &[jobs::SHUTDOWN, jobs::LAST_IN_SYNC, jobs::RESTART, jobs::ELECT],
         run: failures::stop_two_brokers,
@@ -68,26 +70,22 @@ impl<F> Stage<F> {
     }
 }
 
-pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
-    // `--only` alone selects no job: their names share words with those of short loads.
-    if !plan.groups.contains(&Group::Scale) {
-        return Ok(());
-    }
-    std::fs::create_dir_all(dir)?;
+pub(crate) fn run(plan: &Plan, _: &Path, report: &mut Report) -> Result<()> {
+    let dir = tempfile::Builder::new().prefix("bench").tempdir_in(crate::zookeeper::RAM)?;
 
     let mut failures = 0;
-    for program in plan.programs(&[Program::Ours, Program::Baseline, Program::Apache]) {
+    for program in plan.programs(&[Program::Apache, Program::Ours, Program::Baseline]) {
+        failures += run_stages(&mut Meter::new(plan, program, Size::Tenth, report), dir.path());
         if !program.is_java() {
-            failures += run_stages(&mut Meter::new(plan, program, Size::Tenth, report), dir);
+            failures += run_stages(&mut Meter::new(plan, program, Size::Full, report), dir.path());
         }
-        failures += run_stages(&mut Meter::new(plan, program, Size::Full, report), dir);
     }
 
     ensure!(failures == 0, "{failures} jobs have failed");
     Ok(())
 }
 
-/// Returns the number of stages that have failed. A job that reaches its time limit has a result, and is not a failure.
+/// Returns the number of stages that have failed.
 #[allow(clippy::print_stderr, reason = "the benchmark's output")]
 fn run_stages(meter: &mut Meter, dir: &Path) -> usize {
     let plan = meter.plan;
@@ -95,7 +93,7 @@ fn run_stages(meter: &mut Meter, dir: &Path) -> usize {
     let mut failures = 0;
     let mut note = |error: anyhow::Error| {
         eprintln!("{title}: {error:#}");
-        failures += usize::from(!error.is::<TimeLimitReached>());
+        failures += 1;
     };
 
     let mut intact = None;
@@ -113,6 +111,9 @@ fn run_stages(meter: &mut Meter, dir: &Path) -> usize {
         }
     }
     drop(intact);
+    if meter.program.is_java() {
+        return failures;
+    }
 
     for stage in SEPARATE_STAGES.iter().filter(|stage| stage.is_wanted(plan)) {
         if let Err(error) = (stage.run)(meter, dir) {

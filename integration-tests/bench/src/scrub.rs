@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::load::kafka_load::{self, KafkaLoad};
-use harness::load::process::cpu_time;
+use harness::load::process::{counter, cpu_time};
 use harness::load::round::Until;
 use nix::fcntl::OFlag;
 use proto::checksum::crc32c_append;
@@ -83,7 +83,7 @@ fn add_row(report: &mut Report, metric: &str, values: &[f64]) -> Result<()> {
 fn store(broker: &Side, bytes: f64) -> Result<()> {
     let mut load = KafkaLoad::connect(broker.addr, STORED_TOPIC, -1)?;
     load.await_append()?;
-    load.produce(BATCH_BYTES, 8, Until::Count(bytes as u64 / BATCH_BYTES as u64))?;
+    load.produce(BATCH_BYTES, 5, Until::Count(bytes as u64 / BATCH_BYTES as u64))?;
     Ok(())
 }
 
@@ -109,19 +109,11 @@ fn scrub(plan: &Plan, broker: &Side) -> Result<()> {
     Ok(())
 }
 
-/// Returns the number after `key` in a file of a process in `/proc`.
-fn process_counter(side: &Side, file: &str, key: &str) -> Result<f64> {
-    let text = fs::read_to_string(format!("/proc/{}/{file}", side.pid()))?;
-    let rest = text.lines().find_map(|line| line.strip_prefix(key));
-    let number = rest.and_then(|rest| rest.split_whitespace().next());
-    Ok(number.with_context(|| format!("{file} has no {key}"))?.parse()?)
-}
-
 /// Returns the peak resident MiB of a broker that has only started and run one pass.
 fn peak_memory_of_pass(site: &mut Single) -> Result<f64> {
     restart(site, SCRUB_OFF)?;
     scrub(site.files.plan, &site.broker)?;
-    Ok(process_counter(&site.broker, "status", "VmHWM:")? / 1024.0)
+    Ok(counter(site.broker.pid(), "status", "VmHWM:")? as f64 / 1024.0)
 }
 
 fn compare_cpu(site: &Single, report: &mut Report) -> Result<()> {
@@ -193,9 +185,9 @@ fn compare_latency(site: &mut Single, report: &mut Report) -> Result<()> {
         without.push(p99_ms(restart(site, SCRUB_OFF)?)?);
 
         let load = restart(site, SCRUB_ON)?;
-        let read_bytes = || process_counter(&site.broker, "io", "rchar:");
+        let read_bytes = || counter(site.broker.pid(), "io", "rchar:");
         let before = read_bytes()?;
-        wait_for("a pass", || Ok(read_bytes()? > before + 2.0 * READ_BYTES as f64))?;
+        wait_for("a pass", || Ok(read_bytes()? > before + 2 * READ_BYTES as u64))?;
         during.push(p99_ms(load)?);
     }
 

@@ -101,13 +101,38 @@ impl ZkLoad {
         pipelined(stream, window, Until::Count(count), next, check)
     }
 
+    /// Runs a round of requests whose bodies `body` writes. It gets their numbers, from 0.
+    pub(crate) fn repeat(
+        &mut self,
+        op: OpCode,
+        window: usize,
+        until: Until,
+        body: impl Fn(u64, &mut Vec<u8>),
+    ) -> Result<Round> {
+        let Self { stream, xid, .. } = self;
+        let mut number = 0;
+        let next = |out: &mut Vec<u8>| {
+            *xid = xid.wrapping_add(1) & i32::MAX;
+            frame(out, |out| {
+                RequestHeader { xid: *xid, op: op.code() }.write(out);
+                body(number, out);
+            });
+            number += 1;
+        };
+        pipelined(stream, window, until, next, check)
+    }
+
+    pub(crate) fn into_wire(self) -> Wire {
+        self.stream
+    }
+
     /// Reads the root, which fails if the session has ended.
     pub(super) fn check_session(&mut self) -> Result<()> {
         let get = |out: &mut Vec<u8>| get(out, 1, "/");
         pipelined(&mut self.stream, 1, Until::Count(1), get, check).map(drop)
     }
 
-    fn make(&mut self, path: &str) -> Result<()> {
+    pub(crate) fn make(&mut self, path: &str) -> Result<()> {
         let mut out = Vec::new();
         self.xid += 1;
         create(&mut out, self.xid, path);
@@ -154,7 +179,7 @@ impl ZkLoad {
     }
 }
 
-fn get(out: &mut Vec<u8>, xid: i32, path: &str) {
+pub(crate) fn get(out: &mut Vec<u8>, xid: i32, path: &str) {
     frame(out, |out| {
         let op = OpCode::GetData.code();
         RequestHeader { xid, op }.write(out);

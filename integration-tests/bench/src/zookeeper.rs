@@ -40,7 +40,7 @@ const IN_MEMORY: [Load; 4] = [
 ];
 
 /// A file system in memory, where an `fdatasync` costs nothing.
-const RAM: &str = "/dev/shm";
+pub(crate) const RAM: &str = "/dev/shm";
 
 /// Starts a server with its data in `dir`, and with further `lines` in `zoo.cfg`.
 pub(crate) fn start(plan: &Plan, program: Program, dir: &Path, lines: &str) -> Result<Side> {

@@ -6,17 +6,15 @@
 )]
 
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bench::conditions::publishable_commit;
 use bench::pages;
-use bench::plan::{Group, Plan};
-use bench::report::{Report, table_header};
+use bench::plan::{Group, MIN_PUBLISHED_ROUNDS, Plan};
+use bench::report::table_header;
 use clap::Parser;
-
-/// Rounds that a figure of the manual needs.
-const MIN_RECORDED_ROUNDS: usize = 5;
 
 /// The options are those of scripts/bench.sh, whose --help describes them.
 #[derive(Debug, Parser)]
@@ -25,9 +23,9 @@ struct Args {
     binaries: PathBuf,
     #[arg(long)]
     baseline: Option<PathBuf>,
-    #[arg(long, default_value_t = MIN_RECORDED_ROUNDS)]
+    #[arg(long, default_value_t = MIN_PUBLISHED_ROUNDS)]
     rounds: usize,
-    #[arg(long, default_value = "1.5", value_parser = seconds)]
+    #[arg(long, default_value = "1", value_parser = seconds)]
     seconds: Duration,
     #[arg(long, value_delimiter = ',')]
     loads: Vec<Group>,
@@ -69,43 +67,27 @@ fn main() -> Result<()> {
         apache_only: args.apache_only,
         shrink: args.shrink,
     };
-    println!("{}", table_header());
-    let mut report = Report::default();
-    let failed = bench::run(&plan, dir.path(), &mut report);
-    if !matches!(plan.groups[..], [Group::Scrub | Group::Scale | Group::Temporary]) {
-        println!("\n{}", pages::goals(&report));
-    }
-    if plan.groups.contains(&Group::Scrub) {
-        println!("\n{}", pages::scrub_goals(&report));
-    }
-    if plan.groups.contains(&Group::Scale) {
-        println!("\n{}", pages::scale_tables(&report));
+
+    let mut publication = None;
+    if let Some(root) = args.record.filter(|_| plan.is_whole()) {
+        match publishable_commit(&root, &plan.binaries, &pages::FILES) {
+            Ok(commit) => publication = Some((root, commit)),
+            Err(reason) => println!("The pages will stay as they are, because {reason:#}.\n"),
+        }
     }
 
-    // A load that has failed does not cost the results of the others.
-    if let Some(root) = args.record {
-        record(&root, &plan, &report)?;
+    println!("{}", table_header());
+    let (report, outcome) = bench::run(&plan, dir.path(), publication.is_some());
+    println!("\n{}", pages::goals(&report));
+    if plan.is_whole() || plan.groups.contains(&Group::Scale) {
+        println!("{}", pages::scale_tables(&report));
     }
-    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+
+    if let Some((root, commit)) = publication {
+        pages::write(&root, &plan, &commit, &report, &outcome)
+            .context("the pages are not written")?;
+    }
+    ensure!(outcome.failed.is_empty(), "failed: {}", outcome.failed.join(", "));
     ensure!(!report.rows.is_empty(), "no load has such a name");
     Ok(())
-}
-
-/// Writes the pages, if the plan is one whose results they show.
-fn record(root: &Path, plan: &Plan, report: &Report) -> Result<()> {
-    if report.rows.is_empty() || plan.shrink.get() > 1 {
-        return Ok(());
-    }
-
-    let has_both_sides = !plan.ours_only && !plan.apache_only;
-    let is_whole = plan.only.is_empty() && has_both_sides && plan.rounds >= MIN_RECORDED_ROUNDS;
-    match plan.groups[..] {
-        [] if is_whole => pages::write(root, plan, report),
-        [Group::Groups] if is_whole => pages::write_groups(root, plan, report),
-        [Group::Scrub] if is_whole => pages::write_scrub(root, plan, report),
-        [Group::Tails] if is_whole => pages::write_tails(root, plan, report),
-        [Group::Temporary] if is_whole => pages::write_temporary(root, plan, report),
-        [Group::Scale] => pages::write_scale(root, plan, report),
-        _ => Ok(()),
-    }
 }

@@ -1,4 +1,4 @@
-//! The jobs of `kafka-backup.sh`. Apache has no such tool, so ours works on both kinds of brokers.
+//! The jobs of `kafka-backup.sh`. Apache has no such tool.
 
 #![allow(clippy::disallowed_methods, reason = "runs a tool")]
 
@@ -14,6 +14,10 @@ use super::site::Site;
 use super::topics::await_service;
 
 pub(super) fn back_up_and_restore(meter: &mut Meter, site: &mut Site) -> Result<()> {
+    if meter.program.is_java() {
+        return Ok(());
+    }
+
     let tools = meter.plan.binaries_of(meter.program).join("kafka-tools");
     let backup = site.dir().join("backup");
     let log = site.dir().join("tool.log");

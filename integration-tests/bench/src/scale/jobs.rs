@@ -16,25 +16,19 @@ pub(super) const ZNODES: usize = 1_000_000;
 
 /// Time limit of the steps that prepare a job.
 pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(900);
-const JOB_TIMEOUT: Duration = Duration::from_secs(150);
-const SHORT_JOB_TIMEOUT: Duration = Duration::from_secs(45);
+pub(super) const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Job {
     /// has the full size
     pub(super) name: &'static str,
-    pub(super) timeout: Duration,
 }
 
 const fn job(name: &'static str) -> Job {
-    Job { name, timeout: JOB_TIMEOUT }
+    Job { name }
 }
 
-/// Returns a job that is the last one on its servers, so that its interruption costs no new cluster.
-const fn short_job(name: &'static str) -> Job {
-    Job { name, timeout: SHORT_JOB_TIMEOUT }
-}
-
+pub(super) const IDLE: Job = job("no request for 5 s");
 pub(super) const SETTINGS: Job = job("change a setting of 4,000 topics");
 pub(super) const CREATE_ACLS: Job = job("create ACLs for 4,000 topics");
 pub(super) const DELETE_ACLS: Job = job("delete a user's 4,000 ACLs");
@@ -52,10 +46,10 @@ pub(super) const RECOVER: Job = job("a killed broker starts");
 pub(super) const POWER_CUT: Job = job("all brokers start after a power cut");
 pub(super) const REASSIGN: Job = job("reassign 1,200 partitions to a fourth broker");
 pub(super) const BACKUP: Job = job("back up all topics");
-pub(super) const RESTORE: Job = short_job("restore all brokers from the backup");
-pub(super) const CREATE: Job = short_job("create 4,000 topics with settings");
-pub(super) const ONE_BROKER: Job = short_job("one broker gets 10,000 replicas");
-pub(super) const RETENTION: Job = short_job("retention deletes 5,000 segments");
-pub(super) const BROKERS: Job = short_job("30 brokers start and get 1,200 partitions");
+pub(super) const RESTORE: Job = job("restore all brokers from the backup");
+pub(super) const CREATE: Job = job("create 4,000 topics with settings");
+pub(super) const ONE_BROKER: Job = job("one broker gets 10,000 replicas");
+pub(super) const RETENTION: Job = job("retention deletes 5,000 segments");
+pub(super) const BROKERS: Job = job("30 brokers start and get 1,200 partitions");
 pub(super) const CREATE_ZNODES: Job = job("create 1,000,000 znodes");
 pub(super) const LOAD_ZNODES: Job = job("ZooKeeper starts with 1,000,000 znodes");

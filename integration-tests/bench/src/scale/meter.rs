@@ -10,14 +10,16 @@ use harness::load::process::resident_kib;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
-use super::jobs::{Job, SETUP_TIMEOUT};
-use crate::measure::{cpu_time, settle};
+use super::jobs::{JOB_TIMEOUT, Job, SETUP_TIMEOUT};
+use crate::measure::cpu_time;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::{Report, Sample};
+use crate::rest::await_rest;
 
 pub(super) const SECONDS: &str = "s";
 pub(super) const CPU: &str = "CPU s";
+pub(super) const SECONDS_OF_TENTH: &str = "s at a tenth of the size";
 pub(super) const CPU_OF_TENTH: &str = "CPU s at a tenth of the size";
 pub(super) const MEMORY: &str = "resident MB of the largest process";
 
@@ -29,10 +31,6 @@ pub(super) enum Size {
     Tenth,
     Full,
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("the time limit is reached")]
-pub(super) struct TimeLimitReached;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Deadline(Instant);
@@ -90,7 +88,7 @@ impl<'a, 'r> Meter<'a, 'r> {
         }
     }
 
-    /// Runs a job and reports its cost. At the time limit it reports the cost so far, and returns [`TimeLimitReached`].
+    /// Runs a job and reports its cost.
     #[allow(clippy::print_stderr, reason = "shows how far the run is")]
     pub(super) fn measure<T>(
         &mut self,
@@ -99,23 +97,22 @@ impl<'a, 'r> Meter<'a, 'r> {
     ) -> Result<T> {
         if self.last_job_ended.is_none_or(|ended| ended.elapsed() > MAX_POLL_INTERVAL) {
             // The preparation of this job may have left work behind.
-            settle(&list_children()?)?;
+            await_rest(&list_children()?)?;
         }
 
         let cpu_before = total_cpu_time()?;
         let begun = Instant::now();
 
-        let result = work(Deadline(begun + job.timeout)).context(job.name);
+        let result = work(Deadline(begun + JOB_TIMEOUT)).context(job.name)?;
         let elapsed = begun.elapsed();
-        let is_late = result.is_err();
-        if is_late && elapsed < job.timeout {
-            return result;
-        }
+        let cpu_at_end = total_cpu_time()?;
 
-        if !is_late {
-            settle(&list_children()?)?;
-        }
-        let cpu = total_cpu_time()? - cpu_before;
+        // The job pays for the work that it leaves behind, but not for what idle servers would cost meanwhile.
+        let idle_cores = await_rest(&list_children()?).context(job.name)?;
+        let idle_cost = (begun.elapsed() - elapsed).mul_f64(idle_cores);
+        let left_behind = (total_cpu_time()? - cpu_at_end).saturating_sub(idle_cost);
+        let cpu = cpu_at_end - cpu_before + left_behind;
+
         // This fails if a server has crashed, so a crash is never reported as a slow job.
         let megabytes = largest_resident_mb().context("a server has ended").context(job.name)?;
         eprintln!(
@@ -126,10 +123,13 @@ impl<'a, 'r> Meter<'a, 'r> {
         );
 
         let mut put = |metric, value| {
-            self.report.put(job.name, metric, &[Sample::new(self.program, value, is_late)]);
+            self.report.put(job.name, metric, &[Sample::new(self.program, value, false)]);
         };
         match self.size {
-            Size::Tenth => put(CPU_OF_TENTH, cpu.as_secs_f64()),
+            Size::Tenth => {
+                put(SECONDS_OF_TENTH, elapsed.as_secs_f64());
+                put(CPU_OF_TENTH, cpu.as_secs_f64());
+            }
             Size::Full => {
                 put(SECONDS, elapsed.as_secs_f64());
                 put(CPU, cpu.as_secs_f64());
@@ -138,7 +138,7 @@ impl<'a, 'r> Meter<'a, 'r> {
         }
 
         self.last_job_ended = Some(Instant::now());
-        result.context(TimeLimitReached)
+        Ok(result)
     }
 }
 

@@ -2,6 +2,7 @@
 //! CreateTopics. So the topics are written to ZooKeeper, where the controller finds them together.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use proto::jute::Jute;
@@ -10,7 +11,7 @@ use proto::zk::OpCode;
 use proto::zk::acl::Acl;
 use proto::zk::request::CreateRequest;
 
-use super::jobs::{PARTITIONS_PER_TOPIC, REPLICAS, TOPICS};
+use super::jobs::{IDLE, PARTITIONS_PER_TOPIC, REPLICAS, TOPICS};
 use super::meter::{Deadline, Meter};
 use super::site::{LINES, Site, numbered};
 use super::topics;
@@ -37,6 +38,14 @@ pub(super) fn start<'a>(meter: &Meter<'a, '_>, dir: &Path) -> Result<Site<'a>> {
         deadline.retry(|| topics::describe(&mut site.connect(id, deadline)?, &site.topics))?;
     }
     Ok(site)
+}
+
+#[allow(clippy::disallowed_methods, reason = "measures a time without requests")]
+pub(super) fn stay_idle(meter: &mut Meter, _: &mut Site) -> Result<()> {
+    meter.measure(IDLE, |_| {
+        std::thread::sleep(Duration::from_secs(5));
+        Ok(())
+    })
 }
 
 /// Creates a znode for each topic. `encode` gets the topic's number.

@@ -1,12 +1,12 @@
-//! The tables of the jobs' costs and of their goals. A job that has reached its time limit gives only a lower bound.
+//! The tables of the jobs' costs and of their goals.
 
 use std::fmt::Write as _;
 
 use super::jobs::{self, Job};
-use super::meter::{CPU, CPU_OF_TENTH, MEMORY, SECONDS};
+use super::meter::{CPU, CPU_OF_TENTH, MEMORY, SECONDS, SECONDS_OF_TENTH};
 use super::{SEPARATE_STAGES, SHARED_STAGES};
 use crate::program::Program;
-use crate::report::{Report, Sample, rounded};
+use crate::report::{Report, rounded};
 
 const MAX_CPU_GROWTH: f64 = 15.0;
 /// Limits as multiples of Apache's values.
@@ -28,44 +28,52 @@ fn other_jobs() -> impl Iterator<Item = Job> {
     separate.filter(|job| job.name != jobs::CREATE.name)
 }
 
-fn find(report: &Report, job: Job, metric: &str, program: Program) -> Option<Sample> {
-    report.row(job.name, metric)?.samples.iter().find(|sample| sample.program == program).copied()
-}
-
-/// Returns whether the tables have columns for Apache's servers.
-fn has_apache(report: &Report) -> bool {
-    cluster_jobs().any(|job| find(report, job, SECONDS, Program::Apache).is_some())
+fn find(report: &Report, job: Job, metric: &str, program: Program) -> Option<f64> {
+    report.row(job.name, metric)?.median(program)
 }
 
 fn table_of(heads: &[String], rows: &[Vec<String>]) -> String {
     let mut table = format!("| {} |\n|{}\n", heads.join(" | "), " --- |".repeat(heads.len()));
     for row in rows {
-        let _ = writeln!(table, "| {} |", row[..heads.len()].join(" | "));
+        let _ = writeln!(table, "| {} |", row.join(" | "));
     }
     table
 }
 
 /// The time and the CPU time of each job at its full size.
 pub(crate) fn costs(report: &Report) -> String {
-    let mut columns = vec![
-        ("ours: seconds", SECONDS, Program::Ours),
-        ("Apache's 3.9: seconds", SECONDS, Program::Apache),
-        ("ours: CPU seconds", CPU, Program::Ours),
-        ("Apache's 3.9: CPU seconds", CPU, Program::Apache),
+    let columns = [("seconds", SECONDS, Program::Ours), ("CPU seconds", CPU, Program::Ours)];
+    values(report, "job", cluster_jobs().chain(other_jobs()), &columns)
+}
+
+/// The jobs that both sides run, at a tenth of their size.
+pub(crate) fn comparison(report: &Report) -> String {
+    let columns = [
+        ("ours: seconds", SECONDS_OF_TENTH, Program::Ours),
+        ("Apache's 3.9: seconds", SECONDS_OF_TENTH, Program::Apache),
+        ("ours: CPU seconds", CPU_OF_TENTH, Program::Ours),
+        ("Apache's 3.9: CPU seconds", CPU_OF_TENTH, Program::Apache),
     ];
-    columns.retain(|(_, _, program)| *program == Program::Ours || has_apache(report));
-    let mut heads = vec!["job".to_owned()];
+    let jobs =
+        cluster_jobs().filter(|&job| find(report, job, CPU_OF_TENTH, Program::Apache).is_some());
+    values(report, "job, with a tenth of each count", jobs, &columns)
+}
+
+/// Returns a table whose columns each have a head, a metric and a program.
+fn values(
+    report: &Report,
+    title: &str,
+    jobs: impl Iterator<Item = Job>,
+    columns: &[(&str, &str, Program)],
+) -> String {
+    let mut heads = vec![title.to_owned()];
     heads.extend(columns.iter().map(|(head, _, _)| (*head).to_owned()));
 
     let mut rows = Vec::new();
-    for job in cluster_jobs().chain(other_jobs()) {
+    for job in jobs {
         let mut cells = vec![job.name.to_owned()];
-        for &(_, metric, program) in &columns {
-            cells.push(match find(report, job, metric, program) {
-                Some(cost) if cost.is_behind => format!("more than {}", cost.value.floor()),
-                Some(cost) => rounded(cost.value),
-                None => NOT_MEASURED.to_owned(),
-            });
+        for &(_, metric, program) in columns {
+            cells.push(find(report, job, metric, program).map_or(NOT_MEASURED.to_owned(), rounded));
         }
         rows.push(cells);
     }
@@ -74,32 +82,27 @@ pub(crate) fn costs(report: &Report) -> String {
 
 pub(crate) fn goals(report: &Report) -> String {
     let ours = |job, metric| find(report, job, metric, Program::Ours);
-    let growth = |job| judge(ours(job, CPU), ours(job, CPU_OF_TENTH), MAX_CPU_GROWTH);
     let share = |job, metric, limit| {
         judge(ours(job, metric), find(report, job, metric, Program::Apache), limit)
     };
 
-    let mut heads = vec!["job".to_owned()];
-    heads.push(format!("CPU / CPU at a tenth of the size, at most {MAX_CPU_GROWTH}"));
-    if has_apache(report) {
-        heads.push(format!("time / Apache's, at most {MAX_TIME_SHARE}"));
-        heads.push(format!("CPU / Apache's, at most {MAX_CPU_SHARE}"));
-    }
-
+    let heads = [
+        "job".to_owned(),
+        format!("CPU / CPU at a tenth of the size, at most {MAX_CPU_GROWTH}"),
+        format!("time / Apache's, at most {MAX_TIME_SHARE}"),
+        format!("CPU / Apache's, at most {MAX_CPU_SHARE}"),
+    ];
     let mut rows = Vec::new();
-    for job in cluster_jobs() {
-        let time = share(job, SECONDS, MAX_TIME_SHARE);
-        let cpu = share(job, CPU, MAX_CPU_SHARE);
-        rows.push(vec![job.name.to_owned(), growth(job), time, cpu]);
-    }
-    for job in other_jobs() {
-        rows.push(vec![job.name.to_owned(), growth(job), "-".to_owned(), "-".to_owned()]);
+    for job in cluster_jobs().chain(other_jobs()).filter(|job| job.name != jobs::IDLE.name) {
+        let growth = judge(ours(job, CPU), ours(job, CPU_OF_TENTH), MAX_CPU_GROWTH);
+        let time = share(job, SECONDS_OF_TENTH, MAX_TIME_SHARE);
+        let cpu = share(job, CPU_OF_TENTH, MAX_CPU_SHARE);
+        rows.push(vec![job.name.to_owned(), growth, time, cpu]);
     }
     let table = table_of(&heads, &rows);
 
-    let power_cut = share(jobs::POWER_CUT, SECONDS, MAX_POWER_CUT_TIME_SHARE);
-    let megabyte = Sample::new(Program::Ours, 1.0, false);
-    let memory = judge(ours(jobs::ONE_BROKER, MEMORY), Some(megabyte), MAX_BROKER_MB);
+    let power_cut = share(jobs::POWER_CUT, SECONDS_OF_TENTH, MAX_POWER_CUT_TIME_SHARE);
+    let memory = judge(ours(jobs::ONE_BROKER, MEMORY), Some(1.0), MAX_BROKER_MB);
     format!(
         "{table}\n| job | goal | ours |\n| --- | --- | --- |\n\
          | {} | time / Apache's, at most {MAX_POWER_CUT_TIME_SHARE:.2} | {power_cut} |\n\
@@ -110,20 +113,12 @@ pub(crate) fn goals(report: &Report) -> String {
 }
 
 /// Returns `ours` as a multiple of `other`, and whether that is within the limit.
-fn judge(ours: Option<Sample>, other: Option<Sample>, limit: f64) -> String {
+fn judge(ours: Option<f64>, other: Option<f64>, limit: f64) -> String {
     let (Some(ours), Some(other)) = (ours, other) else {
         return NOT_MEASURED.to_owned();
     };
-    if ours.is_behind {
-        return "did not end: missed".to_owned();
-    }
 
-    let ratio = ours.value / other.value;
-    if other.is_behind {
-        let verdict = if ratio <= limit { "met" } else { "unknown" };
-        return format!("less than {ratio:.2}: {verdict}");
-    }
-
+    let ratio = ours / other;
     let verdict = if ratio <= limit { "met" } else { "missed" };
     format!("{ratio:.2}: {verdict}")
 }
@@ -133,15 +128,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn job_at_its_time_limit_gives_only_a_bound() {
-        let ended = |value| Some(Sample::new(Program::Ours, value, false));
-        let late = |value| Some(Sample::new(Program::Ours, value, true));
-
-        assert_eq!(judge(ended(30.0), ended(120.0), 0.5), "0.25: met");
-        assert_eq!(judge(ended(90.0), ended(120.0), 0.5), "0.75: missed");
-        assert_eq!(judge(ended(30.0), late(120.0), 0.5), "less than 0.25: met");
-        assert_eq!(judge(ended(90.0), late(120.0), 0.5), "less than 0.75: unknown");
-        assert_eq!(judge(late(30.0), late(120.0), 0.5), "did not end: missed");
-        assert_eq!(judge(ended(30.0), None, 0.5), NOT_MEASURED);
+    fn goal_needs_both_figures() {
+        assert_eq!(judge(Some(30.0), Some(120.0), 0.5), "0.25: met");
+        assert_eq!(judge(Some(90.0), Some(120.0), 0.5), "0.75: missed");
+        assert_eq!(judge(Some(30.0), None, 0.5), NOT_MEASURED);
     }
 }

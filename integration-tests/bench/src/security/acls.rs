@@ -14,7 +14,7 @@ use crate::plan::{Group, Plan};
 use crate::program::Each;
 use crate::report::{CPU_PER_REQUEST, Report};
 
-const LOAD: &str = "broker, produce 1 KB with 1000 ACLs, 16 in flight";
+const LOAD: &str = "broker, produce 1 KB with 1000 ACLs, 5 in flight";
 const TOPIC: &str = "load";
 
 /// The cluster has no ACL, so the broker's own requests and those that set the load up pass.
@@ -44,7 +44,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
             }
             Ok(Measured::new([broker], load))
         })?;
-        let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 16, until);
+        let produce = |load: &mut KafkaLoad, until| load.produce(1_000, 5, until);
         let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
         let metric = format!("{CPU_PER_REQUEST} {kind}");
         report.add(LOAD, &metric, &rounds, Round::cpu_us_per_operation);

@@ -36,7 +36,7 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         Ok((use_port(files.start()?, addr)?, coordinator))
     })?;
     let mut sides = brokers.try_map(|_, (broker, _)| {
-        let mut load = KafkaLoad::over(tls.connect(broker.addr)?, "load", 1);
+        let mut load = KafkaLoad::over(tls.connect(broker.addr)?, "load", -1);
         load.create_topic(1)?;
         load.await_append()?;
         load.produce(64_000, 4, Until::Count(FILL_BATCHES))?;

@@ -23,12 +23,15 @@ use proto::kafka::messages::produce::{
 use proto::kafka::{ErrorCode, Records, Request, Str};
 use proto::records::{BatchBuilder, BatchOptions};
 
+use super::producer::Producer;
 use super::round::{Inbox, Round, Until, paced, pipelined};
 use super::wire::Wire;
 use crate::proc::pause_before_retry;
 
 pub const PRODUCE: i16 = 9;
-const FETCH: i16 = 12;
+pub const FETCH: i16 = 12;
+/// The empty tagged fields of a partition, a topic and a request, which follow the batch of a produce.
+const PRODUCE_TAIL_BYTES: usize = 3;
 /// Distance of a fetch from the log's end.
 const FETCHED_RECORDS: i64 = 20_000;
 
@@ -50,6 +53,8 @@ pub struct KafkaLoad {
     pub partition: i32,
     /// replicas that must have a record before it is acknowledged: 1, or -1 for all replicas in sync
     acks: i16,
+    /// With `acks=all`, the load is idempotent, as today's producers are by default.
+    producer: Option<Producer>,
 }
 
 /// State of the load's partition in Metadata.
@@ -62,7 +67,7 @@ pub struct PartitionState {
 impl KafkaLoad {
     /// Connects and creates the topic without other replicas.
     pub fn prepare(addr: SocketAddr, topic: &str) -> Result<Self> {
-        let mut load = Self::connect(addr, topic, 1)?;
+        let mut load = Self::connect(addr, topic, -1)?;
         load.create_topic(1)?;
         load.await_in_sync(1)?;
         Ok(load)
@@ -78,7 +83,15 @@ impl KafkaLoad {
     }
 
     pub fn over(stream: Wire, topic: &str, acks: i16) -> Self {
-        Self { stream, inbox: Inbox::default(), topic: topic.to_owned(), partition: 0, acks }
+        let producer = (acks == -1).then(Producer::new);
+        Self {
+            stream,
+            inbox: Inbox::default(),
+            topic: topic.to_owned(),
+            partition: 0,
+            acks,
+            producer,
+        }
     }
 
     /// A Java broker answers before it is in its own metadata, and has no brokers for a replica then. Where many
@@ -150,9 +163,24 @@ impl KafkaLoad {
 
     /// One request and its answer.
     pub fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
-        self.stream.write_all(&encode(version, 0, request)?)?;
+        self.ask(version, request)?;
+        self.receive::<R>(version)
+    }
+
+    /// Sends a request, and does not wait for its answer.
+    pub fn ask<R: Request>(&mut self, version: i16, request: &R) -> Result<()> {
+        Ok(self.stream.write_all(&encode(version, 0, request)?)?)
+    }
+
+    pub fn receive<R: Request>(&mut self, version: i16) -> Result<R::Response> {
         let frame = Bytes::copy_from_slice(self.inbox.receive(&mut self.stream)?);
         Ok(frame::read_response::<R>(&frame, version)?.1)
+    }
+
+    /// Waits until an answer begins, and leaves it unread.
+    pub fn await_answer(&self) -> Result<()> {
+        ensure!(self.stream.plain()?.peek(&mut [0])? > 0, "the server closed the connection");
+        Ok(())
     }
 
     /// Returns the start and the end of the first partition's log.
@@ -180,11 +208,22 @@ impl KafkaLoad {
 
     /// Produces batches of about `size` bytes.
     pub fn produce(&mut self, size: usize, window: usize, until: Until) -> Result<Round> {
-        let batch = batch(size)?;
-        let bytes = batch.len() as u64;
+        self.produce_batch(batch(size)?, window, until)
+    }
+
+    /// Produces the records of one batch again and again.
+    pub fn produce_batch(&mut self, batch: Vec<u8>, window: usize, until: Until) -> Result<Round> {
+        let bytes = batch.len();
         let frame = self.produce_frame(batch)?;
-        let mut round = self.send(window, until, |out| out.extend_from_slice(&frame))?;
-        round.bytes = round.operations * bytes;
+
+        // After an error, the broker's last sequence number is unknown. So a new producer continues.
+        let mut producer =
+            std::mem::replace(&mut self.producer, (self.acks == -1).then(Producer::new));
+        let next = |out: &mut Vec<u8>| write_produce(out, &frame, bytes, producer.as_mut());
+        let mut round = self.send(window, until, next)?;
+        self.producer = producer;
+
+        round.bytes = round.operations * bytes as u64;
         Ok(round)
     }
 
@@ -282,11 +321,29 @@ pub fn produce_paced(
     let batch = builder.build()?;
     let mut connections = Vec::new();
     for load in loads {
-        connections.push((load.stream.plain()?, load.produce_frame(batch.clone())?));
+        let frame = load.produce_frame(batch.clone())?;
+        let bytes = batch.len();
+        let mut producer = (load.acks == -1).then(Producer::new);
+        let next = move |out: &mut Vec<u8>| write_produce(out, &frame, bytes, producer.as_mut());
+        connections.push((load.stream.plain()?, next));
     }
-    let mut round = paced(&connections, interval, count, check_produced)?;
+    let mut round = paced(connections, interval, count, check_produced)?;
     round.bytes = round.operations * batch.len() as u64;
     Ok(round)
+}
+
+/// Appends a request with one batch of `batch_bytes`.
+fn write_produce(
+    out: &mut Vec<u8>,
+    frame: &[u8],
+    batch_bytes: usize,
+    producer: Option<&mut Producer>,
+) {
+    out.extend_from_slice(frame);
+    if let Some(producer) = producer {
+        let end = out.len() - PRODUCE_TAIL_BYTES;
+        producer.number(&mut out[end - batch_bytes..end]);
+    }
 }
 
 /// Checks the reply to a produce, which has no payload bytes.

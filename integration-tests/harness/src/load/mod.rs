@@ -3,5 +3,6 @@
 
 pub mod kafka_load;
 pub mod process;
+mod producer;
 pub mod round;
 pub mod wire;

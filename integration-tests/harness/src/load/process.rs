@@ -28,14 +28,18 @@ pub fn thread_time(pid: u32, thread: u32) -> Result<Duration> {
 
 /// Bytes that the process has had written to disk. Whole pages count, once for each time that they are written.
 pub fn written_bytes(pid: u32) -> Result<u64> {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
-    let line = text.lines().find_map(|l| l.strip_prefix("write_bytes: "));
-    Ok(line.context("no write_bytes")?.parse()?)
+    counter(pid, "io", "write_bytes:")
 }
 
 /// Resident memory in KiB.
 pub fn resident_kib(pid: u32) -> Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find(|l| l.starts_with("VmRSS:")).context("no VmRSS")?;
-    Ok(line.split_whitespace().nth(1).context("VmRSS without a value")?.parse()?)
+    counter(pid, "status", "VmRSS:")
+}
+
+/// Returns the number after `key` in a file of a process in `/proc`.
+pub fn counter(pid: u32, file: &str, key: &str) -> Result<u64> {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/{file}"))?;
+    let rest = text.lines().find_map(|line| line.strip_prefix(key));
+    let number = rest.and_then(|rest| rest.split_whitespace().next());
+    Ok(number.with_context(|| format!("{file} has no {key}"))?.parse()?)
 }

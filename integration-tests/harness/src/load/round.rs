@@ -119,9 +119,9 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 const MAX_MEDIAN_DELAY: Duration = Duration::from_millis(50);
 
 /// Sends `count` requests, one each `interval`, whether or not the previous ones are answered. The connections take
-/// turns, each with its own request frame. A latency counts from the time at which the request was due.
+/// turns, each with a function that writes its next request. A latency counts from the time at which the request was due.
 pub fn paced(
-    connections: &[(&TcpStream, Vec<u8>)],
+    connections: Vec<(&TcpStream, impl FnMut(&mut Vec<u8>) + Send)>,
     interval: Duration,
     count: u32,
     reply: fn(&[u8]) -> Result<u64>,
@@ -131,12 +131,13 @@ pub fn paced(
     let mut round = Round::default();
     std::thread::scope(|scope| -> Result<()> {
         let mut readers = Vec::new();
-        for (first, (stream, frame)) in (0..).zip(connections) {
-            let turns = (first..count).step_by(connections.len());
+        let connection_count = connections.len();
+        for (first, (stream, request)) in (0..).zip(connections) {
+            let turns = (first..count).step_by(connection_count);
             let due = turns.map(move |n| start + interval * n);
-            let (stream, times) = (*stream, due.clone());
+            let times = due.clone();
             // The reader reports a connection that fails.
-            scope.spawn(move || send_when_due(stream, frame, times));
+            scope.spawn(move || send_when_due(stream, request, times));
             readers.push(scope.spawn(move || {
                 read_delays(stream, due, reply).inspect_err(|_| {
                     // Ends the sender.
@@ -158,12 +159,15 @@ pub fn paced(
 
 fn send_when_due(
     mut stream: &TcpStream,
-    frame: &[u8],
+    mut request: impl FnMut(&mut Vec<u8>),
     due: impl Iterator<Item = Instant>,
 ) -> Result<()> {
+    let mut frame = Vec::new();
     for time in due {
+        frame.clear();
+        request(&mut frame);
         pace_load(time.saturating_duration_since(Instant::now()));
-        stream.write_all(frame)?;
+        stream.write_all(&frame)?;
     }
     Ok(())
 }

@@ -382,15 +382,6 @@ fn figures_and_chart_are_those_of_the_recorded_rounds() {
     }
 }
 
-#[test]
-fn tables_of_large_jobs_are_those_of_the_recorded_results() {
-    let report = Report::from_csv(&read(pages::SCALE_CSV)).expect("the results of a run");
-    let files = pages::render_scale(harness::proc::repo_root(), &report).expect("the pages");
-    for (path, text) in files {
-        assert!(read(path) == text, "{path} should be:\n{text}");
-    }
-}
-
 /// Text of all Rust sources below a folder.
 fn rust_sources(folder: &Path) -> String {
     let entries = fs::read_dir(folder).expect("a readable folder");

@@ -170,7 +170,7 @@ impl Log {
         stored: &LeaderEpochs,
         parse_error: Option<&str>,
     ) -> Result<(), LogError> {
-        let is_missing = stored.latest().is_none() && self.has_unrecorded_epoch();
+        let is_missing = stored.latest().is_none() && self.has_unread_epochs();
         let parse_error = parse_error.or(is_missing.then_some("is missing"));
         if let Some(what) = parse_error {
             tracing::warn!(
@@ -199,8 +199,14 @@ impl Log {
         Ok(())
     }
 
-    /// Returns whether the first batch has a leader epoch that recovery has not recorded.
-    fn has_unrecorded_epoch(&mut self) -> bool {
+    /// Returns whether batches may have leader epochs that recovery has not recorded.
+    fn has_unread_epochs(&mut self) -> bool {
+        // Of the flushed segments, recovery reads only those with damaged indexes.
+        let has_flushed = self.recovery_point > self.segments[0].base_offset;
+        if has_flushed && self.epochs.latest().is_some() {
+            return true;
+        }
+
         let first = self.segments[0].scan(0).next_header().ok().flatten();
         self.segments[0].close_handles();
         first.is_some_and(|(_, header)| {

@@ -112,6 +112,31 @@ fn flush_that_overtakes_another_syncs_the_folder_too() {
 }
 
 #[test]
+fn lost_epochs_are_rebuilt_whichever_index_is_lost_with_them() {
+    let (dir, mut log) = fresh(config());
+    while log.segment_count() < 4 {
+        let epoch = LeaderEpoch(log.segment_count() as i32);
+        let bytes = batch(&[vec![0; 200]], NOW, BatchOptions::default());
+        log.append_as_leader(&bytes, Origin::Client, epoch, NOW, &mut Vec::new()).unwrap();
+    }
+    let epochs = log.epochs.entries().to_vec();
+    let bases: Vec<i64> = log.segments.iter().map(|segment| segment.base_offset).collect();
+    let recovery_point = log.log_end();
+    log.close(NOW).unwrap();
+
+    for base in bases {
+        for clean in [true, false] {
+            file::remove_if_exists(&dir.path().join(format!("{base:020}.index"))).unwrap();
+            std::fs::remove_file(dir.path().join("leader-epoch-checkpoint")).unwrap();
+
+            let stopped = LoadOptions { clean, recovery_point, ..options(config()) };
+            let log = Log::load(dir.path(), stopped).unwrap();
+            assert_eq!(log.epochs.entries(), epochs, "segment {base}, clean: {clean}");
+        }
+    }
+}
+
+#[test]
 fn raised_epoch_of_one_batch_does_not_enter_the_rebuilt_epochs() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = Log::load(dir.path(), options(config())).unwrap();

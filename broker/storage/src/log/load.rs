@@ -13,7 +13,7 @@ use super::config::LogConfig;
 use super::damage::LogDamage;
 use super::epoch::{EpochFile, LeaderEpochs};
 use super::error::LogError;
-use super::file;
+use super::file::{self, Disk};
 use super::markers::Marker;
 use super::partition_log::{Lineage, Log};
 use super::producer::ProducerState;
@@ -170,7 +170,8 @@ impl Log {
         stored: &LeaderEpochs,
         parse_error: Option<&str>,
     ) -> Result<(), LogError> {
-        let is_missing = stored.latest().is_none() && self.has_unread_epochs();
+        let is_missing =
+            stored.latest().is_none() && self.has_unread_epochs() && !self.ends_in_old_format();
         let parse_error = parse_error.or(is_missing.then_some("is missing"));
         if let Some(what) = parse_error {
             tracing::warn!(
@@ -212,6 +213,18 @@ impl Log {
         first.is_some_and(|(_, header)| {
             header.leader_epoch >= 0 && self.epochs.epoch_for(header.offset).is_none()
         })
+    }
+
+    /// Returns whether the last batch has a format without leader epochs. Its append has cleared the earlier epochs.
+    fn ends_in_old_format(&mut self) -> bool {
+        let last_offset = self.log_end - 1;
+        let Some(index) = self.segment_index_of(last_offset) else {
+            return false;
+        };
+
+        let last = self.segments[index].locate_header(last_offset, Disk::Wait).ok().flatten();
+        self.segments[index].close_handles();
+        last.is_some_and(|(_, header)| header.magic < 2)
     }
 
     /// Brings the producer state to the end of the recovered log.

@@ -358,7 +358,7 @@ impl Segment {
         Ok(found.map(|(position, header)| BatchPosition::new(position, &header)))
     }
 
-    fn locate_header(
+    pub(in crate::log) fn locate_header(
         &mut self,
         offset: i64,
         disk: Disk,

@@ -203,3 +203,17 @@ fn batches_that_cannot_be_written_together_fail_together() {
     assert!(matches!(log.write_staged(NOW), Err(LogError::Io(_))));
     assert!(matches!(log.write_staged(NOW), Err(LogError::Poisoned { .. })));
 }
+
+#[test]
+fn epochs_that_an_old_format_has_cleared_are_not_rebuilt() {
+    let (dir, mut log) = fresh(config());
+    append(&mut log, &[vec![0]], NOW);
+    let mut second = batch(&[vec![1]], NOW, BatchOptions::default()).to_vec();
+    proto::records::set_base_offset(&mut second, 1);
+    let old = proto::records::down_convert(&second, 1, 1, 1 << 20).unwrap();
+    log.append_as_follower(&Bytes::from(old), NOW).unwrap();
+    log.close(NOW).unwrap();
+
+    let log = Log::load(dir.path(), options(config())).unwrap();
+    assert_eq!((log.log_end(), log.latest_epoch()), (2, None));
+}

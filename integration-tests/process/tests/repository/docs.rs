@@ -61,6 +61,7 @@ const NO_KEYS: &[&str] = &[
     "authority.key",
     "authorizer.zookeeper.",
     "config.providers",
+    "fetch.min.bytes",
     "group.instance.id",
     "group.protocol",
     "group.remote.assignor",

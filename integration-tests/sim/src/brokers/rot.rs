@@ -12,6 +12,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{Disk, Isolation, ReadPlan, simulated_sectors};
 use harness::rng::Rng;
@@ -21,7 +22,7 @@ use super::disk::entries;
 use super::plan::{MS, Plan, SECOND};
 use super::replication::bytes_of;
 use super::scenarios::UNCLEAN;
-use super::world::{Event, World};
+use super::world::{Event, World, node_of};
 
 /// The name of the rule, as a failure has it.
 pub const RULE: &str = "DamageIsKnownAndHeals";
@@ -192,7 +193,7 @@ impl World {
         }
 
         let is_compacted = self.plan.is_compacted(&partition);
-        if is_compacted && node == self.plan.sound_node() {
+        if is_compacted && !self.can_spare(node, &partition) {
             return;
         }
 
@@ -224,6 +225,14 @@ impl World {
             log.forget_checks();
         }
         self.rotten.entry(partition).or_default().push(Rotten { node, offsets, batches });
+    }
+
+    /// Returns whether a compacted log has a whole replica without this one. A replica outside the ISR may have missed deletions.
+    fn can_spare(&self, node: usize, partition: &TopicPartition) -> bool {
+        let rotten = self.rotten.get(partition).map_or(&[][..], Vec::as_slice);
+        let is_whole = |other| other != node && rotten.iter().all(|one| one.node != other);
+        let mut in_sync = self.facts.states[partition].isr.iter().map(|id| node_of(BrokerId(*id)));
+        node != self.plan.sound_node() && in_sync.any(is_whole)
     }
 
     /// Sets the times of a broker's damaged logs back to its clock. A segment without a readable timestamp ages from the time of

@@ -419,8 +419,10 @@ impl Segment {
         from_offset: i64,
         disk: Disk,
     ) -> io::Result<Scanner<'_>> {
-        let offset = self.times.lookup(timestamp, disk)?.max(from_offset);
-        self.scan_from(offset, disk)
+        let start = from_offset.max(self.base_offset);
+        let indexed = self.times.lookup(timestamp, disk)?;
+        let is_usable = indexed > start && self.confirms_time_entry(timestamp, indexed, disk)?;
+        self.scan_from(if is_usable { indexed } else { start }, disk)
     }
 
     /// The offset after the last batch; `None` if the file does not end where a batch does.

@@ -49,6 +49,20 @@ impl Segment {
         }
     }
 
+    /// Returns whether `offset` has a batch that is no newer than `timestamp`. A wrong entry would let a search skip records.
+    pub(super) fn confirms_time_entry(
+        &mut self,
+        timestamp: i64,
+        offset: i64,
+        disk: Disk,
+    ) -> io::Result<bool> {
+        match self.locate_header(offset, disk) {
+            Ok(found) => Ok(found.is_some_and(|(_, header)| header.max_timestamp <= timestamp)),
+            Err(ScanError::Records(_)) => Ok(false),
+            Err(ScanError::Io(error)) => Err(error),
+        }
+    }
+
     /// Returns false if one of the last batches is newer than the time index, which has then lost its end.
     fn is_time_index_complete(&mut self) -> io::Result<bool> {
         let (indexed, _) = self.newest_timestamp(Disk::Wait)?;

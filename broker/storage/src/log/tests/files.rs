@@ -217,3 +217,27 @@ fn epochs_that_an_old_format_has_cleared_are_not_rebuilt() {
     let log = Log::load(dir.path(), options(config())).unwrap();
     assert_eq!((log.log_end(), log.latest_epoch()), (2, None));
 }
+
+#[test]
+fn search_by_time_skips_no_record_whichever_bit_of_the_time_index_flips() {
+    let (dir, mut log) = fresh(LogConfig { index_interval_bytes: 1, ..config() });
+    for offset in 0..6 {
+        append(&mut log, &[vec![0]], NOW + offset);
+    }
+    log.close(NOW).unwrap();
+    let mut log = Log::load(dir.path(), options(config())).unwrap();
+
+    let path = dir.path().join("00000000000000000000.timeindex");
+    let whole = std::fs::read(&path).unwrap();
+    assert!(!whole.is_empty());
+    for bit in 0..whole.len() * 8 {
+        let mut damaged = whole.clone();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        std::fs::write(&path, damaged).unwrap();
+
+        for offset in 0..6 {
+            let found = log.offset_for_timestamp(NOW + offset, &mut Vec::new(), Disk::Wait);
+            assert_eq!(found.unwrap().map(|found| found.offset), Some(offset), "bit {bit}");
+        }
+    }
+}

@@ -25,6 +25,11 @@ impl Log {
         damage.is_end_confirmed = findings.is_end_confirmed;
         damage.shows_compaction = findings.shows_compaction;
 
+        // Only this run knows the file's former size. The next one would take the gap for the work of a compaction.
+        if findings.is_file_short && index + 1 < self.segments.len() {
+            self.segments[index].write_end_note();
+        }
+
         let mut holes = findings.holes;
         let is_expected = |hole: &&Hole| {
             let may_be_gap = hole.bytes.is_empty() && !findings.is_file_short;

@@ -459,3 +459,26 @@ proptest! {
         check_rounds(&rounds);
     }
 }
+
+#[test]
+fn segment_that_vanishes_under_a_reader_is_still_missing_after_a_kill() {
+    for index in 0..2 {
+        let mut history = History::default();
+        history.add_keys(0..60);
+        history.pad(30);
+        let [mut replica, mut peer] = compacted_pair(&history);
+        replica.compact();
+        replica.restart(|_| {});
+
+        replica.log.segments[index].close_handles();
+        replica.remove_segment(index);
+        assert!(replica.consume(0).1.is_some());
+        replica.scrub();
+
+        replica.open_again(false, true);
+        replica.scrub();
+        assert!(!replica.damaged().is_empty(), "segment {index}");
+        replica.heal(&mut [&mut peer]);
+        assert_eq!(replica.table(), peer.table(), "segment {index}");
+    }
+}

@@ -25,8 +25,11 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use super::path_error::with_path_context;
 use super::sectors;
 
+mod attributes;
 #[cfg(test)]
 pub(super) mod crash;
+
+pub(super) use attributes::{END_NOTE, attribute, remove_attribute, set_attribute};
 
 /// Whether a read may wait for the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,10 +171,11 @@ impl DataFile {
     /// The open file, shared with the connections that send its bytes.
     pub(super) fn handle(&mut self) -> io::Result<Arc<File>> {
         self.write_buffered()?;
-        self.open()
+        self.open(self.len)
     }
 
-    fn open(&mut self) -> io::Result<Arc<File>> {
+    /// Opens the file, which should have `stored_len` bytes.
+    fn open(&mut self, stored_len: u64) -> io::Result<Arc<File>> {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
@@ -183,6 +187,12 @@ impl DataFile {
             .truncate(false)
             .open(&self.path)
             .map_err(|e| with_path_context(&self.path, "open", e))?;
+
+        // A file that has vanished is empty now. Without the note, the next start would take that for the work of a compaction.
+        if stored_len > 0 && !self.is_read_only && file.metadata().is_ok_and(|now| now.len() == 0) {
+            let _ = set_attribute(&self.path, END_NOTE, b"1");
+        }
+
         let file = Arc::new(file);
         self.file = Some(file.clone());
         Ok(file)
@@ -278,7 +288,7 @@ impl DataFile {
 
     /// Writes what lies between `position` and the end; after an error the file ends there.
     fn write_at(&mut self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
-        let written = self.open().and_then(|file| {
+        let written = self.open(position).and_then(|file| {
             write_all(&file, slices, position)
                 .map_err(|e| with_path_context(&self.path, "write", e))
         });
@@ -595,21 +605,6 @@ pub(crate) fn read_if_exists(path: &Path) -> io::Result<Option<Vec<u8>>> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(with_path_context(path, "read", e)),
     }
-}
-
-/// Sets an extended attribute, without waiting for the disk.
-pub(super) fn set_attribute(path: &Path, name: &str, value: &[u8]) -> io::Result<()> {
-    Ok(rustix::fs::setxattr(path, name, value, rustix::fs::XattrFlags::empty())?)
-}
-
-pub(super) fn remove_attribute(path: &Path, name: &str) -> io::Result<()> {
-    Ok(rustix::fs::removexattr(path, name)?)
-}
-
-/// Returns an extended attribute, if it can be read and has `N` bytes.
-pub(super) fn attribute<const N: usize>(path: &Path, name: &str) -> Option<[u8; N]> {
-    let mut value = [0; N];
-    (rustix::fs::getxattr(path, name, &mut value[..]) == Ok(N)).then_some(value)
 }
 
 /// Removes a file; true if there was one.

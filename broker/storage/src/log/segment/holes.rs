@@ -6,10 +6,7 @@ use std::path::Path;
 
 use super::{BatchPosition, Segment};
 use crate::log::damage::{Hole, SegmentDamage};
-use crate::log::file::{self, Disk};
-
-/// The extended attribute of a segment that reaches up to the next one. Another format needs another name.
-const END_NOTE: &str = "user.end";
+use crate::log::file::{self, Disk, END_NOTE};
 
 static NO_DAMAGE: SegmentDamage = SegmentDamage::NONE;
 

@@ -462,7 +462,7 @@ proptest! {
 
 #[test]
 fn segment_that_vanishes_under_a_reader_is_still_missing_after_a_kill() {
-    for index in 0..2 {
+    for (index, is_inspected) in [(0, false), (0, true), (1, false), (1, true)] {
         let mut history = History::default();
         history.add_keys(0..60);
         history.pad(30);
@@ -473,7 +473,9 @@ fn segment_that_vanishes_under_a_reader_is_still_missing_after_a_kill() {
         replica.log.segments[index].close_handles();
         replica.remove_segment(index);
         assert!(replica.consume(0).1.is_some());
-        replica.scrub();
+        if is_inspected {
+            replica.scrub();
+        }
 
         replica.open_again(false, true);
         replica.scrub();

@@ -20,9 +20,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use harness::broker::node::NodeConfig;
-use harness::broker::{RawKafka, create_on};
+use harness::broker::{RawKafka, create_on, fetch};
 use harness::load::kafka_load;
-use harness::proc::{Finished, binary, run};
+use harness::proc::{Finished, binary, run, wait_until};
 use proto::kafka::ErrorCode;
 
 const TOPIC: &str = "lessons";
@@ -35,6 +35,12 @@ fn write_first_record(addr: SocketAddr, broker_id: i32) {
     assert_eq!(created.topics[0].error_code, ErrorCode::NONE);
 
     client.await_leaders(TOPIC);
+    // Apache's node names itself as the leader before it has created the log.
+    wait_until("the leader's log", || {
+        let fetched = client.call(11, &fetch(TOPIC, 0)).unwrap();
+        fetched.responses[0].partitions[0].error_code.is_none()
+    });
+
     let appended = client.append(TOPIC, kafka_load::batch(10).unwrap());
     assert_eq!(appended.error_code, ErrorCode::NONE);
 }

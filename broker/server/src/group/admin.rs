@@ -70,7 +70,7 @@ impl GroupCoordinator {
                         partitions.iter().filter(|at| !subscribed(at)).cloned().collect();
                     let mut records = group.remove_offsets(&free);
                     let partition = group.partition;
-                    if group.is_unused() {
+                    if group.is_unused() && !self.ctx.config.keeps_unused_groups {
                         records.extend(group.dissolve(&mut self.ctx));
                         self.groups.remove(group_id);
                     }
@@ -94,7 +94,8 @@ impl GroupCoordinator {
         if self.ctx.topics.generation > 0 {
             self.deletions.add(gone.iter().cloned(), now.wall_ms);
         }
-        self.forget_offsets(|group, _| group.offsets.committed_among(gone));
+        let removes_unused = !self.ctx.config.keeps_unused_groups;
+        self.forget_offsets(removes_unused, |group, _| group.offsets.committed_among(gone));
     }
 
     fn write_tombstones(&mut self, partition: i32, records: Vec<Record>, token: Token) {

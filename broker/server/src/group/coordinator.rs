@@ -414,7 +414,7 @@ impl GroupCoordinator {
         self.deletions.forget_before(self.ctx.now.wall_ms.saturating_sub(retention_ms));
 
         let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
-        self.forget_offsets(|group, ctx| {
+        self.forget_offsets(true, |group, ctx| {
             let expired = group.expired_offsets(ctx, &clock);
             for at in &expired {
                 let message = format!("the offset of {}-{} expired", at.topic, at.partition);
@@ -424,23 +424,24 @@ impl GroupCoordinator {
         });
     }
 
-    /// Takes offsets away from every group; one that has nothing left goes too.
+    /// Takes offsets away from every group. With `removes_unused`, a group that has nothing left goes too.
     pub(super) fn forget_offsets(
         &mut self,
+        removes_unused: bool,
         which: impl Fn(&Group, &mut GroupContext) -> Vec<TopicPartition>,
     ) {
         let ctx = &mut self.ctx;
         self.groups.retain(|_, group| {
             let gone = which(group, ctx);
             let mut records = group.remove_offsets(&gone);
-            let is_unused = group.is_unused();
-            if is_unused {
+            let is_removed = removes_unused && group.is_unused();
+            if is_removed {
                 records.extend(group.dissolve(ctx));
             }
             if !records.is_empty() {
                 ctx.append(group.partition, records, Appended::Tombstones);
             }
-            !is_unused
+            !is_removed
         });
     }
 }

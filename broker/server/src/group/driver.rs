@@ -36,6 +36,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
             config.offsets_retention_check_interval_ms,
         )
         .unwrap_or(u64::MAX),
+        keeps_unused_groups: config.node.is_some(),
         group_consumer_max_size: usize::try_from(config.group_consumer_max_size).unwrap_or(0),
         group_share_max_size: usize::try_from(config.group_share_max_size).unwrap_or(0),
         default_assignor: config.consumer_assignors().first().copied().unwrap_or(Assignor::Uniform),

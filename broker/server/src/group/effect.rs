@@ -25,6 +25,8 @@ pub struct Config {
     pub offset_metadata_max_bytes: usize,
     pub offsets_retention_ms: i64,
     pub offsets_retention_check_interval_ms: u64,
+    /// A group without members and offsets stays until the next check of the retention, as on Kafka 4.
+    pub keeps_unused_groups: bool,
     pub group_consumer_max_size: usize,
     pub group_share_max_size: usize,
     /// of consumer groups whose members name none
@@ -44,6 +46,7 @@ impl Default for Config {
             offset_metadata_max_bytes: 4096,
             offsets_retention_ms: 7 * 24 * 3_600_000,
             offsets_retention_check_interval_ms: 600_000,
+            keeps_unused_groups: false,
             group_consumer_max_size: i32::MAX as usize,
             group_share_max_size: 200,
             default_assignor: Assignor::Uniform,

@@ -322,6 +322,9 @@ async fn alter_entity(
     for op in ops {
         if op.remove {
             config.remove(&*op.key);
+        } else if op.value <= 0.0 && call.broker.config().node.is_some() {
+            // Kafka 3.9 accepts such a quota, and Kafka 4 does not.
+            return Err(invalid_request(format!("Quota {} must be greater than 0", op.key)));
         } else {
             config.insert(op.key.to_string(), stored_value(&path, op)?);
         }

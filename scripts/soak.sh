@@ -22,6 +22,7 @@
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
 #   scripts/soak.sh topics [N]           real brokers with damage, absences and compactions: N topics (200) must end whole
 #   scripts/soak.sh false-alarms [N]     Apache's 2.7 and 3.9 write N topics (24), in which our scrub must find nothing
+#   scripts/soak.sh sequences [N]        N random calls (2500) go to Kafka 4.4 and our nodes, and as many to 3.9 and our brokers
 #   scripts/soak.sh deploy [MINUTES]     random days of a cluster of deploy.sh, with interruptions; 0 minutes is one sequence
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
 #   scripts/soak.sh plateau [WAVES]      equal waves of work must not make a server grow; 60 waves, at least 12
@@ -31,7 +32,7 @@ set -uo pipefail
 
 only=
 case ${1:-} in
-  histories | endurance | nodes | operator | deploy | failover | plateau | topics | false-alarms)
+  histories | endurance | nodes | operator | deploy | failover | plateau | topics | false-alarms | sequences)
     only=$1
     shift
     ;;
@@ -42,7 +43,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | topics | false-alarms} [N]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | topics | false-alarms | sequences} [N]" >&2
     exit 2
     ;;
 esac
@@ -74,6 +75,10 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 histories() {
   CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
 }
+if [ "$only" = sequences ]; then
+  cargo build --workspace --bins || exit
+  CI=true SEQUENCE_CALLS=${1:-2500} TEST_SEED=${TEST_SEED:-$(date +%s)} exec cargo test --workspace --test sequences -- --nocapture
+fi
 if [ "$only" = histories ]; then
   histories
   exit

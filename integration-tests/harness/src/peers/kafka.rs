@@ -125,7 +125,7 @@ impl JavaBroker {
 
 /// Apache's broker of that version in `dir`, with that `server.properties`.
 #[track_caller]
-pub(crate) fn broker_command(
+pub fn broker_command(
     java: Java,
     version: &str,
     dir: &Path,

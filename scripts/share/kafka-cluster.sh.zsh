@@ -18,7 +18,7 @@ _kafka-cluster.sh() {
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--bootstrap-controller=[KRaft controllers to connect to. A cluster on ZooKeeper has none]:CONTROLLERS:' \
 '*--config=[Property file for the connection]:FILE:_files' \
-'*--id=[Broker to unregister. A cluster on ZooKeeper does that by itself]:ID:' \
+'*--id=[Broker to unregister. It gets no new replicas while it is down]:ID:' \
 '*--include-fenced-brokers[With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \

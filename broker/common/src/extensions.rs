@@ -17,6 +17,10 @@ pub enum Extension {
     RecoveryReport = tags::RECOVERY_REPORT,
     /// In AlterReplicaLogDirs: the request has [`Order`](crate::recovery::Order)s as JSON, and the response has a receipt.
     RecoveryOrders = tags::RECOVERY_ORDERS,
+    /// In AlterReplicaLogDirs: the request has the id of a broker to unregister, and the response has an error code.
+    Unregister = tags::UNREGISTER,
+    /// In the request of ApiVersions, as a flag: the broker applies all changes that ZooKeeper has before it answers.
+    CatchUp = tags::CATCH_UP,
     /// In a partition of a Fetch response to another replica: lines of `key=value` about deleted and missing records.
     FetchNotes = tags::FETCH_NOTES,
     /// In DescribeLogDirs: the request has a [`Question`](proto_status::findings::damage::Question) about damage, and each

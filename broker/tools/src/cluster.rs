@@ -1,11 +1,13 @@
 //! `kafka-cluster`: prints the id or the brokers of a cluster (Java: `ClusterTool`).
 
 use broker_common::arguments::asks_for_help;
+use broker_common::extensions::Extension;
 use broker_common::flags::{Table, flag, options, takes_value, usage};
 use clap::{Arg, Command};
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Connection};
 use proto_security::secrets::shown_value;
 
 use crate::errors::{self, Failure};
@@ -40,7 +42,7 @@ options! {
             "KRaft controllers to connect to. A cluster on ZooKeeper has none",
         ),
         config: Option<String> = COMMAND_CONFIG.or_named("command-config"),
-        id: Option<i32> = takes_value("ID", "Broker to unregister. A cluster on ZooKeeper does that by itself"),
+        id: Option<i32> = takes_value("ID", "Broker to unregister. It gets no new replicas while it is down"),
         include_fenced_brokers: bool = flag("With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none"),
     }
 }
@@ -130,8 +132,8 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
 
     let mut cluster =
         connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
-    if options.id.is_some() {
-        return unregister(&mut cluster).await;
+    if let Some(id) = options.id {
+        return unregister(&mut cluster, id).await;
     }
     if command == "list-endpoints" {
         return Ok(format_endpoints(&cluster));
@@ -165,14 +167,41 @@ fn format_endpoints(cluster: &Cluster) -> String {
     rows.join("\n")
 }
 
-async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {
+async fn unregister(cluster: &mut Cluster, id: i32) -> Result<String, Failure> {
     let connection = cluster.connect_any().await?;
     if connection.versions().iter().any(|(key, _)| *key == UNREGISTER_BROKER) {
         return Err(Failure::new(
             "This cluster runs on KRaft. Unregister its brokers with Apache's tool.",
         ));
     }
-    Ok("The target cluster does not support the broker unregistration API.".to_owned())
+
+    match request_unregistration(&connection, id).await? {
+        ErrorCode::NONE if cluster.brokers().iter().any(|broker| broker.node_id == id) => {
+            Ok(format!(
+                "Broker {id} still runs. It gets no new replicas after it has stopped, unless it starts again."
+            ))
+        }
+        ErrorCode::NONE => Ok(format!("Broker {id} is no longer registered.")),
+        ErrorCode::UNSUPPORTED_VERSION => {
+            Ok("The target cluster does not support the broker unregistration API.".to_owned())
+        }
+        code => Err(Failure(errors::exception_with_reason(code, None))),
+    }
+}
+
+async fn request_unregistration(connection: &Connection, id: i32) -> Result<ErrorCode, Failure> {
+    const FIRST_VERSION_WITH_TAGS: i16 = 2;
+
+    if connection.version_of::<AlterReplicaLogDirsRequest>().unwrap_or(0) < FIRST_VERSION_WITH_TAGS
+    {
+        return Ok(ErrorCode::UNSUPPORTED_VERSION);
+    }
+    let unknown_tags = Extension::Unregister.to_tags(&[id.to_string()]);
+    let response =
+        connection.call(&AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() }).await?;
+    let code =
+        Extension::Unregister.read(&response.unknown_tags).and_then(|text| text.parse().ok());
+    Ok(code.map_or(ErrorCode::UNSUPPORTED_VERSION, ErrorCode))
 }
 
 /// Returns the answer of a broker that is taken for a controller.

@@ -39,6 +39,7 @@ BROKER_SETTINGS = [
     "authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
     "allow.everyone.if.no.acl.found=true",
     "default.replication.factor=3",
+    "absent.brokers.get.replicas=true",
     # Compaction, retention and the ends of sessions happen many times in a plan.
     "log.cleaner.backoff.ms=3000",
     "log.retention.check.interval.ms=2000",

@@ -75,6 +75,7 @@ balance_replicas() {
 drain_broker() { # id
   local missing
   write_client_file
+  run_tool kafka-cluster.sh unregister --id "$1" > /dev/null
   missing=$(run_planner missing "{\"Drained\":$1}" 0)
   [ -z "$missing" ] || run_tool kafka-reassign-partitions.sh --drain "$1" --execute
 }

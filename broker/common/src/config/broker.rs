@@ -164,6 +164,7 @@ fields! {
     group_share_max_size: i32 = "group.share.max.size",
     initial_broker_registration_timeout_ms: i32 = "initial.broker.registration.timeout.ms",
     internal_topics_start_small: bool = "internal.topics.start.small",
+    absent_brokers_get_replicas: bool = "absent.brokers.get.replicas",
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds",
     leader_imbalance_per_broker_percentage: i32 = "leader.imbalance.per.broker.percentage",
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms",
@@ -298,6 +299,11 @@ impl KafkaConfig {
             return 0;
         }
         self.deleted_topic_retention_ms
+    }
+
+    /// Whether new partitions may get replicas on brokers that are down.
+    pub fn places_on_absent_brokers(&self) -> bool {
+        self.absent_brokers_get_replicas || self.node.is_some()
     }
 
     /// The key that names the log directories, where one does.

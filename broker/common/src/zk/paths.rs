@@ -1,7 +1,7 @@
 //! Where Kafka keeps what in ZooKeeper. Mirrors the `path` methods of kafka.zk.ZkData.
 
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
-pub use proto::kafka::extensions::znodes::{GROUP_CONFIGS, RUN_RECORDS};
+pub use proto::kafka::extensions::znodes::{GROUP_CONFIGS, MEMBERS, MISSED_DELETIONS, RUN_RECORDS};
 
 pub const BROKER_IDS: &str = "/brokers/ids";
 pub const BROKER_SEQUENCE: &str = "/brokers/seqid";
@@ -46,6 +46,14 @@ pub fn broker_id(id: i32) -> String {
 
 pub fn run_record(id: i32) -> String {
     format!("{RUN_RECORDS}/{id}")
+}
+
+pub fn member(id: i32) -> String {
+    format!("{MEMBERS}/{id}")
+}
+
+pub fn missed_deletions(id: i32) -> String {
+    format!("{MISSED_DELETIONS}/{id}")
 }
 
 pub fn topic(name: &str) -> String {

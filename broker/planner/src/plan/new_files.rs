@@ -53,6 +53,9 @@ pub(super) const DISK_LIMIT_KEY: &str = "log.dir.limit";
 pub(super) const KEPT_TOPICS_KEY: &str = "deleted.topic.retention.ms";
 const KEPT_TOPICS_MS: &str = "86400000";
 
+/// A new cluster creates topics also while a machine is down.
+pub(super) const ABSENT_BROKERS_KEY: &str = "absent.brokers.get.replicas";
+
 const ADVERTISED_KEY: &str = "advertised.listeners";
 
 pub(super) fn is_own(key: &str) -> bool {
@@ -113,6 +116,7 @@ impl Layout<'_> {
         }
         if service == Kafka && self.first_member.is_none() {
             settings.set(KEPT_TOPICS_KEY, KEPT_TOPICS_MS);
+            settings.set(ABSENT_BROKERS_KEY, "true");
         }
         settings
     }

@@ -64,6 +64,10 @@ impl Controller {
             self.on_replacement_ended(id, out);
         }
 
+        if !gone.is_empty() {
+            self.resume_deletions(out);
+        }
+
         if !updated.is_empty() {
             self.batch.add_update_metadata(self.context.brokers.keys().copied(), []);
             // what was on its way to the former address may be lost

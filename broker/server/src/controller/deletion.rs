@@ -1,5 +1,6 @@
 //! Topics that are being deleted: every replica is stopped and its data removed before the
-//! znodes go; a broker that is away is waited for. Mirrors kafka.controller.TopicDeletionManager.
+//! znodes go; a broker that is away is waited for, or gets a note.
+//! Mirrors kafka.controller.TopicDeletionManager.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use proto::kafka::ErrorCode;
 use tracing::warn;
 
 use super::changes::DeletionStep;
-use super::event::{Effect, Write};
+use super::event::{Effect, MissedDeletion, Write};
 use super::machine::Controller;
 
 /// Partition and broker.
@@ -113,6 +114,8 @@ impl Controller {
     /// Sends StopReplica to every replica that can be reached and has not got it; removes the znodes of topics whose
     /// replicas are all gone.
     pub(super) fn resume_deletions(&mut self, out: &mut Vec<Effect>) {
+        let skips_absent = self.rules.deletes_without_absent_brokers;
+        let mut finished = Vec::new();
         for (name, deletion) in &mut self.deletions.topics {
             let Some(topic) = self.context.topics.get(name) else {
                 continue;
@@ -126,14 +129,23 @@ impl Controller {
                     if deletion.done.contains(&replica) {
                         continue;
                     }
-                    has_replicas = true;
-                    if !self.context.brokers.contains_key(broker) {
+                    let is_absent = !self.context.brokers.contains_key(broker);
+                    has_replicas |= !(is_absent && skips_absent);
+                    if is_absent {
                         away.insert(*broker);
                     } else if deletion.asked.insert(replica) {
                         let tp = TopicPartition { topic: name.clone(), partition: *index };
                         self.batch.add_stop_replica(*broker, &tp, true);
                     }
                 }
+            }
+
+            if !has_replicas && !deletion.removing {
+                deletion.removing = true;
+                finished.push((name.clone(), away.clone()));
+            }
+            if skips_absent {
+                continue;
             }
 
             if !away.is_subset(&deletion.awaited) {
@@ -152,11 +164,32 @@ impl Controller {
             }
 
             deletion.awaited = away;
-            if !has_replicas && !deletion.removing {
-                deletion.removing = true;
-                out.push(Effect::Write(Write::DeleteTopic(name.to_string())));
-            }
         }
+
+        // If all replicas are down, the brokers have not been sent the deletion yet. That needs the topic's state.
+        if skips_absent && !finished.is_empty() {
+            self.flush(out);
+        }
+        for (name, absent) in finished {
+            let missed = self.find_missed_deletion(&name, absent);
+            out.push(Effect::Write(Write::DeleteTopic(name.to_string(), missed)));
+        }
+    }
+
+    /// Adds the other absent members to the `brokers` with a replica. One that is only cut off has the topic in its metadata.
+    fn find_missed_deletion(
+        &self,
+        name: &str,
+        mut brokers: BTreeSet<BrokerId>,
+    ) -> Option<MissedDeletion> {
+        if !self.rules.deletes_without_absent_brokers {
+            return None;
+        }
+
+        brokers.extend((self.rules.members)());
+        brokers.retain(|id| !self.context.brokers.contains_key(id));
+        let topic_id = self.context.topics.get(name)?.id?;
+        Some(MissedDeletion { topic_id, brokers })
     }
 
     /// A broker has removed replicas, or answers with the error.

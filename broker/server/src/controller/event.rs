@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::eligible::OtherControllers;
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto::kafka::messages::stop_replica::StopReplicaRequest;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::{ErrorCode, Uuid};
 
 use super::context::LiveBroker;
 use super::{LeaderAndIsr, TopicAssignment};
@@ -99,13 +99,20 @@ pub enum Write {
     /// a topic's assignment, if the znode still has this version
     SetTopic(String, TopicAssignment, i32),
     /// everything of a topic: znodes, configuration, and the request to delete it
-    DeleteTopic(String),
+    DeleteTopic(String, Option<MissedDeletion>),
     /// the request to delete a topic that does not exist or may not be deleted
     DeleteRequest(String),
     /// what is left of a tool's reassignments, if the znode still has this version; nothing: the znode goes
     SetReassignment(BTreeMap<TopicPartition, Vec<BrokerId>>, i32),
     /// the znode of a preferred election that is done
     DeletePreferredElection,
+}
+
+/// The brokers that are down at the end of a topic's deletion.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissedDeletion {
+    pub topic_id: Uuid,
+    pub brokers: BTreeSet<BrokerId>,
 }
 
 /// The result of a write.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::zk::access::{children, create_all, get, retry};
+use broker_common::zk::access::{children, create_all, create_op, get, retry};
 use broker_common::zk::paths;
 use broker_storage::mutants::{self, Mutant};
 use proto::zk::ErrorCode as ZkCode;
@@ -18,7 +18,10 @@ use tracing::{info, warn};
 use super::driver::ControlLoss;
 use super::multi_ops::{MAX_OPS, delete_op, is_long, ops_of, path_of, split_into_batches};
 use super::znodes::{decode_state, read_topic};
-use super::{LeaderAndIsr, Write, WriteResult};
+use super::{LeaderAndIsr, MissedDeletion, Write, WriteResult};
+
+/// Limit of the notes for one broker, which may never return. It keeps the logs of further topics for an operator.
+const MAX_MISSED_DELETIONS: i32 = 10_000;
 
 /// Writes the controller's changes to ZooKeeper.
 pub(super) struct Writer {
@@ -48,7 +51,8 @@ impl Writer {
         let written = try_join_bounded(writes.collect()).await?;
         let mut written: Vec<_> = written.into_iter().flatten().collect();
 
-        let is_topic = |write: &Write| matches!(write, Write::SetTopic(..) | Write::DeleteTopic(_));
+        let is_topic =
+            |write: &Write| matches!(write, Write::SetTopic(..) | Write::DeleteTopic(..));
         let (topics, others): (Vec<_>, Vec<_>) = others.into_iter().partition(is_topic);
         let writes = topics.iter().map(|write| self.write_one(write));
         let outcomes = try_join_bounded(writes.collect()).await?;
@@ -177,8 +181,8 @@ impl Writer {
     }
 
     async fn write_one(&self, write: &Write) -> Result<WriteResult, ControlLoss> {
-        if let Write::DeleteTopic(name) = write {
-            return self.delete_topic(name).await;
+        if let Write::DeleteTopic(name, missed) = write {
+            return self.delete_topic(name, missed.as_ref()).await;
         }
 
         match (self.run_fenced_multi(ops_of(write)).await?, write) {
@@ -223,7 +227,11 @@ impl Writer {
 
     /// From the leaves up; the request to delete goes last, so that a successor continues with it. Without that request
     /// nothing is deleted: an operator has cancelled it, or a client has created the topic again.
-    async fn delete_topic(&self, name: &str) -> Result<WriteResult, ControlLoss> {
+    async fn delete_topic(
+        &self,
+        name: &str,
+        missed: Option<&MissedDeletion>,
+    ) -> Result<WriteResult, ControlLoss> {
         let mark = paths::delete_topic(name);
         let is_marked = || Op::Check { path: mark.clone(), version: -1 };
         let below = match split_refusal(self.list_topic_znodes(name).await)? {
@@ -254,6 +262,9 @@ impl Writer {
                     last.push(delete_op(path));
                 }
             }
+            if let Some(missed) = missed {
+                last.extend(self.prepare_notes(name, missed).await?);
+            }
 
             match self.run_fenced_multi(last).await? {
                 Ok(()) => {
@@ -269,6 +280,27 @@ impl Writer {
             }
         }
         Ok(WriteResult::Topic(read_topic(&self.client, name).await?))
+    }
+
+    /// Returns the operations that note a deletion for the brokers that miss it, and creates their parents.
+    async fn prepare_notes(
+        &self,
+        name: &str,
+        missed: &MissedDeletion,
+    ) -> Result<Vec<Op>, ControlLoss> {
+        let mut ops = Vec::new();
+        for broker in &missed.brokers {
+            let folder = paths::missed_deletions(broker.get());
+            self.create_all(&folder).await?;
+            let stat = retry(|| self.client.exists(&folder, false)).await?;
+            let has_room = stat.is_some_and(|stat| stat.num_children < MAX_MISSED_DELETIONS);
+
+            let path = format!("{folder}/{}", missed.topic_id);
+            if has_room && !self.exists(&path).await? {
+                ops.push(create_op(path, name.into()));
+            }
+        }
+        Ok(ops)
     }
 
     async fn exists(&self, path: &str) -> Result<bool, ControlLoss> {

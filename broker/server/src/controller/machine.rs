@@ -33,6 +33,10 @@ pub struct Rules {
     pub epoch: ControllerEpoch,
     pub inter_broker_listener: String,
     pub delete_topics: bool,
+    /// A deletion leaves a note for each broker that is down, and does not wait for it.
+    pub deletes_without_absent_brokers: bool,
+    /// The brokers that belong to the cluster even while they are down.
+    pub members: Box<dyn Fn() -> Vec<BrokerId> + Send + Sync>,
     /// share of a broker's partitions, in per cent, that others may lead before they move back
     pub imbalance_percentage: usize,
     /// internal topics, and how many replicas their partitions are to have
@@ -528,16 +532,16 @@ impl Controller {
                 self.write_topic_again(&name, znode);
             }
             (Write::SetTopic(name, ..), WriteResult::Topic(None)) => self.on_topic_removed(&name),
-            (Write::DeleteTopic(name), WriteResult::Done(_) | WriteResult::Topic(None)) => {
+            (Write::DeleteTopic(name, _), WriteResult::Done(_) | WriteResult::Topic(None)) => {
                 self.changes.record_deletion_step(&name, DeletionStep::Done);
                 self.on_topic_removed(&name);
             }
             // the request to delete the topic is gone: the topic is loaded again
-            (Write::DeleteTopic(name), WriteResult::Topic(Some((assignment, version)))) => {
+            (Write::DeleteTopic(name, _), WriteResult::Topic(Some((assignment, version)))) => {
                 self.on_topic_removed(&name);
                 self.on_topic_changed(&name, assignment, version, out);
             }
-            (Write::DeleteTopic(name), _) => self.deletions.retry_later(&name),
+            (Write::DeleteTopic(name, _), _) => self.deletions.retry_later(&name),
             _ => {}
         }
     }

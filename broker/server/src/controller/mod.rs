@@ -76,8 +76,8 @@ pub(crate) use changes::lost_broker;
 pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
 pub use event::{
-    ControlRequest, Copies, Effect, Event, Loaded, Reassignments, SubmittedIsrChange, Write,
-    WriteResult,
+    ControlRequest, Copies, Effect, Event, Loaded, MissedDeletion, Reassignments,
+    SubmittedIsrChange, Write, WriteResult,
 };
 pub use machine::{Controller, Rules};
 pub use proto::kafka::Refusal;

@@ -47,7 +47,7 @@ pub(crate) fn ops_of(write: &Write) -> Vec<Op> {
             vec![set_op(path, encode_reassignment(left), *version)]
         }
         Write::DeletePreferredElection => vec![delete_op(paths::PREFERRED_ELECTION.into())],
-        Write::DeleteTopic(_) => Vec::new(),
+        Write::DeleteTopic(..) => Vec::new(),
     }
 }
 

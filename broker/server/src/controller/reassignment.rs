@@ -44,8 +44,9 @@ impl Controller {
     ) -> Vec<Result<(), Refusal>> {
         let mut answers = Vec::new();
         for (tp, target) in requests {
-            let answer = validate_target(&self.context, tp, target.as_deref())
-                .and_then(|()| self.begin_reassignment(tp, target.as_deref()));
+            let answer =
+                validate_target(&self.context, &(self.rules.members)(), tp, target.as_deref())
+                    .and_then(|()| self.begin_reassignment(tp, target.as_deref()));
             if answer.is_ok() {
                 // the latest request counts
                 let overruled = self.requested.partitions.remove(tp).is_some();
@@ -406,6 +407,7 @@ impl Partition {
 /// Whether replicas may be asked for (KafkaController.validateReplicas).
 fn validate_target(
     context: &ClusterState,
+    members: &[BrokerId],
     tp: &TopicPartition,
     target: Option<&[BrokerId]>,
 ) -> Result<(), Refusal> {
@@ -436,7 +438,7 @@ fn validate_target(
 
     let now = context.partition(tp).map(|p| p.stored_assignment().clone());
     let adding = now.unwrap_or_default().reassigned_to(target).adding;
-    if adding.iter().any(|id| !context.is_live(*id)) {
+    if adding.iter().any(|id| !context.is_live(*id) && !members.contains(id)) {
         let live = context.brokers.keys().copied();
         let live: Vec<BrokerId> = live.filter(|id| context.is_live(*id)).collect();
         return refuse(format!(

@@ -51,9 +51,14 @@ pub(crate) enum ControllerRequest {
         broker_epoch: BrokerEpoch,
         answer: oneshot::Sender<Result<Block, ErrorCode>>,
     },
+    /// The watches that have fired are to be handled. Any broker answers, and only the controller has marks.
+    CatchUp { answer: oneshot::Sender<QueueMarks> },
     /// metrics of the controller; zeros where this is not it
     Metrics { answer: oneshot::Sender<ControllerMetrics> },
 }
+
+/// A signal for each broker, which arrives when it has taken the requests that the controller had queued.
+pub(crate) type QueueMarks = HashMap<BrokerId, oneshot::Receiver<()>>;
 
 /// An answer for each partition, in the order of the question.
 pub(crate) type EachAnswer<T> = Result<Vec<Result<T, Refusal>>, ErrorCode>;

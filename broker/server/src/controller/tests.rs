@@ -62,6 +62,8 @@ fn rules(epoch: ControllerEpoch) -> Rules {
         epoch,
         inter_broker_listener: "PLAINTEXT".into(),
         delete_topics: true,
+        deletes_without_absent_brokers: false,
+        members: Box::new(Vec::new),
         imbalance_percentage: 10,
         internal_topics: vec![("__consumer_offsets", 3)],
         unclean: Box::new(|topic| topic == "unclean"),
@@ -433,7 +435,7 @@ fn a_topic_goes_when_all_its_replicas_are_gone() {
     assert!(world.leader("t", 0).is_some());
     world.on(Event::Brokers(vec![broker(0), broker(1)]));
     world.on(Event::Stopped { broker: BrokerId(1), results: vec![(tp, ErrorCode::NONE)] });
-    assert!(world.take().contains(&Effect::Write(Write::DeleteTopic("t".into()))));
+    assert!(world.take().contains(&Effect::Write(Write::DeleteTopic("t".into(), None))));
     assert!(world.leader("t", 0).is_none());
 }
 

@@ -1,6 +1,7 @@
 //! ApiVersions: what this broker serves, read off the table of handlers. Mirrors
 //! kafka.server.KafkaApis.handleApiVersionsRequest and KIP-511.
 
+use broker_common::extensions::Extension;
 use broker_storage::metrics::{Account, Software};
 use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
@@ -9,6 +10,7 @@ use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
 use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
+use crate::service::catch_up::catch_up;
 use crate::service::clients::cut_name;
 use crate::service::shared_lease::WatcherGuard;
 
@@ -47,6 +49,13 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
     if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);
+    }
+
+    if Extension::CatchUp.read(&request.unknown_tags).is_some() && call.is_from_broker() {
+        return Handled::pending(async move {
+            catch_up(&call.broker).await;
+            call.answer(&response)
+        });
     }
     call.answer_now(&response)
 }

@@ -16,6 +16,7 @@ use proto::kafka::messages::create_partitions::{
 use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
 
+use super::placement::Placement;
 use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
@@ -83,17 +84,18 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
     })
 }
 
-/// Checks the replicas of `count` new partitions. Unlike a new topic, they need brokers that live (Java:
+/// Checks the replicas of `count` new partitions. Unlike a new topic, they need known brokers (Java:
 /// `AdminZkClient.validateReplicaAssignment`).
 fn check_assignment(
     given: &BTreeMap<i32, Vec<i32>>,
     count: usize,
     factor: usize,
     image: &ClusterImage,
+    placement: &Placement<'_>,
 ) -> Result<(), Refusal> {
     let refuse = |why: String| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
     let brokers = given.values().flatten();
-    let unknown: BTreeSet<_> = brokers.filter(|id| !image.nodes.contains_key(id)).collect();
+    let unknown: BTreeSet<_> = brokers.filter(|id| !placement.has_broker(**id)).collect();
     if !unknown.is_empty() {
         let unknown = join(unknown);
         let live = join(image.nodes.keys());
@@ -203,16 +205,16 @@ async fn add_partitions(
 
     let first =
         assignment.partitions.values().next().map(|p| p.replicas.clone()).unwrap_or_default();
+    let placement = Placement::new(broker, &image);
     let new = match &topic.assignments {
-        None => {
-            topics::assign_replicas(&image, wanted - old, first.len(), old, first.first().copied())?
-        }
+        None => placement.assign(wanted - old, first.len(), old, first.first().copied())?,
         Some(given) => {
             let start = i32::try_from(old).unwrap_or(i32::MAX);
             let given: BTreeMap<i32, Vec<i32>> = (start..)
                 .zip(given.iter().map(|assignment| assignment.broker_ids.clone()))
                 .collect();
-            check_assignment(&given, wanted - old, first.len(), &image)?;
+            check_assignment(&given, wanted - old, first.len(), &image, &placement)?;
+            placement.check_manual(&given)?;
             given
         }
     };

@@ -16,6 +16,7 @@ use proto::kafka::messages::create_topics::{
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
 
+use super::placement::Placement;
 use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
@@ -28,6 +29,8 @@ const FIRST_STRICT_QUOTA_VERSION: i16 = 6;
 struct Creation {
     validate_only: bool,
     timer: StallTimer,
+    /// The end of the wait for names that are being deleted.
+    deletion_deadline: tokio::time::Instant,
     /// the topics that have passed their checks, by their metric names; the metadata does not have them yet
     accepted: Mutex<HashMap<String, Str>>,
 }
@@ -40,9 +43,11 @@ impl Creation {
 
 pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
     Handled::pending(async move {
+        let timer = StallTimer::with_timeout(request.timeout_ms);
         let creation = Creation {
             validate_only: request.validate_only,
-            timer: StallTimer::with_timeout(request.timeout_ms),
+            deletion_deadline: timer.half_time(),
+            timer,
             accepted: Mutex::default(),
         };
         let admitted = request.topics.iter().zip(admit_topics(&call, &request));
@@ -162,7 +167,9 @@ async fn create(
     TopicConfig::validate(&configs)
         .map_err(|why| Refusal::new(ErrorCode::INVALID_CONFIG, why.to_string()))?;
 
+    let deletion = topics::wait_for_deletion(&call.broker, &topic.name, creation.deletion_deadline);
     if creation.validate_only {
+        deletion.await;
         creation.timer.run(topics::check_deletion(&call.broker, &topic.name)).await?;
         let partitions = partitions.into_iter().map(|(index, replicas)| {
             (index, broker_common::zk::json::Assignment { replicas, ..Default::default() })
@@ -172,6 +179,7 @@ async fn create(
     call.charge_mutations(partitions.len(), FIRST_STRICT_QUOTA_VERSION)?;
     creation.accepted().insert(metric_name(&topic.name), topic.name.clone());
 
+    deletion.await;
     let write = topics::create(&call.broker, &topic.name, partitions, &configs);
     let made = creation.timer.run(write).await?;
     Ok((made, configs))
@@ -184,6 +192,7 @@ fn replica_assignment(
     image: &ClusterImage,
 ) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
     let config = call.broker.config();
+    let placement = Placement::new(&call.broker, image);
     if topic.assignments.is_empty() {
         let count =
             if topic.num_partitions == -1 { config.num_partitions } else { topic.num_partitions };
@@ -193,7 +202,7 @@ fn replica_assignment(
             topic.replication_factor.into()
         };
         let size = |value: i32| usize::try_from(value).unwrap_or(0);
-        return topics::assign_replicas(image, size(count), size(factor), 0, None);
+        return placement.assign(size(count), size(factor), 0, None);
     }
 
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
@@ -209,6 +218,9 @@ fn replica_assignment(
     }
 
     check_assignment(&partitions)?;
+    if config.node.is_some() {
+        placement.check_manual(&partitions)?;
+    }
     Ok(partitions)
 }
 

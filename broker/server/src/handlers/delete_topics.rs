@@ -15,6 +15,7 @@ use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
+use crate::service::missed_deletions;
 
 /// The first version in which more deletions than a quota allows are refused.
 const FIRST_STRICT_QUOTA_VERSION: i16 = 5;
@@ -102,6 +103,7 @@ async fn delete(
         None => (ErrorCode::UNKNOWN_TOPIC_ID, None),
         Some(_) if !known => (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
         Some(name) => match timer.run(request_deletion(call, name)).await {
+            Ok(()) if missed_deletions::is_enabled(&config) => (ErrorCode::NONE, None),
             Ok(()) => (ErrorCode::NONE, absent_brokers_note(&image, name).map(Str::from)),
             Err(refusal) => (refusal.code, refusal.message),
         },

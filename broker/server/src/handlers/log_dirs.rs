@@ -27,7 +27,7 @@ use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
 use super::{Call, Handled, recovery};
-use crate::service::{inquiry, quorum};
+use crate::service::{inquiry, members, quorum};
 
 /// Longest name that a file system takes.
 const MAX_FILE_NAME_BYTES: usize = 255;
@@ -187,6 +187,13 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
     Handled::pending(async move {
         if Extension::RecoveryOrders.read(&request.unknown_tags).is_some() {
             let unknown_tags = recovery::execute(&call, &request.unknown_tags).await;
+            return call
+                .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
+        }
+
+        if let Some(id) = Extension::Unregister.read(&request.unknown_tags) {
+            let code = members::unregister(&call.broker, id).await.err().unwrap_or(ErrorCode::NONE);
+            let unknown_tags = Extension::Unregister.to_tags(&[code.0.to_string()]);
             return call
                 .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
         }

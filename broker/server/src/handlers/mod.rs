@@ -9,6 +9,7 @@
 mod access;
 mod acls;
 mod add_partitions_to_txn;
+mod admin_order;
 mod alter_configs;
 mod api_versions;
 mod client_quotas;
@@ -50,6 +51,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod peer;
+mod placement;
 mod produce;
 mod reassignments;
 mod records;
@@ -443,7 +445,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         let body = frame.slice(frame.len() - decoder.remaining()..);
         return Handled::barrier(handle_when_ready(api, call, body));
     }
-    (api.handle)(call, &mut decoder)
+    admin_order::handle(api, call, &mut decoder)
 }
 
 /// Whether the handler of this API finds the lease or the vouches that it needs. A produce waits in its handler.
@@ -519,7 +521,7 @@ async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handle
     }
 
     broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
-    (api.handle)(call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
+    admin_order::handle(api, call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Answers to clients that may not send a request at all. Mirrors `getErrorResponse` of the requests that need an operation
 //! on the cluster.
 
+use broker_common::extensions::Extension;
 use broker_common::security::Operation;
 use proto::kafka::messages::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
@@ -205,7 +206,15 @@ impl Refusable for move_logs::AlterReplicaLogDirsRequest {
             partitions: topic.partitions.iter().map(partition).collect(),
             ..Default::default()
         });
-        move_logs::AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() }
+
+        let mut response = move_logs::AlterReplicaLogDirsResponse {
+            results: results.collect(),
+            ..Default::default()
+        };
+        if Extension::Unregister.read(&self.unknown_tags).is_some() {
+            Extension::Unregister.add_to(&mut response.unknown_tags, CODE.0.to_string());
+        }
+        response
     }
 }
 

@@ -46,6 +46,11 @@ impl StallTimer {
         Self { limit, deadline: Mutex::new(Instant::now() + limit) }
     }
 
+    /// Returns the end of a wait that begins now, and leaves the request time for its work.
+    pub(super) fn half_time(&self) -> Instant {
+        Instant::now() + self.limit / 2
+    }
+
     /// Runs one item. Once the request has stalled, only an item that needs no waiting succeeds.
     pub(super) async fn run<T>(
         &self,

@@ -1,10 +1,9 @@
-//! Common parts of the handlers of topics: names, assignments, waiting for the controller's work.
+//! Common parts of the handlers of topics: names, creation, waiting for the controller's work.
 //! Mirrors org.apache.kafka.common.internals.Topic and kafka.server.ZkAdminManager.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use broker_common::assign::{self, AssignError, Candidate, Start};
 use broker_common::config::TopicOverrides;
 use broker_common::java_errors::explain;
 use broker_storage::metadata::ClusterImage;
@@ -12,9 +11,10 @@ use proto::kafka::{ErrorCode, Refusal, Str};
 use proto::zk::ErrorCode as ZkCode;
 use tokio::time::Instant;
 
+use super::placement::Placement;
 use super::stall_timer::StallTimer;
 use crate::replication::topic_ids::new_topic_id;
-use crate::service::Broker;
+use crate::service::{Broker, missed_deletions};
 use broker_common::names::{LONGEST_TOPIC, is_legal_in_topics};
 use broker_common::zk::json::{Assignment, BrokerInfo, TopicAssignment};
 use broker_common::zk::{ZkError, paths};
@@ -98,6 +98,22 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
     Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, why))
 }
 
+/// Waits until `deadline` while the controller deletes a topic of this name, if no absent broker can prevent that. A broker that
+/// has just died delays a deletion until the controller notices its death.
+pub(super) async fn wait_for_deletion(broker: &Broker, name: &str, deadline: Instant) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+    if !missed_deletions::is_enabled(&broker.config()) {
+        return;
+    }
+    let ended = async {
+        while broker.zk.is_marked_for_deletion(name).await.unwrap_or(false) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = tokio::time::timeout_at(deadline, ended).await;
+}
+
 /// The brokers of these that are not there, as text for a message.
 pub(super) fn describe_absent_brokers(
     image: &ClusterImage,
@@ -112,71 +128,13 @@ pub(super) fn describe_absent_brokers(
 
 /// Partitions that a topic may have: about as many as its znode holds, of which ZooKeeper takes a megabyte. A number
 /// with zeros too many would take all memory.
-const MAX_PARTITIONS: usize = 100_000;
+pub(super) const MAX_PARTITIONS: usize = 100_000;
 
 /// Partitions that one request may make in all its topics: placing them is work for the thread of a connection.
 pub(super) const MAX_PARTITIONS_AT_ONCE: usize = 10 * MAX_PARTITIONS;
 
 /// Topics that one request may make: the answer has every setting of each, a hundred times as much as was asked.
 pub(super) const MAX_TOPICS_AT_ONCE: usize = 10_000;
-
-/// Replicas of new partitions on the live brokers.
-pub(super) fn assign_replicas(
-    image: &ClusterImage,
-    partitions: usize,
-    factor: usize,
-    first: usize,
-    like: Option<i32>,
-) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
-    let all = first.saturating_add(partitions);
-    if all > MAX_PARTITIONS {
-        let why = format!("A topic has {MAX_PARTITIONS} partitions at most, not {all}.");
-        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
-    }
-
-    let candidates: Vec<Candidate> = image
-        .nodes
-        .values()
-        .map(|node| Candidate { id: node.id, rack: node.rack.as_deref().map(str::to_owned) })
-        .collect();
-    let at = like.and_then(|leader| candidates.iter().position(|candidate| candidate.id == leader));
-    let start = match at {
-        // further partitions continue where the first ones began
-        Some(index) => Start { index, shift: index },
-        None => {
-            Start { index: random_below(candidates.len()), shift: random_below(candidates.len()) }
-        }
-    };
-
-    let made =
-        assign::assign_replicas(&candidates, partitions, factor, first, start).or_else(|error| {
-            match error {
-                // some racks unknown: spread without them, as topics made by clients are
-                AssignError::Racks => {
-                    let blind: Vec<_> =
-                        candidates.iter().map(|c| Candidate { id: c.id, rack: None }).collect();
-                    assign::assign_replicas(&blind, partitions, factor, first, start)
-                }
-                error => Err(error),
-            }
-        });
-
-    made.map_err(|error| {
-        let code = match error {
-            AssignError::Partitions => ErrorCode::INVALID_PARTITIONS,
-            _ => ErrorCode::INVALID_REPLICATION_FACTOR,
-        };
-        Refusal::new(code, error.to_string())
-    })
-}
-
-fn random_below(below: usize) -> usize {
-    let mut bytes = [0; size_of::<usize>()];
-    match getrandom::fill(&mut bytes) {
-        Ok(()) if below > 0 => usize::from_le_bytes(bytes) % below,
-        _ => 0,
-    }
-}
 
 /// Writes a new topic's znodes.
 pub(super) async fn create(
@@ -284,7 +242,8 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
 
     let may_grow = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&name)
         && controller_adds_replicas(broker, image.controller_id.unwrap_or(-1)).await;
-    let live = if may_grow { image.nodes.len() } else { 0 };
+    let placement = Placement::new(broker, &image);
+    let live = if may_grow { placement.broker_count() } else { 0 };
     let initial = |wanted: i16, min_in_sync: i32| match i16::try_from(live) {
         Ok(live @ 1..) if config.internal_topics_start_small => live.min(wanted).into(),
         _ => initial_replication_factor(wanted.into(), min_in_sync, live),
@@ -322,7 +281,7 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
 
     let size = |value: i32| usize::try_from(value).unwrap_or(0);
     let made = match check_new(&image, name) {
-        Ok(()) => assign_replicas(&image, size(partitions), size(factor), 0, None),
+        Ok(()) => placement.assign(size(partitions), size(factor), 0, None),
         Err(refused) => Err(refused),
     };
     let created = match made {
@@ -354,15 +313,6 @@ mod tests {
         assert_eq!(initial_replication_factor(1, 1, 0), 1);
         assert_eq!(initial_replication_factor(2, 1, 1), 2);
         assert_eq!(initial_replication_factor(3, 3, 2), 3);
-    }
-
-    #[test]
-    fn the_partition_count_of_a_topic_is_limited() {
-        let brokers = ClusterImage::default();
-        for (partitions, first) in [(MAX_PARTITIONS + 1, 0), (1, MAX_PARTITIONS)] {
-            let refusal = assign_replicas(&brokers, partitions, 1, first, None).unwrap_err();
-            assert_eq!(refusal.code, ErrorCode::INVALID_PARTITIONS);
-        }
     }
 
     #[test]

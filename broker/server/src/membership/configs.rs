@@ -12,6 +12,7 @@ use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
+use proto::zk::stat::Stat;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
 use tracing::{info, warn};
@@ -75,7 +76,7 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     let reading = broker.clone();
     tokio::spawn(async move {
         loop {
-            for topic in updating.stored_settings.take_outdated().await {
+            for (topic, _pending) in updating.stored_settings.take_outdated().await {
                 update_logs(&updating, updating.replicas.hosted_partitions_of(&topic));
             }
         }
@@ -218,6 +219,8 @@ pub(crate) struct Changes {
     last: Option<String>,
     /// notifications that had been created at the last look
     created: Option<i64>,
+    /// A notification has arrived since the last purge.
+    is_purge_due: bool,
 }
 
 impl Changes {
@@ -235,10 +238,42 @@ impl Changes {
         };
         inbox.on_listed(paths::CONFIG_CHANGES, names.len());
 
-        // `cversion` counts creations and deletions
-        let created = (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
-        let mut missed = self.created.map_or(0, |before| created - before);
         names.sort_unstable();
+        self.apply_new(client, broker, &names, count_created(&stat)).await?;
+
+        if !std::mem::take(&mut self.is_purge_due) {
+            return Ok(());
+        }
+        purge(client, paths::CONFIG_CHANGES, &names).await
+    }
+
+    /// Handles the new notifications without a listing, if their folder is among the `changed` ones. The listing still follows.
+    pub(super) async fn catch_up(
+        &mut self,
+        client: &ZkClient,
+        broker: &Arc<Broker>,
+        changed: &[&str],
+    ) {
+        let folder = paths::CONFIG_CHANGES;
+        if !changed.contains(&folder) {
+            return;
+        }
+
+        // After an error, the listing reads the same notifications and reports it.
+        let Ok(Some(stat)) = client.exists(folder, false).await else { return };
+        let names = derive_new_names(&stat, "config_change_", self.last.as_deref());
+        let _ = self.apply_new(client, broker, &names, count_created(&stat)).await;
+    }
+
+    /// Applies those of the sorted `names` that are new. The folder has had `created` notifications in all.
+    async fn apply_new(
+        &mut self,
+        client: &ZkClient,
+        broker: &Arc<Broker>,
+        names: &[String],
+        created: i64,
+    ) -> Result<(), Error> {
+        let mut missed = self.created.map_or(0, |before| created - before);
         let new = &names[names.partition_point(|name| Some(name) <= self.last.as_ref())..];
 
         let paths: Vec<String> =
@@ -261,12 +296,27 @@ impl Changes {
         }
         self.created = Some(created);
 
-        let Some(newest) = new.last() else {
-            return Ok(());
-        };
-        self.last = Some(newest.clone());
-        purge(client, paths::CONFIG_CHANGES, &names).await
+        if let Some(newest) = new.last() {
+            self.last = Some(newest.clone());
+            self.is_purge_due = true;
+        }
+        Ok(())
     }
+}
+
+/// Returns the number of children that a folder has had, which is the next sequence number. `cversion` also counts deletions.
+fn count_created(folder: &Stat) -> i64 {
+    (i64::from(folder.cversion) + i64::from(folder.num_children)) / 2
+}
+
+/// Returns the names of a folder's notifications after `last`. Unlike a listing, that costs nothing for the older ones.
+pub(super) fn derive_new_names(folder: &Stat, prefix: &str, last: Option<&str>) -> Vec<String> {
+    let numbers =
+        (0..count_created(folder)).rev().take(usize::try_from(folder.num_children).unwrap_or(0));
+    let names = numbers.map(|number| format!("{prefix}{number:010}"));
+    let mut new: Vec<String> = names.take_while(|name| Some(name.as_str()) > last).collect();
+    new.reverse();
+    new
 }
 
 /// Removes what is not kept any longer, oldest first (ZkNodeChangeNotificationListener.purgeObsoleteNotifications).
@@ -368,6 +418,7 @@ fn resize_shards(broker: &Arc<Broker>) {
 fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
     for partition in partitions {
         let broker = broker.clone();
+        let pending = broker.stored_settings.begin_log_update();
         tokio::spawn(async move {
             let latest = broker.clone();
             let topic = partition.topic.clone();
@@ -376,6 +427,7 @@ fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
                 Ok(())
             });
             let _ = set.await;
+            drop(pending);
         });
     }
 }

@@ -1,15 +1,25 @@
 //! Passes requests to the controller on this broker, and sends back its answers.
 
+use tokio::sync::mpsc;
+
+use super::session::{Inbox, Waiter};
+use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
 use crate::controller::request::ControllerRequest;
 use crate::service::controller_channels::Channels;
 
-/// Without an `active` controller, only a request for metrics is answered. `events` is the length of the controller's queue.
+/// Without an `active` controller, only requests for metrics and to catch up are answered.
+/// `events` is the length of the controller's queue.
 pub(super) async fn handle_request(
     command: ControllerRequest,
     active: Option<&mut ActiveController<Channels>>,
     events: usize,
+    inbox: &Inbox,
 ) -> Result<(), ControlLoss> {
+    if let ControllerRequest::CatchUp { answer } = command {
+        inbox.push_waiter(answer);
+        return Ok(());
+    }
     if let ControllerRequest::Metrics { answer } = command {
         let values = active
             .as_ref()
@@ -44,7 +54,26 @@ pub(super) async fn handle_request(
         ControllerRequest::ProducerIds { broker, broker_epoch, answer } => {
             drop(answer.send(controller.allocate_producer_ids(broker, broker_epoch).await))
         }
-        ControllerRequest::Metrics { .. } => {}
+        ControllerRequest::Metrics { .. } | ControllerRequest::CatchUp { .. } => {}
     }
+    Ok(())
+}
+
+/// Lets the controller handle the brokers' answers in `queue`, and gives the waiter a mark in each broker's queue.
+pub(super) async fn answer_waiter(
+    waiter: Waiter,
+    active: Option<&mut ActiveController<Channels>>,
+    queue: &mut mpsc::Receiver<Event>,
+) -> Result<(), ControlLoss> {
+    let Some(controller) = active else {
+        let _ = waiter.send(Default::default());
+        return Ok(());
+    };
+
+    for _ in 0..queue.len() {
+        let Ok(event) = queue.try_recv() else { break };
+        controller.handle_event(event).await?;
+    }
+    let _ = waiter.send(controller.transport().mark_queues());
     Ok(())
 }

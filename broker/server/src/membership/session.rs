@@ -5,7 +5,7 @@
     reason = "starts the task that takes events, keeps a small file"
 )]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -18,8 +18,10 @@ use broker_storage::metrics::Metrics;
 use broker_storage::shard::boot_id;
 use indexmap::IndexMap;
 use proto_client::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
+
+use crate::controller::request::QueueMarks;
 
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";
@@ -28,6 +30,9 @@ const FILE: &str = ".zookeeper-session";
 const PAUSE_PER_CHILD: Duration = Duration::from_micros(20);
 const MAX_LISTING_PAUSE: Duration = Duration::from_millis(500);
 
+/// A request that waits until all earlier events are handled.
+pub(super) type Waiter = oneshot::Sender<QueueMarks>;
+
 /// Paths whose watches have fired, each once however often it did.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
@@ -35,6 +40,7 @@ pub(crate) struct Inbox {
     changed: Notify,
     /// the lease must not wait in line behind the controller's work
     registration_changed: Notify,
+    has_new_waiter: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -43,6 +49,10 @@ struct State {
     paths: IndexMap<String, Instant>,
     /// folders whose events wait until these times
     paused: BTreeMap<&'static str, Instant>,
+    /// Waiters that have no place among the events yet.
+    new_waiters: Vec<Waiter>,
+    /// Each waiter follows the events up to its time.
+    waiters: VecDeque<(Instant, Waiter)>,
     /// since when there is no connection
     lost: Option<Instant>,
     ended: bool,
@@ -54,10 +64,27 @@ impl State {
         self.paused.insert(folder, now + pause.min(MAX_LISTING_PAUSE));
     }
 
+    /// Takes the oldest waiter, if only the events of paused folders precede it.
+    fn take_due_waiter(&mut self) -> Option<SessionEvent> {
+        let (arrival, _) = self.waiters.front()?;
+        let oldest = self.paths.iter().find(|(path, _)| !self.paused.contains_key(path.as_str()));
+        if oldest.is_some_and(|(_, since)| since <= arrival) {
+            return None;
+        }
+
+        let (_, waiter) = self.waiters.pop_front()?;
+        let changed = self.paused.keys().copied().filter(|folder| self.paths.contains_key(*folder));
+        Some(SessionEvent::WaiterDue(waiter, changed.collect()))
+    }
+
     /// Takes the oldest event. That of a topic takes those of all other topics with it, so that a broker's death does not wait
     /// for thousands of reads in a row.
     fn take_first(&mut self, now: Instant) -> Option<SessionEvent> {
         self.paused.retain(|_, until| now < *until);
+        if let Some(due) = self.take_due_waiter() {
+            return Some(due);
+        }
+
         // No event overtakes a paused one. An election must see the settings that were changed before it.
         if self.paths.keys().all(|path| self.paused.contains_key(path.as_str())) {
             return None;
@@ -82,6 +109,8 @@ pub(crate) enum SessionEvent {
     Changed(String, Duration),
     /// all topics whose watches have fired, and how long the first event has waited
     TopicsChanged(Vec<String>, Duration),
+    /// All events before this waiter are handled, except for those of these paused folders.
+    WaiterDue(Waiter, Vec<&'static str>),
     Ended,
 }
 
@@ -95,12 +124,28 @@ impl Inbox {
         let inbox = Arc::new(Self::default());
         let sink = inbox.clone();
         tokio::spawn(async move {
-            while let Some(event) = events.recv().await {
+            let accept = |event| {
                 if let ZkEvent::State(state) = &event {
                     count(*state, &metrics);
                     sink.log_state(*state, &reach);
                 }
                 sink.push_event(event);
+            };
+
+            loop {
+                tokio::select! {
+                    event = events.recv() => match event {
+                        Some(event) => accept(event),
+                        None => break,
+                    },
+                    () = sink.has_new_waiter.notified() => {
+                        // The events that precede these waiters may still be in the channel.
+                        let new = std::mem::take(&mut sink.lock().new_waiters);
+                        std::iter::from_fn(|| events.try_recv()).for_each(accept);
+                        sink.lock().waiters.extend(new.into_iter().map(|one| (Instant::now(), one)));
+                        sink.changed.notify_one();
+                    }
+                }
             }
             sink.lock().ended = true;
             sink.changed.notify_one();
@@ -162,6 +207,12 @@ impl Inbox {
 
         drop(state);
         self.changed.notify_one();
+    }
+
+    /// Queues a waiter behind all events that the session has received.
+    pub(super) fn push_waiter(&self, waiter: Waiter) {
+        self.lock().new_waiters.push(waiter);
+        self.has_new_waiter.notify_one();
     }
 
     /// Waits until the watch on a broker's registration has fired.
@@ -270,6 +321,23 @@ mod tests {
             matches!(first, Some(SessionEvent::TopicsChanged(topics, _)) if topics == ["a", "b"])
         );
         assert_eq!(Vec::from_iter(state.paths.keys()), [paths::BROKER_IDS, paths::TOPICS]);
+    }
+
+    #[test]
+    fn waiter_follows_earlier_events_but_no_pause_and_no_later_event() {
+        let mut state = State::default();
+        let now = Instant::now();
+        state.on_listed(paths::CONFIG_CHANGES, 1_000_000, now);
+        state.paths.insert(paths::TOPICS.to_owned(), now);
+        state.paths.insert(paths::CONFIG_CHANGES.to_owned(), now);
+        state.waiters.push_back((now, oneshot::channel().0));
+        state.paths.insert(paths::BROKER_IDS.to_owned(), now + PAUSE_PER_CHILD);
+
+        assert!(matches!(state.take_first(now), Some(SessionEvent::Changed(..))));
+        let second = state.take_first(now);
+        assert!(
+            matches!(second, Some(SessionEvent::WaiterDue(_, folders)) if folders == [paths::CONFIG_CHANGES])
+        );
     }
 
     #[test]

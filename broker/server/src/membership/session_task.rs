@@ -28,7 +28,7 @@ use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
 use super::connect::connect;
-use super::controller_requests::handle_request;
+use super::controller_requests::{answer_waiter, handle_request};
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
 use super::former_id::is_running_elsewhere;
@@ -42,9 +42,9 @@ use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
 use crate::controller::request::ControllerRequest;
 use crate::log_recovery::{LogElections, Readiness};
-use crate::service::Broker;
 use crate::service::controller_channels::{Channels, controller_rules};
 use crate::service::local_logs::BrokerLogs;
+use crate::service::{Broker, members, missed_deletions};
 use crate::txn::producer_id_blocks::skip_used_ids;
 
 /// Delay before a controller that had to resign starts again.
@@ -325,6 +325,9 @@ impl ClusterMembership {
         if let Some(obstacle) = self.check_cluster_id().await {
             return obstacle;
         }
+
+        // The survey of the disks must not take a deleted topic's log for that of a new topic.
+        missed_deletions::apply(&self.client, &self.broker).await;
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
@@ -409,10 +412,12 @@ impl ClusterMembership {
             error!("changes of configuration cannot be followed: {e}");
         }
 
-        let mut acls = self.load_and_watch_acls(client).await;
+        let mut acls = AclChanges::start(client, &self.broker).await;
         let mut tokens = TokenChanges::default();
         tokens.handle(client, &self.broker).await;
         read_protocols(client, &self.broker).await;
+        members::join(client, &self.broker).await;
+        missed_deletions::watch(client, &self.broker);
 
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
@@ -437,8 +442,13 @@ impl ClusterMembership {
             let done = tokio::select! {
                 event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
+                    SessionEvent::WaiterDue(waiter, folders) => {
+                        changes.catch_up(client, &self.broker, &folders).await;
+                        AclChanges::catch_up(client, &self.broker, &folders).await;
+                        answer_waiter(waiter, controllership.active(), &mut queue).await
+                    }
                     SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
-                        self.on_acls_changed(client, inbox, &path, &mut acls).await;
+                        acls.handle(client, &self.broker, &path, inbox).await;
                         Ok(())
                     }
                     SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
@@ -474,7 +484,7 @@ impl ClusterMembership {
                     None => Ok(()),
                 },
                 Some(command) = self.commands.recv() => {
-                    handle_request(command, controllership.active(), queue.len()).await
+                    handle_request(command, controllership.active(), queue.len(), inbox).await
                 }
                 _ = retry.tick(), if matches!(controllership, Controllership::Resigned) => {
                     self.run_election(client, &events, None).await.map(|elected| controllership = elected)
@@ -501,33 +511,6 @@ impl ClusterMembership {
                     return;
                 }
             }
-        }
-    }
-
-    /// Reads all ACLs, and sets the watches for changes. `None`: there is no authorizer, or ZooKeeper has refused it.
-    async fn load_and_watch_acls(&self, client: &ZkClient) -> Option<AclChanges> {
-        let control = self.broker.access.as_ref()?;
-        let followed = AclChanges::load_and_watch(client, control).await;
-        let complain = |e| error!("ACLs cannot be read, and those from before stay in force: {e}");
-        followed.map_err(complain).ok()
-    }
-
-    async fn on_acls_changed(
-        &self,
-        client: &ZkClient,
-        inbox: &Inbox,
-        path: &str,
-        acls: &mut Option<AclChanges>,
-    ) {
-        let Some(control) = &self.broker.access else {
-            return;
-        };
-        let Some(changes) = acls else {
-            *acls = self.load_and_watch_acls(client).await;
-            return;
-        };
-        if let Err(e) = changes.handle(client, control, path, inbox).await {
-            error!("{path}: changed ACLs cannot be read, and those from before stay in force: {e}");
         }
     }
 
@@ -571,6 +554,14 @@ impl ClusterMembership {
                     Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),
                 }
+            }
+            paths::MEMBERS => {
+                members::read(client, &self.broker).await;
+                Ok(())
+            }
+            _ if path.starts_with(paths::MISSED_DELETIONS) => {
+                missed_deletions::watch(client, &self.broker);
+                Ok(())
             }
             paths::CONTROLLER => {
                 let node = access::get(client, path, true).await?;

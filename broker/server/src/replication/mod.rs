@@ -49,6 +49,7 @@ mod followers;
 mod fork_search;
 mod lag_diagnosis;
 mod log_dirs;
+pub(crate) mod missed_deletions;
 pub mod missing_logs;
 mod offset_queries;
 pub(crate) mod recovery;

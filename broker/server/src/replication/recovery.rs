@@ -251,7 +251,7 @@ impl ReplicaManager {
         self.end_role(&order, hosted);
     }
 
-    async fn put_aside(
+    pub(super) async fn put_aside(
         &self,
         logs: &LogManager,
         partition: &TopicPartition,

@@ -52,6 +52,11 @@ impl Protocol {
         self >= new(2, 7, 2)
     }
 
+    /// Whether followers name their topics by ids.
+    pub(crate) fn fetches_by_topic_id(self) -> bool {
+        self >= new(3, 1, 0)
+    }
+
     fn highest_version(self, since: &[(Self, i16)]) -> i16 {
         let known = since.iter().take_while(|(protocol, _)| *protocol <= self);
         known.last().map_or(0, |(_, version)| *version)

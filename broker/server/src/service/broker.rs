@@ -23,9 +23,9 @@ use broker_storage::log::LogConfig;
 use broker_storage::metadata::{MetadataCache, SharedMap};
 use broker_storage::metrics::Metrics;
 use broker_storage::shard::{CleanerSettings, LogManager, Shards};
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
+use proto::kafka::{ErrorCode, Str};
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto_security::tls::{Acceptor, Connector};
 use proto_status::page::curves::Curves;
@@ -33,6 +33,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tracing::warn;
 
 use super::access_control::AccessControl;
+use super::catch_up::CatchUp;
 use super::connections::Connections;
 use super::deleted_topics::DeletedOffsets;
 use super::group_support::GroupSupport;
@@ -61,6 +62,10 @@ pub struct Broker {
     topic_overrides: ArcSwap<SharedMap<String, TopicOverrides>>,
     pub(crate) stored_settings: StoredSettings,
     pub(super) group_support: GroupSupport,
+    pub(super) catch_up: CatchUp,
+    /// The ids of the [members](super::members), in order. Empty unless absent brokers get replicas.
+    pub(crate) members: ArcSwap<Vec<i32>>,
+    pub(super) applying_missed_deletions: tokio::sync::Mutex<()>,
     /// czxid of the registration; -1 before the first
     epoch: AtomicI64,
     /// open once there was a registration
@@ -136,6 +141,9 @@ impl Broker {
             group_support: GroupSupport::new(&config),
             access: config.access.as_ref().map(AccessControl::new),
             scram_users: Mutex::default(),
+            catch_up: CatchUp::new(),
+            members: ArcSwap::default(),
+            applying_missed_deletions: Default::default(),
             tokens: config.token_rules().map(TokenStore::new),
             checkers: Arc::new(Semaphore::new(cores.max(2))),
             producer_ids: OnceLock::new(),
@@ -395,6 +403,7 @@ impl Broker {
         let is_current =
             || self.replicas.accept_controller(ControllerEpoch(request.controller_epoch));
         if is_current() {
+            super::missed_deletions::apply_before(self, request).await;
             if let Some(offsets) = DeletedOffsets::collect(self, request) {
                 offsets.store(self).await;
             }
@@ -443,6 +452,12 @@ impl Broker {
         logged.retain(|id| !self.metadata.load().nodes.contains_key(id));
         drop(logged);
 
+        self.forget_partitions(&deleted);
+    }
+
+    /// Drops the state of the partitions that have left the metadata, and gives the groups the new metadata.
+    pub(super) fn forget_partitions(&self, deleted: &[(Str, i32)]) {
+        let image = self.metadata.load_full();
         let mut deleted_topics: BTreeSet<&str> =
             deleted.iter().map(|(topic, _)| topic.as_str()).collect();
         deleted_topics.retain(|topic| self.metadata.load().topic(topic).is_none());

@@ -16,8 +16,9 @@ use tokio::task::JoinSet;
 use tracing::error;
 
 use super::copy_check::CopyChecker;
-use super::{Broker, broker_watch};
+use super::{Broker, broker_watch, missed_deletions};
 use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
+use crate::controller::request::QueueMarks;
 use crate::controller::{
     BrokerTransport, ControlRequest, Copies, Event, LiveBroker, Rules, Timeouts,
 };
@@ -65,10 +66,19 @@ impl Channels {
         waiting
     }
 
+    /// Puts a mark at the end of each broker's queue.
+    pub(crate) fn mark_queues(&self) -> QueueMarks {
+        self.channels.keys().map(|id| (*id, self.mark_queue(*id))).collect()
+    }
+
     /// Resolves once this broker itself has taken all that it has been sent until now.
     pub(crate) fn own_queue_drained(&self) -> oneshot::Receiver<()> {
+        self.mark_queue(BrokerId(self.broker.id))
+    }
+
+    fn mark_queue(&self, id: BrokerId) -> oneshot::Receiver<()> {
         let (reached, when) = oneshot::channel();
-        if let Some(channel) = self.channels.get(&BrokerId(self.broker.id)) {
+        if let Some(channel) = self.channels.get(&id) {
             channel.enqueue_marker(reached);
         }
         when
@@ -160,11 +170,16 @@ pub(crate) fn controller_rules(broker: &Arc<Broker>, epoch: ControllerEpoch) -> 
     let topics = broker.clone();
     let minimums = broker.clone();
     let logs = broker.clone();
+    let node = config.node.is_some().then(|| broker.clone());
     Rules {
         id: BrokerId(broker.id),
         epoch,
         inter_broker_listener: config.inter_broker_listener.clone(),
         delete_topics: config.delete_topic_enable,
+        deletes_without_absent_brokers: missed_deletions::is_enabled(&config),
+        members: Box::new(move || {
+            node.as_ref().map(|node| BrokerId::list(&node.members.load())).unwrap_or_default()
+        }),
         imbalance_percentage: usize::try_from(config.leader_imbalance_per_broker_percentage)
             .unwrap_or(10),
         internal_topics: vec![

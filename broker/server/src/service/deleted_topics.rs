@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::{TopicPartition, is_internal};
 use broker_common::recovery::deleted_topics::{
     DeletionNote, FormerOffset, FormerPartition, GroupOffsets, KeptTopic, NameState, TxnOutcomes,
@@ -32,7 +32,7 @@ use crate::controller::multi_ops::ops_of;
 use crate::controller::znodes::read_states;
 use crate::controller::{LeaderAndIsr, Write};
 use crate::group::effect::Reply;
-use crate::replication::fence::StopOrder;
+use crate::replication::fence::{StopOrder, is_for_former_run};
 use crate::replication::recovery::FolderError;
 use crate::replication::strays::KeptIds;
 use crate::replication::topic_ids::new_topic_id;
@@ -145,6 +145,14 @@ pub(crate) async fn stop_replicas(
                 kept.insert(topic, id);
             }
         }
+    }
+
+    // This broker may have registered again during the wait, and a new topic may have the name by now.
+    if is_for_former_run(BrokerEpoch(request.broker_epoch), broker.epoch()) {
+        return StopReplicaResponse {
+            error_code: ErrorCode::STALE_BROKER_EPOCH,
+            ..Default::default()
+        };
     }
     broker.replicas.stop_replicas(request, &kept).await
 }

@@ -9,6 +9,8 @@
 //! | `coordinators` | the coordinators of groups and transactions, attached to a broker |
 //! | `group_support` | the settings of groups, and the group protocols of the registered brokers |
 //! | `controller_channels` | requests of the controller in this broker to all brokers |
+//! | `catch_up` | the wait of an admin request until all brokers have its change |
+//! | `members`, `missed_deletions` | the brokers that get replicas while they are down, and the topics that were deleted meanwhile |
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
 //! | `full_disk` | replicas on a full disk leave their ISRs |
@@ -29,6 +31,7 @@
 mod access_control;
 mod broker;
 pub(crate) mod broker_watch;
+pub(crate) mod catch_up;
 pub(crate) mod clients;
 mod connections;
 pub(crate) mod controller_channels;
@@ -43,7 +46,9 @@ pub(crate) mod inquiry;
 mod isr_report;
 pub(crate) mod isr_sender;
 pub(crate) mod local_logs;
+pub(crate) mod members;
 mod metadata_report;
+pub(crate) mod missed_deletions;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
 pub(crate) mod repairs;

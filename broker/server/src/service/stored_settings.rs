@@ -12,7 +12,7 @@ use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::pause::pause;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
 use super::Broker;
@@ -21,12 +21,17 @@ use crate::replication::fence::AssignedRole;
 const SESSION_POLLS: usize = 200;
 const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// A guard that exists while a log has yet to get changed settings.
+pub(crate) type PendingUpdate = watch::Receiver<()>;
+
 #[derive(Debug, Default)]
 pub(crate) struct StoredSettings {
     /// by entity, such as `topics/NAME`
     unknown: Mutex<BTreeMap<String, Unknown>>,
     /// topics whose logs may have older settings than the broker
-    outdated: Mutex<BTreeSet<String>>,
+    outdated: Mutex<BTreeMap<String, PendingUpdate>>,
+    /// Has a receiver for each pending update.
+    log_updates: watch::Sender<()>,
     has_outdated: Notify,
     has_unknown: Notify,
     /// held from reading the settings of brokers until they are in force
@@ -47,7 +52,7 @@ impl StoredSettings {
         self.unknown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn outdated(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn outdated(&self) -> MutexGuard<'_, BTreeMap<String, PendingUpdate>> {
         self.outdated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -103,13 +108,22 @@ impl StoredSettings {
         }
     }
 
+    pub(crate) fn begin_log_update(&self) -> PendingUpdate {
+        self.log_updates.subscribe()
+    }
+
+    /// Waits until all logs have the broker's settings.
+    pub(super) async fn wait_for_log_updates(&self) {
+        self.log_updates.closed().await;
+    }
+
     pub(super) fn mark_outdated(&self, topic: &str) {
-        self.outdated().insert(topic.to_owned());
+        self.outdated().insert(topic.to_owned(), self.begin_log_update());
         self.has_outdated.notify_one();
     }
 
     /// Waits for topics whose logs have to get their settings again.
-    pub(crate) async fn take_outdated(&self) -> BTreeSet<String> {
+    pub(crate) async fn take_outdated(&self) -> BTreeMap<String, PendingUpdate> {
         self.has_outdated.notified().await;
         std::mem::take(&mut *self.outdated())
     }

@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
-use proto::kafka::Str;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::{Str, Uuid};
 use tokio::sync::watch;
 
 use super::image::ClusterImage;
@@ -38,8 +38,17 @@ impl MetadataCache {
 
     /// Takes over the controller's metadata; returns the partitions whose topics are gone.
     pub fn update(&self, request: &UpdateMetadataRequest) -> Vec<(Str, i32)> {
+        self.replace(|image| image.with_update(request))
+    }
+
+    /// Forgets the topic with this id, and returns its partitions.
+    pub fn remove_topic(&self, id: Uuid) -> Vec<(Str, i32)> {
+        self.replace(|image| image.without_topic(id))
+    }
+
+    fn replace<T>(&self, change: impl FnOnce(&ClusterImage) -> (ClusterImage, T)) -> T {
         let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
-        let (next, deleted) = self.image.load().with_update(request);
+        let (next, deleted) = change(&self.image.load());
         self.image.store(Arc::new(next));
         self.changed.send_modify(|version| *version += 1);
         deleted

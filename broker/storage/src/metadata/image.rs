@@ -170,6 +170,23 @@ impl ClusterImage {
         (next, deleted)
     }
 
+    /// The image without the topic that has this id, and that topic's partitions.
+    pub(super) fn without_topic(&self, id: Uuid) -> (Self, Vec<(Str, i32)>) {
+        let mut next = self.clone();
+        let mut deleted = Vec::new();
+        next.generation += 1;
+
+        if let Some(topic) = self.topic_name(&id).and_then(|name| self.topic(name)) {
+            let states = topic.partitions.keys().map(|index| UpdateMetadataPartitionState {
+                partition_index: *index,
+                leader: LEADER_DURING_DELETE,
+                ..Default::default()
+            });
+            next.apply(&topic.name, None, &Vec::from_iter(states), &mut deleted);
+        }
+        (next, deleted)
+    }
+
     fn apply(
         &mut self,
         name: &Str,

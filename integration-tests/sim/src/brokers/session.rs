@@ -251,6 +251,8 @@ fn rules(id: BrokerId, epoch: ControllerEpoch) -> Rules {
         epoch,
         inter_broker_listener: "PLAINTEXT".into(),
         delete_topics: true,
+        deletes_without_absent_brokers: false,
+        members: Box::new(Vec::new),
         imbalance_percentage: 0,
         internal_topics: Vec::new(),
         unclean: Box::new(|topic| topic == super::scenarios::UNCLEAN),

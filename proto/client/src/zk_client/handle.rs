@@ -2,16 +2,17 @@
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use proto::zk::ErrorCode;
 use proto::zk::client::{
     Call, Calls, Config, ConnectString, ConnectStringError, Credentials, Error, Login, Op,
     OpResult, OwnedAcl, Session, States, WatcherType, multi,
 };
 use proto::zk::request::CreateMode;
 use proto::zk::stat::Stat;
+use proto::zk::{ErrorCode, OpCode};
 use proto_runtime::metrics::Latency;
 use proto_security::tls::Connector;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -87,6 +88,7 @@ pub struct ZkClient {
     status: watch::Receiver<Status>,
     latency: Arc<Latency>,
     reach: Arc<ConnectHistory>,
+    answered_writes: Arc<AtomicU64>,
 }
 
 impl ZkClient {
@@ -133,6 +135,7 @@ impl ZkClient {
             status,
             latency: config.latency,
             reach,
+            answered_writes: Arc::default(),
         };
         Ok((client, ZkEvents(events)))
     }
@@ -148,6 +151,7 @@ impl ZkClient {
             status,
             latency: Arc::default(),
             reach: Arc::default(),
+            answered_writes: Arc::default(),
         }
     }
 
@@ -165,6 +169,11 @@ impl ZkClient {
     /// Which server it has, and why others did not answer; keeping it keeps no session.
     pub fn reach(&self) -> Arc<ConnectHistory> {
         self.reach.clone()
+    }
+
+    /// Returns the number of this session's calls that may have changed znodes, and that a server has answered.
+    pub fn answered_writes(&self) -> u64 {
+        self.answered_writes.load(Ordering::Relaxed)
     }
 
     /// The negotiated timeout.
@@ -215,6 +224,10 @@ impl ZkClient {
     /// were first polled.
     pub async fn run<T>(&self, call: Call<T>) -> Result<T, Error> {
         let begun = Instant::now();
+        let is_write = matches!(
+            call.request.op,
+            OpCode::Create | OpCode::Create2 | OpCode::SetData | OpCode::Delete | OpCode::Multi
+        );
         let (sender, answer) = oneshot::channel();
         let command = Command::Call { request: call.request, answer: sender };
         let answer = match self.commands.send(command).await {
@@ -224,6 +237,10 @@ impl ZkClient {
                 _ => ErrorCode::SessionExpired,
             }),
         };
+
+        if is_write && answer.is_ok() {
+            self.answered_writes.fetch_add(1, Ordering::Relaxed);
+        }
         self.latency.record(begun.elapsed());
         call.reader.read(&self.calls.chroot, answer)
     }

@@ -4,7 +4,7 @@ use super::model::World;
 use crate::facts::Service::Kafka;
 use crate::facts::{Goal, Listener, Machine, Options, Part};
 use crate::holdings::{Holdings, LogDir, PartitionLog, SegmentSummary, StoredSettings};
-use crate::plan::new_files::KEPT_TOPICS_KEY;
+use crate::plan::new_files::{ABSENT_BROKERS_KEY, KEPT_TOPICS_KEY};
 use crate::plan::{Step, needs_own_folder, plan};
 use crate::script;
 use crate::settings::Settings;
@@ -173,6 +173,7 @@ fn only_a_new_cluster_gets_the_key_for_deleted_topics() {
     let mut world = World::running(3, false);
     for n in 0..3 {
         assert!(world.facts(n).kafka.settings.has(KEPT_TOPICS_KEY, "86400000"));
+        assert!(world.facts(n).kafka.settings.has(ABSENT_BROKERS_KEY, "true"));
         world.facts(n).kafka.settings.remove(KEPT_TOPICS_KEY);
     }
     world.replace_card(1);

@@ -28,6 +28,7 @@ const OWN: &[&str] = &[
     "metrics.http.records",
     "metrics.http.status",
     "broker.id.former",
+    "absent.brokers.get.replicas",
     "internal.topics.start.small",
     "deleted.topic.retention.ms",
     "failover.lease.ms",

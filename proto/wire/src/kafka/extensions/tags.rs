@@ -29,6 +29,10 @@ tags! {
     RECOVERY_REPORT = 10_030 in DescribeLogDirs;
     /// The orders of `kafka-recover`, and their receipt.
     RECOVERY_ORDERS = 10_031 in AlterReplicaLogDirs;
+    /// The id of a broker that is to get no new replicas while it is down, and the error code of the result.
+    UNREGISTER = 10_032 in AlterReplicaLogDirs;
+    /// The broker is to apply all changes that ZooKeeper has before it answers.
+    CATCH_UP = 10_035 in ApiVersions;
     /// The deleted and missing records of a partition, for another replica.
     FETCH_NOTES = 10_040 in Fetch;
     /// A question about damage, and the status of each log directory.

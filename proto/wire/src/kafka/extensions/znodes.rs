@@ -2,6 +2,10 @@
 
 /// Parent of a znode for each broker, with the number of its last run and its log directories.
 pub const RUN_RECORDS: &str = "/brokers/log_dirs";
+/// Parent of an empty znode for each broker that gets new replicas also while it is down.
+pub const MEMBERS: &str = "/brokers/members";
+/// Parent of the znodes `BROKER/TOPIC_ID`. Each has the name of a topic that was deleted while that broker was down.
+pub const MISSED_DELETIONS: &str = "/brokers/missed_deletions";
 /// Start of the path of a short-lived znode whose creation time shows ZooKeeper's clock.
 pub const CLOCK_PROBE_PREFIX: &str = "/brokers/clock-";
 /// A znode that a controller creates and deletes within its election. The parent's `cversion` counts these elections.

@@ -3,6 +3,7 @@
 mod accidents;
 mod acls;
 mod admin;
+mod admin_order;
 mod alerts;
 mod apache;
 mod apache_faults;

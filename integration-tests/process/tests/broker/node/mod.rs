@@ -1,6 +1,7 @@
 //! Nodes that start from a file with `process.roles`.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod absent;
 mod apache;
 mod convert;
 mod examples;

@@ -1,20 +1,55 @@
 //! The end in good order: leaderships are handed over, connections closed, logs flushed and closed.
 //! Mirrors kafka.server.KafkaServer.shutdown and controlledShutdown.
+//!
+//! The hand-over waits for servers that run, because a busy controller or a follower that catches up still moves leaderships.
+//! It has one deadline for servers that have gone. So the logs are closed before a container's engine kills the broker.
 #![allow(clippy::disallowed_methods, reason = "ends what the start has started")]
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_storage::metadata::ClusterImage;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
+use proto_client::kafka_client::{Connection, Options};
+use proto_client::zk_client::ZkClient;
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, interval_at, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::controller::Timeouts;
 use crate::controller::request::ControllerRequest;
 use crate::service::Broker;
+
+/// Time without an answer after which the hand-over ends. The close of the session may take 2 s more, and Docker kills after 10 s.
+const MIN_SILENCE: Duration = Duration::from_secs(5);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time in which a session must find another server of ZooKeeper.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const CONNECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+const NO_ZOOKEEPER: &str = "ZooKeeper does not answer: leaderships stay where they are";
+
+/// The brokers on which the next step of the hand-over depends.
+enum Awaited {
+    Controller,
+    /// One of these may catch up, and can then lead.
+    Followers(BTreeSet<i32>),
+}
+
+impl Awaited {
+    fn brokers(&self, broker: &Broker) -> BTreeSet<i32> {
+        match self {
+            Self::Controller => broker.metadata.load().controller_id.into_iter().collect(),
+            Self::Followers(followers) => followers.clone(),
+        }
+    }
+}
 
 pub(crate) async fn shut_down(
     broker: &Arc<Broker>,
@@ -48,84 +83,159 @@ pub(crate) async fn shut_down(
     let _ = tokio::task::spawn_blocking(proto_status::history::close).await;
 }
 
-/// Asks the controller to move leaderships away. One that cannot be had is no reason to stay.
+/// Hands the leaderships over, for as long as the servers that are needed for that still run.
 async fn controlled_shutdown(broker: &Arc<Broker>) {
-    let config = broker.config();
-    let backoff = Duration::from_millis(
-        u64::try_from(config.controlled_shutdown_retry_backoff_ms).unwrap_or(0),
-    );
-    let alone = broker.metadata.load().nodes.len() <= 1;
-    if alone {
+    let is_alone = broker.metadata.load().nodes.len() <= 1;
+    if is_alone {
         return;
     }
+    let zookeeper = broker.zk.client().ok().filter(|client| client.state().is_connected());
+    let Some(zookeeper) = zookeeper else { return warn!("{NO_ZOOKEEPER}") };
 
-    for tried in 0..config.controlled_shutdown_max_retries {
-        if tried > 0 {
-            tokio::time::sleep(backoff).await;
-        }
+    let limit = MIN_SILENCE.max(retry_backoff(broker));
+    let (awaited, observed) = watch::channel(Awaited::Controller);
+    tokio::select! {
+        biased;
+        () = hand_over(broker, &awaited) => {}
+        () = wait_for_disconnection(&zookeeper) => warn!("{NO_ZOOKEEPER}"),
+        () = wait_for_silence(broker, &zookeeper, &observed, limit) => warn!(
+            "ZooKeeper, the controller or the followers have not answered for {} ms: leaderships stay where they are",
+            limit.as_millis()
+        ),
+    }
+}
 
-        // no controller could write anything without ZooKeeper
-        let zookeeper = broker.zk.client();
-        if !zookeeper.is_ok_and(|client| client.state().is_connected()) {
-            warn!("ZooKeeper does not answer: leaderships stay where they are");
-            break;
-        }
+fn retry_backoff(broker: &Broker) -> Duration {
+    let ms = broker.config().controlled_shutdown_retry_backoff_ms;
+    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+}
 
-        match ask_controller(broker).await {
+/// Asks the controller until no leadership can move, or until the configured tries are used up.
+async fn hand_over(broker: &Arc<Broker>, awaited: &watch::Sender<Awaited>) {
+    let mut tries = broker.config().controlled_shutdown_max_retries;
+    // A retry after a change of the cluster uses up no try. Each broker may become the controller, and then leave.
+    let mut early_retries = 2 * broker.metadata.load().nodes.len();
+
+    while tries > 0 {
+        let asked = broker.metadata.load_full();
+        let has_new_controller = |now: &ClusterImage| now.controller_id != asked.controller_id;
+        awaited.send_replace(Awaited::Controller);
+        let answer = tokio::select! {
+            biased;
+            answer = ask_controller(broker) => answer,
+            () = broker.metadata.wait_for(has_new_controller) => Err("the controller has changed".into()),
+        };
+
+        match answer {
             Ok(left) if left.is_empty() => {
                 return info!("Controlled shutdown request returned successfully");
             }
-            // a follower may catch up meanwhile
-            Ok(left) if has_other_live_replica(broker, &left) => {
-                info!("Remaining partitions to move: {}", left.len());
-            }
             Ok(left) => {
-                return warn!(
-                    "{} partitions have no leader until this broker is back: no other replica of them is alive",
-                    left.len()
-                );
+                let followers = find_live_followers(broker, &left);
+                if followers.is_empty() {
+                    return warn!(
+                        "{} partitions have no leader until this broker is back: no other replica of them is alive",
+                        left.len()
+                    );
+                }
+                info!("Remaining partitions to move: {}", left.len());
+                awaited.send_replace(Awaited::Followers(followers));
             }
             Err(why) => warn!("controlled shutdown: {why}"),
+        }
+
+        let change = broker.metadata.wait_for(|now| {
+            early_retries > 0
+                && (has_new_controller(now) || now.nodes.keys().ne(asked.nodes.keys()))
+        });
+        let backoff = if tries > 1 { retry_backoff(broker) } else { Duration::ZERO };
+        let has_changed = timeout(backoff, change).await.is_ok();
+        if has_changed {
+            early_retries -= 1;
+        } else {
+            tries -= 1;
         }
     }
     warn!("Proceeding to do an unclean shutdown as all the controlled shutdown attempts failed");
 }
 
-/// Whether another replica of one of these lives, in sync or not.
-fn has_other_live_replica(broker: &Broker, partitions: &[TopicPartition]) -> bool {
+/// Returns the other live replicas of these partitions, in sync or not.
+fn find_live_followers(broker: &Broker, partitions: &[TopicPartition]) -> BTreeSet<i32> {
     let image = broker.metadata.load();
-    partitions.iter().any(|at| {
-        let known = image.partition(&at.topic, at.partition);
-        let mut replicas = known.iter().flat_map(|known| &known.replicas);
-        replicas.any(|id| *id != broker.id && image.nodes.contains_key(id))
-    })
+    let known = partitions.iter().filter_map(|at| image.partition(&at.topic, at.partition));
+    let replicas = known.flat_map(|partition| &partition.replicas).copied();
+    replicas.filter(|id| *id != broker.id && image.nodes.contains_key(id)).collect()
 }
 
-/// The leaderships that have not moved.
-async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {
-    let config = broker.config();
-    let timeouts = Timeouts::from_config(&config);
-    if broker.is_controller() {
-        return tokio::time::timeout(timeouts.answer, ask_own_controller(broker))
-            .await
-            .map_err(|_| format!("no answer within {} ms", timeouts.answer.as_millis()))?;
+/// Returns when the session has lost its connection, and has found no other server.
+async fn wait_for_disconnection(zookeeper: &ZkClient) {
+    while zookeeper.wait_connected(RECONNECT_TIMEOUT).await.is_ok() {
+        sleep(CONNECTION_POLL_INTERVAL).await;
     }
+}
 
+/// Returns when ZooKeeper or the awaited brokers have not answered for `limit`.
+async fn wait_for_silence(
+    broker: &Arc<Broker>,
+    zookeeper: &ZkClient,
+    awaited: &watch::Receiver<Awaited>,
+    limit: Duration,
+) {
+    let wait_for_answers = || async {
+        // The probes overlap, so that one which hangs does not hide the answer of a new controller.
+        let mut probes = JoinSet::new();
+        let mut ticks = interval_at(Instant::now() + PROBE_INTERVAL, PROBE_INTERVAL);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    for id in awaited.borrow().brokers(broker) {
+                        probes.spawn(probe(broker.clone(), zookeeper.clone(), id));
+                    }
+                }
+                Some(result) = probes.join_next() => if matches!(result, Ok(true)) {
+                    return;
+                },
+            }
+        }
+    };
+    while timeout(limit, wait_for_answers()).await.is_ok() {}
+}
+
+/// Returns whether both broker `id` and ZooKeeper's leader answer.
+async fn probe(broker: Arc<Broker>, zookeeper: ZkClient, id: i32) -> bool {
+    let is_running = id == broker.id || connect(&broker, id).await.is_ok();
+    is_running && zookeeper.sync("/").await.is_ok()
+}
+
+/// Connects to another broker, and waits for its versions.
+async fn connect(broker: &Broker, id: i32) -> Result<Connection, String> {
+    let config = Arc::clone(&broker.config());
     let image = broker.metadata.load_full();
-    let controller = image.controller_id.and_then(|id| image.nodes.get(&id));
-    let point = controller.and_then(|node| node.end_point(&config.inter_broker_listener));
-    let point = point.ok_or("there is no controller")?;
+    let point = image.nodes.get(&id).and_then(|node| node.end_point(&config.inter_broker_listener));
+    let point = point.ok_or_else(|| format!("broker {id} has no known address"))?;
     let port = u16::try_from(point.port).map_err(|e| e.to_string())?;
-    let options = proto_client::kafka_client::Options {
+
+    let timeouts = Timeouts::from_config(&config);
+    let options = Options {
         client_id: broker.id.to_string().as_str().into(),
         connect_timeout: timeouts.connect,
         request_timeout: timeouts.answer,
         security: config.peer_security.clone(),
         ..Default::default()
     };
+    Connection::connect(&point.host, port, options).await.map_err(|e| e.to_string())
+}
 
-    let connection = proto_client::kafka_client::Connection::connect(&point.host, port, options);
-    let connection = connection.await.map_err(|e| e.to_string())?;
+/// The leaderships that have not moved.
+async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {
+    if broker.is_controller() {
+        let limit = Timeouts::from_config(&broker.config()).answer;
+        let answer = timeout(limit, ask_own_controller(broker)).await;
+        return answer.map_err(|_| format!("no answer within {} ms", limit.as_millis()))?;
+    }
+
+    let controller = broker.metadata.load().controller_id.ok_or("there is no controller")?;
+    let connection = connect(broker, controller).await?;
     let request = ControlledShutdownRequest {
         broker_id: broker.id,
         broker_epoch: broker.epoch().get(),

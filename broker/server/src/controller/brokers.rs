@@ -276,11 +276,17 @@ impl Controller {
         }
     }
 
-    /// Partitions that a broker leads and another replica could lead.
+    /// Partitions that a broker leads and another replica could lead. Brokers that stop together must not wait for each other.
     pub(super) fn movable_leaderships(&self, id: BrokerId) -> Vec<TopicPartition> {
         let led = self.context.all_partitions().filter(|(tp, partition)| {
             let leader = partition.leadership.as_ref().map(|l| l.state.leader);
-            let can_move = partition.assignment.replicas.len() > 1;
+            let replicas = &partition.assignment.replicas;
+            let is_stopping = |other: &BrokerId| self.context.shutting_down.contains(other);
+            let registered =
+                || replicas.iter().filter(|one| self.context.brokers.contains_key(one));
+            let are_all_stopping = registered().count() > 1 && registered().all(is_stopping);
+
+            let can_move = replicas.len() > 1 && !are_all_stopping;
             leader == Some(id) && can_move && !self.deletions.contains(&tp.topic)
         });
         led.map(|(tp, _)| tp).collect()

@@ -89,3 +89,12 @@ pub(crate) async fn close_old(
     session::remove_session_file(log_dir);
     Ok(())
 }
+
+/// Closes the session of a broker that stops. If ZooKeeper does not answer soon, the session is left to [`close_old`].
+pub(super) async fn close_at_stop(client: &ZkClient) {
+    const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+    const RECONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+
+    let limit = if client.state().is_connected() { ANSWER_TIMEOUT } else { RECONNECT_TIMEOUT };
+    let _ = tokio::time::timeout(limit, client.close()).await;
+}

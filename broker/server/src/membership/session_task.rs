@@ -27,7 +27,7 @@ use tracing::{error, info, warn};
 use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
-use super::connect::connect;
+use super::connect::{close_at_stop, connect};
 use super::controller_requests::handle_request;
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
@@ -634,7 +634,7 @@ impl ClusterMembership {
     /// Closes the session on a clean shutdown, so that all brokers notice at once. The session's credentials are kept: if
     /// ZooKeeper has stopped first, the close cannot reach it, and it still has the session when both start again.
     async fn leave(&self) {
-        if self.broker.zk.is_connected() {
+        if self.broker.zk.is_connected() && self.client.state().is_connected() {
             let elections = self.elections.lock().await;
             let _ = tokio::time::timeout(
                 LAST_RUN_TIMEOUT,
@@ -643,7 +643,7 @@ impl ClusterMembership {
             .await;
         }
         self.broker.zk.set(None);
-        self.client.close().await;
+        close_at_stop(&self.client).await;
     }
 }
 

@@ -4,10 +4,10 @@
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
-# Health checks of users call nc, curl and pgrep, commands call openssl, and `kubectl cp` calls tar.
+# Health checks of users call nc, curl and pgrep, commands call openssl, and `kubectl cp` calls tar. tini is the first process.
 image_packages=(
   base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 libproc2-0
-  netcat-openbsd openssl sed tar
+  netcat-openbsd openssl sed tar tini
 )
 # Further commands that compose files and charts call.
 busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)
@@ -36,8 +36,8 @@ fetch_debian_layer() {
   echo "Fetching Debian's packages for $machine (35 MB) ..." >&2
   init_apt "$apt" "$machine"
   download_packages "$apt" "${image_packages[@]}"
-  # These two come without their dependencies: debconf, and Perl for the scripts of init systems.
-  run_apt "$apt" apt-get download tzdata procps >&2
+  # These come without their dependencies: debconf, and Perl for the scripts of init systems.
+  run_apt "$apt" apt-get download ca-certificates tzdata procps >&2
 
   make_root "$tree"
   mkdir -p "$tree/var/lib/dpkg/status.d"
@@ -46,9 +46,10 @@ fetch_debian_layer() {
     # Scanners for vulnerabilities read the versions there.
     dpkg-deb --field "$package" > "$tree/var/lib/dpkg/status.d/$(basename "${package%_*_*}")"
   done
-  rm -rf "$tree"/usr/share/{man,info,locale,lintian,zoneinfo/right} "$tree"/usr/lib/*/gconv
+  rm -rf "$tree"/usr/share/{man,info,locale,lintian,zoneinfo/right} "$tree"/usr/lib/*/gconv "$tree/usr/bin/tini-static"
   find "$tree/usr/share/doc" ! -type d ! -type l ! -name copyright -delete
-  # The packages' installation scripts would create these two.
+  # The packages' installation scripts would create these files. A certificate's last line may have no end.
+  (export LC_ALL=C && awk 1 "$tree"/usr/share/ca-certificates/mozilla/*.crt) > "$tree/etc/ssl/certs/ca-certificates.crt"
   ln -s nc.openbsd "$tree/usr/bin/nc"
   printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' > "$tree/etc/nsswitch.conf"
   for command in "${busybox_commands[@]}"; do ln -s busybox "$tree/usr/bin/$command"; done
@@ -94,7 +95,7 @@ zookeeper_files() { # tree
   volumes=(/data /datalog /var/lib/zookeeper/{data,log})
   writable=(
     var/lib/zookeeper zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data conf logs etc/zookeeper/secrets
-    opt/bitnami/zookeeper/conf
+    opt/bitnami/zookeeper/conf zookeeper etc/kafka var/lib/kafka
   )
   link_to "$1" /opt/container/start etc/confluent/docker/run
   # Confluent's image of ZooKeeper has Kafka's scripts.
@@ -113,14 +114,16 @@ kafka_files() { # tree
   variables+=',"KAFKA_HOME=/opt/kafka"'
   ports=(9092/tcp)
   volumes=(/var/lib/kafka/data)
-  writable=(var/lib/kafka kafka{,/data} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config)
-  # Testcontainers' modules write into the working folder, run ZooKeeper next to the broker, and edit Confluent's scripts.
-  writable+=(opt/kafka var/lib/zookeeper etc/confluent/docker)
-  editable=(etc/confluent/docker/{bash-config,configure,ensure,launch,run})
+  writable=(var/lib/kafka kafka{,/data,/logs} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config usr/logs)
+  # Testcontainers' modules run ZooKeeper next to the broker.
+  writable+=(var/lib/zookeeper)
+  # A node's controller is a ZooKeeper server, and the doctor's advice names these scripts.
+  install -m 755 scripts/zk{Backup,Cli,Env}.sh "$1/opt/kafka/bin/"
   install -D -m 775 -t "$1/etc/confluent/docker" scripts/package/image/confluent/*
   # The entry point compares the sample in a volume with its own.
   install -m 644 conf/server.properties "$1/opt/container/"
   install -D -m 644 -t "$1/etc/kafka" conf/{server,zookeeper,producer,consumer}.properties
+  install -D -m 644 -t "$1/etc/kafka/kraft" conf/kraft/*.properties
   # A volume at /kafka would keep a sample of server.properties, which a later image would take for the user's file.
   install -D -m 644 -t "$1/kafka/config" conf/{zookeeper,producer,consumer}.properties
   for client in producer consumer; do
@@ -133,8 +136,8 @@ kafka_files() { # tree
   link_to "$1" kafka opt/kafka_2.13-2.8.1
 }
 
-# Lays out the files of service $1 in the tree $2. Sets variables, ports and volumes, the folders in writable and the
-# files in editable.
+# Lays out the files of service $1 in the tree $2. Sets variables, ports and volumes. The folders in writable belong to the
+# image's user with all their content, as in the Dockerfiles of the images that these replace.
 # Compose passes an anonymous volume to a new container only if its image declares it. So a volume stays once it is released.
 service_files() {
   local service=$1 tree=$2 script
@@ -151,12 +154,13 @@ service_files() {
   install -m 644 "$work/NOTICE" "$tree/usr/share/doc/$name/"
   printf '%s\n' root:x:0:0::/root:/bin/bash "$service:x:$image_user:$image_user::/opt/$service:/bin/bash" > "$tree/etc/passwd"
   # Compose files name the user of Confluent's and Apache's images.
-  echo "appuser:x:$image_user:$image_user::/opt/$service:/bin/bash" >> "$tree/etc/passwd"
+  echo "appuser:x:$image_user:$image_user::/home/appuser:/bin/bash" >> "$tree/etc/passwd"
   printf '%s\n' root:x:0: "$service:x:$image_user:" "appuser:x:$image_user:" > "$tree/etc/group"
   # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
   variables="\"PATH=/opt/$service/bin:/usr/local/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
   "${service}_files" "$tree"
-  writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service/logs")
+  writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service")
+  writable+=(home/appuser etc/confluent var/log/{kafka,confluent})
 
   # Commands and health checks in users' files call the paths of the other images.
   link_to "$tree" /opt/container/start {entrypoint,docker-entrypoint,run}.sh "opt/bitnami/scripts/$service"/{entrypoint,run}.sh
@@ -165,11 +169,11 @@ service_files() {
     [ ! -x "$script" ] || link_to "$tree" "${script#"$tree"}" "usr/bin/${script##*/}"
   done
   # Group 0 may write too: a container that is started as another user has that group.
-  (cd "$tree" && mkdir -p "${writable[@]}" && chmod 775 "${writable[@]}")
+  (cd "$tree" && mkdir -p "${writable[@]}" && chmod -R g+w "${writable[@]}")
 }
 
 image() { # program service
-  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable editable=()
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
   local platform layer blob layers= digests= files= config manifest
   service_files "$2" "$tree"
   # proto/container/src/claim.rs has the limits of this program.
@@ -180,8 +184,9 @@ image() { # program service
   fi
   mkdir -p "$layout/blobs/sha256"
   cp "$debian_layer" "$work/layer1"
-  pack_layer "$tree" 0 . > "$work/layer2"
-  pack_layer "$tree" "$image_user" --no-recursion "${writable[@]}" "${editable[@]}" > "$work/layer3"
+  pack_layer "$tree" 0 --anchored "${writable[@]/#/--exclude=./}" . > "$work/layer2"
+  (cd "$tree" && find "${writable[@]}") | LC_ALL=C sort -u > "$work/owned"
+  pack_layer "$tree" "$image_user" --no-recursion --files-from=- < "$work/owned" > "$work/layer3"
   # The layers are not compressed, so the digest of each is also its diff ID.
   for layer in "$work"/layer{1,2,3}; do
     blob=$(add_blob "$layout" "$layer" layer.v1.tar)
@@ -210,7 +215,7 @@ image() { # program service
     "Labels": {"org.opencontainers.image.title": "$1", "org.opencontainers.image.version": "$version"}
   },
   "rootfs": {"type": "layers", "diff_ids": [${digests#,}]},
-  "history": [{"comment": "Debian"}, {"comment": "$1"}, {"comment": "folders of the user"}]
+  "history": [{"comment": "Debian"}, {"comment": "$1"}, {"comment": "files of the user"}]
 }
 JSON
   config=$(add_blob "$layout" "$work/config" config.v1+json)

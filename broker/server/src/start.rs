@@ -32,7 +32,7 @@ use broker_storage::shard::{
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
-use proto_runtime::process::folders::is_tmpfs;
+use proto_runtime::process::folders::{is_mounted_in_image, is_tmpfs};
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_status::check::{Problem, ProblemKind, Scope};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -142,7 +142,8 @@ fn find_volatility(dir: &Path) -> Option<(Scope, &'static str)> {
     if is_tmpfs(dir) {
         return Some((Scope::Machine, "is in memory (tmpfs) and lost when the machine stops"));
     }
-    let is_temporary = ["/tmp", "/var/tmp"].iter().any(|tmp| dir.starts_with(tmp));
+    let is_temporary =
+        ["/tmp", "/var/tmp"].iter().any(|tmp| dir.starts_with(tmp)) && !is_mounted_in_image(dir);
     let why = "is in a folder that the system empties, at the next boot at the latest";
     is_temporary.then_some((Scope::File, why))
 }

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::folders;
+use super::{folders, syncs};
 
 /// The users who may read a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub fn replace(path: &Path, unfinished: &Path, content: &[u8], access: Access) -
     let mut file =
         OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(unfinished)?;
     file.write_all(content)?;
-    file.sync_all()?;
+    syncs::sync_all(&file)?;
 
     fs::rename(unfinished, path)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());

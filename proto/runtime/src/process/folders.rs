@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,7 +15,7 @@ use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 pub fn sync(dir: &Path) -> io::Result<()> {
     static WARNED: AtomicBool = AtomicBool::new(false);
 
-    match File::open(dir)?.sync_all() {
+    match super::syncs::sync_all(&File::open(dir)?) {
         Err(error) if matches!(error.raw_os_error(), Some(EINVAL | EOPNOTSUPP)) => {
             if !WARNED.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -34,6 +35,13 @@ pub fn is_tmpfs(folder: &Path) -> bool {
     let existing = folder.ancestors().find(|parent| parent.exists());
     let found = existing.and_then(|folder| statfs(folder).ok());
     found.is_some_and(|found| found.filesystem_type() == TMPFS_MAGIC)
+}
+
+/// Whether this process runs in one of our images, and the folder is on a mount. No system empties that, even below `/tmp`.
+pub fn is_mounted_in_image(folder: &Path) -> bool {
+    let device = |path: &Path| Some(path.metadata().ok()?.dev());
+    let is_image = Path::new("/opt/container/start").exists();
+    is_image && folder.ancestors().find_map(device) != device(Path::new("/"))
 }
 
 /// Reason to refuse the folder of an option.

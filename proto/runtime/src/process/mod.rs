@@ -15,4 +15,5 @@ pub mod progress;
 pub mod runner;
 pub mod signals;
 pub mod spelling;
+pub mod syncs;
 pub mod thread_dump;

@@ -336,7 +336,8 @@ fn inspect_folder(path: &str) -> Option<Folder> {
         free_bytes: volume.free_bytes,
         free_inodes: volume.free_inodes,
         is_volatile: proto_runtime::process::folders::is_tmpfs(folder)
-            || folder.starts_with("/tmp"),
+            || folder.starts_with("/tmp")
+                && !proto_runtime::process::folders::is_mounted_in_image(folder),
         foreign: folder.metadata().ok().and_then(|found| foreign_files(folder, found.uid())),
         card: storage::sd_card_daily_writes(Path::new("/"), existing.metadata().ok()?.dev()),
         changed_ahead_ms: changed_ahead_ms(folder),

@@ -10,6 +10,9 @@ use proto_runtime::process::console::env_var;
 use super::process::{ServerProcess, user_of};
 use super::{ConfigFile, Kind};
 
+/// The file that the entry point of the broker's image writes at each start.
+pub(crate) const FILE_OF_IMAGE: &str = "/dev/shm/kafka/server.properties";
+
 #[derive(Debug)]
 pub(crate) struct Installation {
     pub(crate) zookeeper: PathBuf,
@@ -72,7 +75,7 @@ impl Installation {
 
     /// In the container image the file in `config` is only a sample. Root in `docker exec` may not inspect the broker's process.
     fn broker_file(&self) -> PathBuf {
-        let written = Path::new("/dev/shm/kafka/server.properties");
+        let written = Path::new(FILE_OF_IMAGE);
         if Path::new("/opt/container/start").exists() && written.exists() {
             written.to_owned()
         } else {

@@ -124,7 +124,9 @@ pub(super) fn check_advertised(facts: &Facts) -> Vec<Finding> {
     let found = facts.files(Kind::Broker).filter_map(|(machine, file)| {
         let (key, addresses) = advertised_of(file)?;
         let (hosts, _) = connect_of(file)?;
-        let is_apart = hosts.iter().any(|host| !is_local(host_of(host)));
+        let is_only_voter = file.quorum_dir().is_some() && hosts.len() == 1;
+        let is_alone = is_only_voter && facts.kafka().is_some_and(|kafka| kafka.brokers.len() == 1);
+        let is_apart = !is_alone && hosts.iter().any(|host| !is_local(host_of(host)));
         let is_private = addresses.iter().all(|address| is_local(host_of(address)));
         let sentence =
             format!("clients on other machines are sent to {}", host_of(addresses.first()?));

@@ -88,6 +88,13 @@ pub(super) fn check_factors(facts: &Facts) -> Vec<Finding> {
         .broker_files()
         .any(|(_, file)| file.value("internal.topics.start.small") == Some("true"));
     let check = |(key, level, effect): (&str, Level, &str)| {
+        // The internal topics then grow with the cluster, so the default is only their limit.
+        let is_of_internal_topic = key == OFFSETS_FACTOR || key.starts_with("transaction.");
+        let is_default = facts.broker_files().all(|(_, file)| file.value(key).is_none());
+        if starts_small && is_of_internal_topic && is_default {
+            return Vec::new();
+        }
+
         findings_for_key(facts, key, |value| {
             let factor = usize::try_from(value).ok().filter(|factor| *factor > count)?;
             // More than half of the brokers create this topic, and add the other replicas later.

@@ -18,7 +18,14 @@ const REPLICATED_FROM: usize = 3;
 /// Time after which the deletion of a topic is stuck.
 const DELETION_MS: i64 = 5 * 60_000;
 
+/// Returns the name by which the operator knows the servers with the metadata.
+fn name_quorum(facts: &Facts) -> &'static str {
+    let has_node = facts.files(Kind::Broker).any(|(_, file)| file.is_node());
+    if has_node { "the controllers" } else { "ZooKeeper" }
+}
+
 pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
+    let quorum = name_quorum(facts);
     let with_keys = "kafka-doctor.sh --command-config admin.properties";
     match why {
         Unanswered::NoKeys(address) => {
@@ -38,13 +45,15 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
         }
         Unanswered::Open(why) => {
             let sentence = format!("a broker accepts connections, and does not answer: {why}");
-            let command = "read its log: it may wait for ZooKeeper, or refuse this client's certificate or protocol";
+            let command = format!(
+                "read its log: it may wait for {quorum}, or refuse this client's certificate or protocol"
+            );
             Rule::BrokerDown.error(sentence, command)
         }
         Unanswered::Silent(why) => {
             let mut servers = facts.machines.iter().flat_map(|machine| &machine.servers);
             let command = if servers.any(|server| server.name == "broker") {
-                "a broker's process runs, so read its log: it may wait for ZooKeeper".to_owned()
+                format!("a broker's process runs, so read its log: it may wait for {quorum}")
             } else {
                 start_command(facts, Kind::Broker)
             };
@@ -69,8 +78,10 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let known = known_brokers(kafka);
     let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
     let start = start_command(facts, Kind::Broker);
-    let command =
-        &format!("if it runs, read in its log why it does not reach ZooKeeper. Else {start}");
+    let command = &format!(
+        "if it runs, read in its log why it does not reach {}. Else {start}",
+        name_quorum(facts)
+    );
     away.map(|id| {
         Rule::BrokerDown.error(format!("broker {id} has replicas and is not registered"), command)
     })

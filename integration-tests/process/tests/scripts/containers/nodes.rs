@@ -50,6 +50,14 @@ fn image_without_variables_runs_a_node_that_keeps_its_records() {
     assert_cluster_id(&engine, "records", "5L6g3nShT-eMCtK--X86sw");
     // Only this container needs the quorum's port.
     assert_eq!(first.exec("nc -z kafka1 9093", "").status.code(), Some(1));
+    let doctor = first.exec("kafka-doctor.sh", "").stdout;
+    assert!(
+        ["[factor]", "[volatile]", "[setting]"].iter().all(|rule| !doctor.contains(rule)),
+        "{doctor}"
+    );
+    first
+        .shell("touch config/server.properties {bin,config,/etc/kafka,/home/appuser}/new")
+        .success();
     first.stop();
 
     let refusal = read_refusal(&engine, &bare.clone().with(&format!("CLUSTER_ID={CLUSTER_ID}")));

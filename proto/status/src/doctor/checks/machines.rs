@@ -98,11 +98,18 @@ pub(super) fn findings_per_folder(
 }
 
 pub(super) fn check_volatile_folders(facts: &Facts) -> Vec<Finding> {
+    let has_zookeeper = facts.files(Kind::ZooKeeper).next().is_some();
+    let keys = if has_zookeeper { "dataDir or log.dirs" } else { "log.dirs" };
     let finding = |path: &str| {
+        if facts.machines.iter().all(Machine::is_container) {
+            let command = "copy the folder into a volume before you remove the container, and mount the volume there";
+            return Rule::Volatile.error(format!("{path} ends with its container"), command);
+        }
+
         let sentence = format!("a restart of the machine empties {path}");
         Rule::Volatile.error(
             sentence,
-            "stop the server, copy the folder to a disk, and set dataDir or log.dirs to the copy",
+            format!("stop the server, copy the folder to a disk, and set {keys} to the copy"),
         )
     };
 

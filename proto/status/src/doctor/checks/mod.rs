@@ -81,6 +81,15 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
         }
     }
 
+    // An edit of the file that an image's entry point has written would not outlast the restart.
+    for finding in &mut findings {
+        if finding.file.as_deref() == Some(crate::tool::installation::FILE_OF_IMAGE)
+            && finding.command.starts_with("set ")
+        {
+            finding.command.insert_str(0, "in the container's variables: ");
+        }
+    }
+
     // The exit code of `--restart` answers that question alone.
     findings.retain(|finding| facts.restart.is_none() || finding.rule == Rule::Restart);
     findings.sort_by_key(|finding| (Reverse(finding.level), finding.rule));

@@ -19,11 +19,12 @@ const WEAR_BYTES: u64 = 20 << 30;
 pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
     findings_per_folder(facts, |folder| {
         let ms = folder.sync_ms.filter(|ms| *ms > SLOW_SYNC_MS)?;
-        let sentence = format!(
-            "a sync in {} takes up to {ms} ms: each write to ZooKeeper waits for one",
-            folder.path
-        );
-        let command = if folder.has_voter {
+        let write = if folder.has_voter { "change of the metadata" } else { "write to ZooKeeper" };
+        let sentence =
+            format!("a sync in {} takes up to {ms} ms: each {write} waits for one", folder.path);
+        let command = if facts.machines.iter().all(|machine| machine.is_container()) {
+            "stop the container, copy this folder to a volume on a faster disk, and mount that volume there"
+        } else if folder.has_voter {
             "stop the node, move this folder to a faster disk, and write its new path into server.properties"
         } else {
             "stop the server, move its files version-2/log.* to version-2 on a faster disk, and set dataLogDir=/ssd/zk"

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use proto::kafka::Uuid;
+use proto_status::tool::sample;
 
 use super::{FileError, QUORUM_FOLDER, quorum_dir, read_if_exists, write_private, write_public};
 use crate::config::node::{BOOTSTRAP_SERVERS, InitialVoters, Node, VOTERS};
@@ -136,6 +137,8 @@ pub struct Format {
     pub users: Users,
     /// whether formatted folders are passed over, where they otherwise stop the format
     pub ignores_formatted: bool,
+    /// whether the folders get [`sample::MARK`]
+    pub is_of_sample: bool,
 }
 
 impl Format {
@@ -170,6 +173,9 @@ impl Format {
                 broker_id: Some(node.id),
                 other: vec![(DIRECTORY_ID.to_owned(), new_id().to_string())],
             };
+            if self.is_of_sample {
+                meta.set(sample::MARK, "true");
+            }
             if *path == node.metadata_dir && node.controller.is_some() {
                 self.write_users(node)?;
                 if let Some(voters) = &self.voters {

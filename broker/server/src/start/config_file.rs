@@ -7,6 +7,7 @@ use broker_common::config::{KafkaConfig, Settings};
 use proto::java::properties::Properties;
 use proto_security::secrets;
 use proto_status::check::{Problem, ProblemKind};
+use proto_status::tool::sample;
 
 use crate::start_error::{StartError, to_start_error};
 
@@ -20,6 +21,7 @@ pub(super) fn read(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Pro
     let text = std::fs::read(file)
         .map_err(|e| ProblemKind::File.on_machine(format!("{name} cannot be read: {e}")))?;
     let properties = Properties::parse(&name, &text).map_err(|e| ProblemKind::File.in_file(e))?;
+    let properties = sample::resolve(properties, overrides);
     secrets::hide_in_logs(secrets::harmless_values(&properties));
     let settings = Settings::new(properties, overrides)?.expand_variables()?;
     let settings =

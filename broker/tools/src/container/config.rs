@@ -2,6 +2,7 @@
 
 use proto::java::properties::{Properties, strip_bom_to_latin_1};
 use proto_container::{Host, Refusal, Result, Settings, Variables};
+use proto_status::tool::sample;
 
 use super::BITNAMI_CONFIG_DIR;
 use super::aliases::Family;
@@ -11,6 +12,8 @@ const SAMPLE: &str = "/opt/container/server.properties";
 pub(super) struct Config {
     pub(super) settings: Settings,
     pub(super) mounted: Option<Mounted>,
+    /// The path of an edited sample that a node does not read.
+    pub(super) ignored: Option<String>,
 }
 
 pub(super) struct Mounted {
@@ -84,13 +87,22 @@ impl Config {
 
         // The image has a sample in the first one, and a new named volume gets a copy of it.
         let mut edited = ["/opt/kafka/config", "/kafka/config"].into_iter();
-        let edited = edited.find(|folder| is_edited(host, &file(folder)));
+        let mut edited = edited.find(|folder| is_edited(host, &file(folder)));
+
+        // Lessons edit the sample in a running node. Its address of ZooKeeper must not stop the next start.
+        let is_sample_of_node = |path: &str| {
+            let is_node = settings.get("process.roles").is_some()
+                || settings.get("zookeeper.connect").is_none() && !host.is_on_volume(path);
+            is_node && host.read(path).is_some_and(|text| sample::is_sample(&text))
+        };
+        let ignored = edited.take_if(|folder| is_sample_of_node(&file(folder))).map(file);
+
         let mut mounted = own.or(edited).map(|folder| Mounted::read(folder, host)).transpose()?;
         if let (None, Some(file), Some(_)) = (own, &mut mounted, settings.get("zookeeper.connect"))
         {
             file.remove_overwritten_keys(family, host)?;
         }
-        Ok(Self { settings, mounted })
+        Ok(Self { settings, mounted, ignored })
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {

@@ -110,6 +110,9 @@ fn add_notes(config: &Config, family: Family, host: &dyn Host, notes: &mut Vec<S
             .iter()
             .map(|file| format!("{}/server.properties is in effect.", file.folder)),
     );
+    if let Some(path) = &config.ignored {
+        notes.push(format!("The changes in {path} have no effect on a node: set variables."));
+    }
 
     let has_port = ["advertised.port", "listeners"].iter().any(|key| config.get(key).is_some());
     if family == Family::Wurstmeister && !has_port && host.exists("/var/run/docker.sock") {

@@ -457,3 +457,11 @@ fn listener_of_the_quorum_accepts_no_clients() {
         assert_eq!(file.value("listener.name.controller.sasl.enabled.mechanisms"), Some("PLAIN"));
     }
 }
+
+#[test]
+fn edited_sample_does_not_give_a_node_a_zookeeper() {
+    let edited = format!("{}num.partitions=2", include_str!("../../../../conf/server.properties"));
+    let host = FakeHost::default().with_file("/opt/kafka/config/server.properties", &edited);
+    assert_keys(ALONE, &host, "process.roles=broker,controller zookeeper.connect num.partitions");
+    assert_keys("", &host, "process.roles num.partitions=2");
+}

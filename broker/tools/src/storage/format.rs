@@ -4,15 +4,17 @@ use std::path::Path;
 
 use broker_common::config::KafkaConfig;
 use broker_common::config::node::{self, BOOTSTRAP_SERVERS, InitialVoters, Node, VOTERS};
-use broker_common::meta_properties::Owner;
-use broker_common::node::storage::{Format, StorageError};
-use broker_common::node::voter_config;
+use broker_common::meta_properties::{FILE_NAME, MetaProperties, Owner};
+use broker_common::node::storage::{Format, StorageError, folder_paths};
+use broker_common::node::{read_if_exists, voter_config};
 use proto::java::text::trim;
 use proto::kafka::Uuid;
+use proto_status::tool::sample;
 
 use super::{
     ADD_SCRAM, CLUSTER_ID, FEATURE, IGNORE_FORMATTED, INITIAL_CONTROLLERS, NO_INITIAL_CONTROLLERS,
-    RELEASE_VERSION, STANDALONE, features, random_id, read_file, scram, to_failure, to_settings,
+    RELEASE_VERSION, STANDALONE, features, parse_file, random_id, read_text, scram, to_failure,
+    to_settings,
 };
 use crate::errors::Failure;
 use crate::shared::argparse::Arguments;
@@ -21,10 +23,13 @@ use crate::shared::options::split_list;
 /// The first line is Apache's, and scripts search for it.
 const LEGACY: &str = "The kafka configuration file appears to be for a legacy cluster. Formatting is only supported for clusters \
     in KRaft mode.\nA broker with zookeeper.connect needs no format. For a node with process.roles, use \
-    config/kraft/server.properties.";
+    config/kraft/server.properties, or --standalone with the shipped config/server.properties.";
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let settings = to_settings(read_file(arguments)?)?;
+    let text = read_text(arguments)?;
+    let file = parse_file(arguments, &text)?;
+    let is_of_sample = arguments.has(STANDALONE) && sample::is_sample(&text);
+    let settings = to_settings(if is_of_sample { sample::to_node(&file) } else { file })?;
     if !node::is_node(&settings) {
         return Err(Failure::new(LEGACY));
     }
@@ -38,12 +43,16 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let node = node_of(&config)?;
     voter_config::check(&config, node).map_err(to_failure)?;
+    if is_of_sample {
+        folder_paths(&config, node).iter().try_for_each(|path| check_no_broker_data(path))?;
+    }
 
     let format = Format {
         cluster_id: read_cluster_id(arguments)?,
         voters,
         users: scram::parse_users(arguments.values(ADD_SCRAM))?,
         ignores_formatted: arguments.has(IGNORE_FORMATTED),
+        is_of_sample,
     };
     let formatted = format.run(&config, node, random_id).map_err(explain)?;
     if formatted.is_empty() {
@@ -56,6 +65,28 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         println!("Formatting {kind} {} with version {}.", path.display(), Owner::Node.version());
     }
     warn_of_options(arguments, node, formatted.contains(&node.metadata_dir));
+    Ok(())
+}
+
+/// Refuses a folder that the sample has used with ZooKeeper. Its logs count even if `meta.properties` was removed.
+fn check_no_broker_data(folder: &Path) -> Result<(), Failure> {
+    let file = folder.join(FILE_NAME);
+    let has_data = match read_if_exists(&file).map_err(to_failure)? {
+        Some(bytes) => MetaProperties::parse_for(Owner::Broker, &file, &bytes).is_ok(),
+        None if folder.exists() => {
+            let mut entries = folder.read_dir().map_err(to_failure)?.flatten();
+            entries
+                .any(|one| one.path().is_dir() && one.file_name().to_string_lossy().contains('-'))
+        }
+        None => false,
+    };
+
+    if has_data {
+        return Err(Failure(format!(
+            "{} has data of a broker with ZooKeeper: start that broker without a format, or name another folder in log.dirs.",
+            folder.display()
+        )));
+    }
     Ok(())
 }
 

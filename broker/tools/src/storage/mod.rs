@@ -15,6 +15,7 @@ use broker_common::node::read_if_exists;
 use clap::{ArgAction, Command};
 use proto::java::properties::Properties;
 use proto::kafka::Uuid;
+use proto_status::tool::sample;
 
 use crate::errors::Failure;
 use crate::shared::argparse::{self, Arguments, option, switch};
@@ -129,12 +130,20 @@ fn random_id() -> Uuid {
     }
 }
 
-/// Returns the file of `--config` as it is written.
+/// Returns the file of `--config` as a start reads it, but with its variables.
 fn read_file(arguments: &Arguments) -> Result<Properties, Failure> {
+    let file = parse_file(arguments, &read_text(arguments)?)?;
+    Ok(sample::resolve(file, &[]))
+}
+
+fn read_text(arguments: &Arguments) -> Result<Vec<u8>, Failure> {
     let name = arguments.value(CONFIG).unwrap_or_default();
     let bytes = read_if_exists(Path::new(name)).map_err(to_failure)?;
-    let bytes = bytes.ok_or_else(|| Failure(format!("{name} does not exist")))?;
-    Properties::parse(name, &bytes).map_err(to_failure)
+    bytes.ok_or_else(|| Failure(format!("{name} does not exist")))
+}
+
+fn parse_file(arguments: &Arguments, text: &[u8]) -> Result<Properties, Failure> {
+    Properties::parse(arguments.value(CONFIG).unwrap_or_default(), text).map_err(to_failure)
 }
 
 fn to_settings(file: Properties) -> Result<Settings, Failure> {

@@ -136,6 +136,7 @@ impl RunningServer {
         }
 
         let properties = read_properties(self.config_file()?.to_str()?).ok()?;
+        let properties = crate::tool::sample::resolve(properties, &self.arguments.overrides);
         keys.iter().find_map(|key| properties.trimmed_value(key)).map(str::to_owned)
     }
 

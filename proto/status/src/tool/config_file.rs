@@ -234,9 +234,9 @@ pub(crate) fn read_with_overrides(
     path: &str,
     server: Option<&ServerProcess>,
 ) -> Result<Properties, Error> {
-    let mut properties = read_properties(path)?;
-    let overrides = server.into_iter().flat_map(|server| &server.line.overrides);
-    for (key, value) in overrides.filter_map(|text| text.split_once('=')) {
+    let overrides = server.map_or(&[][..], |server| &server.line.overrides);
+    let mut properties = super::sample::resolve(read_properties(path)?, overrides);
+    for (key, value) in overrides.iter().filter_map(|text| text.split_once('=')) {
         properties.set(key.trim().to_owned(), value.trim().to_owned(), 0);
     }
     Ok(properties)

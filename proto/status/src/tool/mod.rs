@@ -9,6 +9,7 @@
 //! | `node` | the keys of a node with `process.roles` |
 //! | `process` | the servers that run on this machine |
 //! | `remote` | the same tool on another machine |
+//! | `sample` | the shipped `server.properties` as the file of a node |
 
 pub(crate) mod arguments;
 pub(crate) mod config_file;
@@ -16,6 +17,7 @@ pub(crate) mod installation;
 mod node;
 pub(crate) mod process;
 pub(crate) mod remote;
+pub mod sample;
 
 use std::io;
 

@@ -229,6 +229,7 @@ impl Conversion {
         for (path, meta) in self.folders.iter().rev() {
             let mut meta = MetaProperties { owner: Owner::Broker, ..meta.clone() };
             meta.remove(INITIAL_VOTERS);
+            meta.remove(proto_status::tool::sample::MARK);
             self.write_meta(path, meta)?;
         }
         Ok(())

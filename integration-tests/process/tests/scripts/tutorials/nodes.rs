@@ -93,19 +93,44 @@ fn assert_no_misleading_warning(log: &str) {
 #[test]
 fn quickstart_of_kafka_4_works_with_its_file() {
     let lab = install();
-    let refused = lab.run(
-        "cd kafka; bin/kafka-storage.sh format --standalone -t id -c config/server.properties",
-    );
-    assert_eq!(refused.status.code(), Some(1));
-    assert!(
-        refused
-            .stderr
-            .starts_with("The kafka configuration file appears to be for a legacy cluster.")
-    );
-    assert!(refused.stderr.contains("config/kraft/server.properties"), "{refused:?}");
-
     lab.write("/opt/kafka/config/server.properties", FILE_OF_KAFKA_4);
     assert_no_misleading_warning(&run_quickstart(&lab, "--standalone", "config/server.properties"));
+}
+
+#[test]
+fn folder_decides_whether_the_shipped_file_starts_a_node() {
+    const FILE: &str = "/opt/kafka/config/server.properties";
+    const PORTS: &str = "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093";
+
+    // The lab would also change ZooKeeper's port, and the file would no longer be the sample.
+    let lab = install();
+    let text = lab.mapped(&lab.read(FILE).replace("metrics.http.port=7071", PORTS));
+    let text = text.replace(&lab.mapped("localhost:2181"), "localhost:2181");
+    let assert_refused = |text: &str, option: &str, sentence: &str| {
+        std::fs::write(lab.path(FILE), text).unwrap();
+        let refused = lab.run(&format!("kafka-storage.sh format {option} -t id -c {FILE}"));
+        assert_eq!(refused.status.code(), Some(1));
+        assert!(refused.stderr.contains(sentence), "{refused:?}");
+    };
+    let is_node = || {
+        let checked = lab.run(&format!("kafka-server-start.sh --check {FILE}"));
+        checked.success().contains("broker,controller")
+    };
+
+    assert_refused(&text.replace(":2181", ":2181/kafka"), "--standalone", "a legacy cluster");
+    assert_refused(&text, "", "a legacy cluster");
+    assert_no_misleading_warning(&run_quickstart(&lab, "--standalone", "config/server.properties"));
+    assert!(is_node());
+
+    let text = text.replace(&lab.mapped(",CONTROLLER://localhost:9093"), "");
+    for data in ["mkdir t-0", "printf 'version=0\\nbroker.id=0' > meta.properties"] {
+        lab.run(&format!(
+            "rm -r /tmp/kafka-logs && mkdir /tmp/kafka-logs && cd /tmp/kafka-logs && {data}"
+        ))
+        .success();
+        assert_refused(&text, "--standalone", "has data of a broker with ZooKeeper");
+        assert!(!is_node());
+    }
 }
 
 #[test]

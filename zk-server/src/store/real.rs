@@ -154,7 +154,7 @@ impl DiskFile for RealFile {
 
     fn sync(&mut self) -> io::Result<Duration> {
         let start = Instant::now();
-        self.0.sync_data()?;
+        proto_runtime::process::syncs::sync_data(&self.0)?;
         Ok(start.elapsed())
     }
 

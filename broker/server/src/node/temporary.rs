@@ -12,6 +12,9 @@ use std::process::{Child, Command, Stdio};
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::node::storage::Format;
 use proto::java::properties::Properties;
+use proto::kafka::listener::split_listeners;
+use proto_runtime::process::syncs;
+use proto_status::tool::sample::{PROTOCOL_MAP, add_controller_protocol};
 use rustix::io::{FdFlags, fcntl_setfd};
 use socket2::{Domain, Socket, Type};
 
@@ -21,9 +24,8 @@ use crate::start_error::{StartError, to_start_error};
 pub const OPTION: &str = "--temporary";
 
 /// One partition for each internal topic, and no delay for a new group, let a test read its first record at once.
-const SETTINGS: [(&str, &str); 12] = [
+const SETTINGS: [(&str, &str); 11] = [
     ("process.roles", "broker,controller"),
-    ("node.id", "1"),
     ("controller.listener.names", "CONTROLLER"),
     ("offsets.topic.num.partitions", "1"),
     ("offsets.topic.replication.factor", "1"),
@@ -56,6 +58,7 @@ impl TemporaryNode {
         let folder = std::env::temp_dir().join(format!("kafka-{}", new_topic_id()));
         let (port, address) = reserve_port().map_err(to_start_error)?;
         let config = configure(&folder, address, overrides)?;
+        syncs::turn_off();
 
         // The remover comes first, so that no kill leaves the folder behind.
         let unusable = |error| StartError(format!("{} cannot be used: {error}", folder.display()));
@@ -94,12 +97,32 @@ fn configure(
         set(key, value.to_owned());
     }
     set("log.dirs", folder.display().to_string());
-    set("controller.quorum.voters", format!("1@{controller}"));
+
+    let text = |key: &str| given.text(key).map(|(text, _)| text.trim());
+    let id = text("node.id").or(text("broker.id")).unwrap_or("1");
+    set("node.id", id.to_owned());
+    set("controller.quorum.voters", format!("{id}@{controller}"));
 
     // The user cannot know the controller's port, so an override of the listeners names only the broker's.
-    let of_broker = given.text("listeners").map_or("PLAINTEXT://127.0.0.1:0", |(text, _)| text);
+    let of_broker = text("listeners").unwrap_or("PLAINTEXT://127.0.0.1:0");
     let mut overrides = overrides.to_vec();
     overrides.push(format!("listeners={of_broker},CONTROLLER://{controller}"));
+    overrides.push(format!("{PROTOCOL_MAP}={}", add_controller_protocol(text(PROTOCOL_MAP))));
+
+    // The node has no other broker, so a test need not say how brokers reach each other.
+    let names: Vec<&str> = split_listeners(of_broker).map(|(name, ..)| name).collect();
+    let has_default =
+        names.contains(&"PLAINTEXT") || given.is_set("security.inter.broker.protocol");
+    if let (Some(first), false) = (names.first(), has_default) {
+        set("inter.broker.listener.name", (*first).to_owned());
+    }
+
+    let name = text("inter.broker.listener.name").or(names.first().copied()).unwrap_or_default();
+    let of_listener = format!("listener.name.{}.sasl.enabled.mechanisms", name.to_lowercase());
+    let mechanisms = text(&of_listener).or(text("sasl.enabled.mechanisms"));
+    if let Some(first) = mechanisms.and_then(|list| list.split(',').next()) {
+        set("sasl.mechanism.inter.broker.protocol", first.trim().to_owned());
+    }
 
     let settings = Settings::new(file, &overrides).map_err(to_start_error)?;
     let config = KafkaConfig::new(settings).map_err(to_start_error)?;

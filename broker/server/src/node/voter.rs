@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::node::Node;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::{self, voter_config};
-use proto_runtime::process::java_options;
+use proto_runtime::process::{java_options, syncs};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
@@ -192,6 +192,7 @@ fn may_have_transactions(folder: &Path) -> bool {
 fn spawn(program: &Path, folder: &Path) -> Result<Child, StartError> {
     let mut command = Command::new(program);
     command.arg("--voter").arg(folder.join(voter_config::CONFIG_FILE));
+    command.args(syncs::are_off().then_some(syncs::OFF_ARGUMENT));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.kill_on_drop(true);
 

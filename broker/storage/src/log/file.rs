@@ -105,6 +105,10 @@ impl WriteBack {
     #[allow(unsafe_code, reason = "neither nix nor rustix has sync_file_range")]
     pub fn start(&self) {
         use nix::libc::{SYNC_FILE_RANGE_WRITE, sync_file_range};
+        if proto_runtime::process::syncs::are_off() {
+            return;
+        }
+
         for start in self.range.clone().step_by(WRITE_BACK_STEP_BYTES as usize) {
             let len = WRITE_BACK_STEP_BYTES.min(self.range.end - start);
             let (Ok(offset), Ok(len)) = (i64::try_from(start), i64::try_from(len)) else {
@@ -557,7 +561,7 @@ pub fn is_full(error: &io::Error) -> bool {
 
 /// Waits until a file's bytes and size are on stable storage.
 pub(super) fn sync(file: &File) -> io::Result<()> {
-    file.sync_data().map_err(|e| {
+    proto_runtime::process::syncs::sync_data(file).map_err(|e| {
         let link = format!("/proc/self/fd/{}", file.as_raw_fd());
         with_path_context(&fs::read_link(link).unwrap_or_default(), "fsync", e)
     })
@@ -566,7 +570,8 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 /// Waits until a file's bytes are on stable storage, if it is there.
 pub(super) fn sync_path(path: &Path) -> io::Result<()> {
     match File::open(path) {
-        Ok(file) => file.sync_all().map_err(|e| with_path_context(path, "fsync", e)),
+        Ok(file) => proto_runtime::process::syncs::sync_all(&file)
+            .map_err(|e| with_path_context(path, "fsync", e)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(with_path_context(path, "open", e)),
     }

@@ -21,6 +21,7 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::logging::{self, LogConfig, Pattern, STARTUP};
 use proto_runtime::process::java_options;
 use proto_runtime::process::jps;
+use proto_runtime::process::syncs;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_security::kerberos;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
@@ -135,8 +136,16 @@ fn server_main() -> ExitCode {
         Action::Scrub => zk_server::tools::scrub::run(&values),
         Action::Value => print_value(&values),
         Action::Serve => serve(&values, flags, Lifetime::UntilSignal),
-        Action::Voter => serve(&values, flags, Lifetime::WithParent),
+        Action::Voter => serve_as_voter(&values, flags),
     }
+}
+
+fn serve_as_voter(mut arguments: &[String], flags: JvmFlags) -> ExitCode {
+    if matches!(arguments, [_file, word] if word == syncs::OFF_ARGUMENT) {
+        syncs::turn_off();
+        arguments = &arguments[..1];
+    }
+    serve(arguments, flags, Lifetime::WithParent)
 }
 
 fn serve(arguments: &[String], flags: JvmFlags, lifetime: Lifetime) -> ExitCode {

@@ -22,7 +22,12 @@ fn command(parent: &Path) -> Command {
 
 /// Returns the node and the address that it has printed.
 fn start(parent: &Path) -> (Child, SocketAddr) {
+    start_with(parent, &[])
+}
+
+fn start_with(parent: &Path, overrides: &[&str]) -> (Child, SocketAddr) {
     let mut command = command(parent);
+    command.args(overrides.iter().flat_map(|line| ["--override", line]));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut node = command.spawn().unwrap();
 
@@ -89,4 +94,29 @@ fn temporary_node_takes_no_folder_of_the_user() {
     assert_eq!(finished.status.code(), Some(1));
     assert!(finished.stderr.contains("a folder of its own"), "{}", finished.stderr);
     assert!(is_empty(parent.path()));
+}
+
+#[test]
+fn temporary_node_takes_an_id_and_a_listener_with_logins() {
+    const MODULE: &str =
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=a password=b";
+
+    let parent = tempfile::tempdir().unwrap();
+    let overrides = [
+        "node.id=7",
+        "listeners=SASL_PLAINTEXT://127.0.0.1:0",
+        "sasl.enabled.mechanisms=PLAIN",
+        &format!("listener.name.sasl_plaintext.plain.sasl.jaas.config={MODULE} user_a=b;"),
+    ];
+    let (mut node, addr) = start_with(parent.path(), &overrides);
+
+    let file = parent.path().join("client.properties");
+    let keys = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={MODULE};"
+    );
+    fs::write(&file, keys).unwrap();
+    let options = format!("--bootstrap-server {addr} --command-config {}", file.display());
+    super::tool(&format!("kafka-topics {options} --create --topic t --replica-assignment 7"), "")
+        .success();
+    assert!(node.wait().unwrap().success());
 }

@@ -68,6 +68,12 @@ impl Mounts {
         let deepest = above.max_by_key(|(point, _)| point.len());
         deepest.map(|(_, storage)| *storage)
     }
+
+    /// Whether the data at a path without links is known to end with the container.
+    pub fn ends_with_container(&self, path: &Path) -> bool {
+        // A table that could not be read has no mounts.
+        !self.0.is_empty() && matches!(self.covering(path), None | Some(Storage::Memory))
+    }
 }
 
 /// Docker, podman and containerd name an anonymous volume with 64 hexadecimal digits.

@@ -5,23 +5,33 @@ use serde_json::{Value, json};
 use super::json::{int, ints};
 use crate::ids::{BrokerId, LeaderEpoch};
 
+/// The variable in which a container's entry point lists the log directories that end with the container, separated by commas.
+pub const CONTAINER_DIRS_VARIABLE: &str = "LOG_DIRS_WITHOUT_VOLUME";
+
 /// The content of `/brokers/log_dirs/ID`: the number that the broker last wrote into each of its log directories.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunRecord {
     pub run: u64,
     pub log_dirs: Vec<String>,
+    /// All these directories end with their container, and the broker waits for no other disk.
+    pub ends_with_container: bool,
 }
 
 impl RunRecord {
     pub fn encode(&self) -> Vec<u8> {
-        json!({ "version": 1, "run": self.run, "log_dirs": self.log_dirs }).to_string().into_bytes()
+        let mut json = json!({ "version": 1, "run": self.run, "log_dirs": self.log_dirs });
+        if self.ends_with_container {
+            json["ends_with_container"] = true.into();
+        }
+        json.to_string().into_bytes()
     }
 
     pub fn decode(data: &[u8]) -> Option<Self> {
         let json: Value = serde_json::from_slice(data).ok()?;
         let dirs = json.get("log_dirs")?.as_array()?.iter();
         let log_dirs = dirs.map(|dir| dir.as_str().map(str::to_owned)).collect::<Option<_>>()?;
-        Some(Self { run: json.get("run")?.as_u64()?, log_dirs })
+        let ends_with_container = json["ends_with_container"] == true;
+        Some(Self { run: json.get("run")?.as_u64()?, log_dirs, ends_with_container })
     }
 }
 
@@ -155,7 +165,8 @@ mod tests {
 
     #[test]
     fn run_record_is_read_as_it_was_written() {
-        let record = RunRecord { run: 7, log_dirs: vec!["/mnt/\"usb\"".into()] };
+        let record =
+            RunRecord { run: 7, log_dirs: vec!["/mnt/\"usb\"".into()], ends_with_container: true };
         assert_eq!(RunRecord::decode(&record.encode()), Some(record));
         assert_eq!(RunRecord::decode(b"{run:7}"), None);
     }

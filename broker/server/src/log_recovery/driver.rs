@@ -436,13 +436,17 @@ impl LogElections {
                 return Ok(());
             }
 
-            let record = match logs.on_disk(move |inventory| inventory.begin_run(known)).await {
+            let mut record = match logs.on_disk(move |inventory| inventory.begin_run(known)).await {
                 Ok(record) => record,
                 Err(error) => {
                     debug!("The run number is not raised: {error}");
                     return Ok(());
                 }
             };
+
+            // A volume that was forgotten can still return, however many containers have run without it.
+            let awaits_disk = self.suspects.values().any(|one| one.mark == Mark::Recreated);
+            record.ends_with_container = logs.ends_with_container() && !awaits_disk;
             write_record(client, self.settings.id, &record).await?;
             logs.on_disk(move |inventory| inventory.confirm_run(record.run)).await;
             Ok::<_, Error>(())

@@ -54,6 +54,11 @@ pub trait LocalLogs {
 
     fn has_failed_dir(&self) -> bool;
 
+    /// Whether all log directories are known to end with this broker's container.
+    fn ends_with_container(&self) -> bool {
+        false
+    }
+
     fn image(&self) -> Arc<ClusterImage>;
 
     /// The partitions that this broker was told to lead in an earlier epoch than its log has.

@@ -17,6 +17,7 @@
 //! - The exception is an [eligible replica](broker_common::zk::eligible) with a whole log. It has all committed records, and
 //!   leads after a short wait.
 //! - A missing log never leads, and does not count as an answer: the partition waits for its disk, or for an operator.
+//!   It does not wait if the last run has recorded that its disks end with its container.
 //!
 //! # Design
 //!

@@ -82,8 +82,9 @@ impl LogElections {
             return Ok(Readiness::Ready { missing: Vec::new(), recreated: Vec::new() });
         }
 
+        let had_no_volume = record.as_ref().is_some_and(|record| record.ends_with_container);
         let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
-        let readiness = self.apply_survey(client, logs, &survey, owner).await?;
+        let readiness = self.apply_survey(client, logs, &survey, owner, had_no_volume).await?;
 
         // The cluster now knows the suspect logs, so the disks and ZooKeeper may get the same number, whichever was older.
         self.advance_run_from(0, client, logs).await;
@@ -96,13 +97,14 @@ impl LogElections {
     }
 
     /// Assesses all logs, leaves the ISRs of the suspect ones, and then records them in the inventory. `owner` is the id under
-    /// which the disks last ran.
+    /// which the disks last ran, and `had_no_volume` is [`RunRecord::ends_with_container`] of that run.
     async fn apply_survey(
         &mut self,
         client: &ZkClient,
         logs: &impl LocalLogs,
         survey: &Survey,
         owner: BrokerId,
+        had_no_volume: bool,
     ) -> Result<Readiness, Error> {
         self.may_be_ahead = survey.may_be_ahead();
         let names = children(client, paths::TOPICS, false).await?;
@@ -115,8 +117,13 @@ impl LogElections {
         // A cluster of one broker accepts a loss, as Apache's does: there is no other replica to harm.
         let is_alone = is_only_broker(client, [self.settings.id, owner], &topics).await?
             && !logs.inventory().has_offline_dir();
-        let accepts_loss =
-            self.settings.accepts_loss || is_alone || mutants::is_active(Mutant::MissingLogLeads);
+        // The record of an older ZooKeeper says nothing about the disks of later runs.
+        let are_disks_gone =
+            had_no_volume && !survey.is_zookeeper_older && !logs.inventory().has_offline_dir();
+        let accepts_loss = self.settings.accepts_loss
+            || is_alone
+            || are_disks_gone
+            || mutants::is_active(Mutant::MissingLogLeads);
         let AbsentLogs { mut missing, mut recreated } =
             self.assess_logs(survey, &replicas, accepts_loss);
 

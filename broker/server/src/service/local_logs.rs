@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_common::zk::log_reports::CONTAINER_DIRS_VARIABLE;
 use broker_storage::log::LogError;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
 use proto::kafka::Uuid;
 use proto_runtime::logging::STARTUP;
+use proto_runtime::process::console::env_var;
 use tokio::sync::watch;
 use tracing::{error, warn};
 
@@ -82,6 +84,11 @@ impl LocalLogs for BrokerLogs {
 
     fn has_failed_dir(&self) -> bool {
         !self.failed_dirs.borrow().is_empty()
+    }
+
+    fn ends_with_container(&self) -> bool {
+        let Some(listed) = env_var(CONTAINER_DIRS_VARIABLE) else { return false };
+        self.broker.config().log_dirs.iter().all(|dir| listed.split(',').any(|one| one == dir))
     }
 
     fn image(&self) -> Arc<ClusterImage> {

@@ -238,7 +238,7 @@ impl Disk {
 
         let mut file = OpenOptions::new().append(true).open(self.path())?;
         file.write_all(text.as_bytes())?;
-        file.sync_data()?;
+        proto_runtime::process::syncs::sync_data(&file)?;
         self.lines = Some(lines);
         Ok(())
     }
@@ -475,7 +475,7 @@ impl Inventory {
         let run = used.fold(known, u64::max).saturating_add(1);
         disks.iter_mut().try_for_each(|disk| disk.append(&format!("next {run}\n")))?;
         let log_dirs = disks.iter().map(|disk| disk.facts.path.display().to_string()).collect();
-        Ok(RunRecord { run, log_dirs })
+        Ok(RunRecord { run, log_dirs, ends_with_container: false })
     }
 
     /// Notes that ZooKeeper has this run number. Waits for the disk.
@@ -492,7 +492,7 @@ impl Inventory {
 pub(super) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartition) {
     let append = |mut file: std::fs::File| {
         file.write_all(line_for("missing", partition).as_bytes())?;
-        file.sync_data()
+        proto_runtime::process::syncs::sync_data(&file)
     };
     let opened = OpenOptions::new().append(true).open(log_dir.join(INVENTORY));
     if let Ok(Err(error)) = opened.map(append) {

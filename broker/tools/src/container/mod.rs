@@ -20,6 +20,7 @@ mod topics;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use broker_common::zk::log_reports::CONTAINER_DIRS_VARIABLE;
 use proto_container::driver::{self, Container};
 use proto_container::mounts::Mounts;
 use proto_container::variables::is_yes;
@@ -157,7 +158,16 @@ async fn launch(start: &Start, in_effect: &Report) -> Result<()> {
     }
 
     let mut broker = command(start, BROKER);
+    broker.env(CONTAINER_DIRS_VARIABLE, find_folders_without_volume(start).join(","));
     Err(driver::exec(broker.args(["--as-java", "kafka.Kafka", CONFIG_FILE]).args(&start.options)))
+}
+
+fn find_folders_without_volume(start: &Start) -> Vec<&str> {
+    let mounts = Mounts::read();
+    let ends = |folder: &&str| {
+        Path::new(folder).canonicalize().is_ok_and(|path| mounts.ends_with_container(&path))
+    };
+    start.plan.data_folders.iter().map(String::as_str).filter(ends).collect()
 }
 
 fn command(start: &Start, program: &str) -> Command {

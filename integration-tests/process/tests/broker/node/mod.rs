@@ -10,6 +10,7 @@ mod operate;
 mod processes;
 mod quorum;
 mod security;
+mod stop;
 mod storage;
 mod temporary;
 

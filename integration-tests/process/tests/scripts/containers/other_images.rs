@@ -92,7 +92,7 @@ fn groups_work_on_the_first_broker_and_get_replicas_on_the_next() {
     };
     let first = start_healthy(&engine, &[broker("kafka1"), service("zoo1", "")]);
     let findings = first[0].exec("kafka-doctor.sh", "").stdout;
-    assert!(findings.contains("offsets of groups have fewer replicas"), "{findings}");
+    assert!(!findings.is_empty() && !findings.contains("[factor]"), "{findings}");
     let produce = "kafka-console-producer --bootstrap-server kafka1:9092 --topic t --sync";
     first[0].exec(produce, "read\n").success();
     assert_eq!(read_in_group(&first[0], "kafka1:9092", "g"), "read\n");

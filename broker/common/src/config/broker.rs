@@ -144,11 +144,13 @@ fields! {
     broker_id_former: i32 = "broker.id.former",
     broker_id_generation_enable: bool = "broker.id.generation.enable",
     broker_rack: Option<String> = "broker.rack",
+    broker_session_timeout_ms: i32 = "broker.session.timeout.ms",
     connections_max_idle_ms: i64 = "connections.max.idle.ms",
     connection_failed_authentication_delay_ms: i32 = "connection.failed.authentication.delay.ms",
     controlled_shutdown_enable: bool = "controlled.shutdown.enable",
     controlled_shutdown_max_retries: i32 = "controlled.shutdown.max.retries",
     controlled_shutdown_retry_backoff_ms: i64 = "controlled.shutdown.retry.backoff.ms",
+    controller_quorum_fetch_timeout_ms: i32 = "controller.quorum.fetch.timeout.ms",
     controller_quota_window_num: i32 = "controller.quota.window.num",
     controller_quota_window_size_seconds: i32 = "controller.quota.window.size.seconds",
     controller_socket_timeout_ms: i32 = "controller.socket.timeout.ms",
@@ -451,7 +453,8 @@ impl KafkaConfig {
     /// Time without a message after which ZooKeeper ends this broker's session.
     pub fn zookeeper_session_timeout(&self) -> Duration {
         const DEFAULT_MS: u64 = 18_000;
-        let ms = u64::try_from(self.zookeeper_session_timeout_ms);
+        let ms = self.node_session_timeout_ms().unwrap_or(self.zookeeper_session_timeout_ms);
+        let ms = u64::try_from(ms);
         Duration::from_millis(ms.unwrap_or(DEFAULT_MS))
     }
 

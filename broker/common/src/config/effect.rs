@@ -21,7 +21,7 @@ pub fn describe_idle_broker_key(name: &str) -> Option<String> {
     let bare = strip_listener_prefix(name).unwrap_or(name);
     let reason = match keys::broker_key(bare).map(|key| key.status) {
         None if REPLICATION_RATES.contains(&name) => return None,
-        None => "is not a key of this broker",
+        None => keys::unbuilt_reason(bare).unwrap_or("is not a key of this broker"),
         Some(Status::Effective) if bare != name && !OF_LISTENERS.contains(&bare) => {
             "cannot be set for one listener"
         }

@@ -386,7 +386,13 @@ impl KafkaConfig {
         let mut warn = |name: &str, problem: String| {
             lines.push(settings.invalid_value_error(name, problem).to_string());
         };
-        if broker_list(settings, PROTOCOLS).iter().any(|name| name != "classic") {
+        let protocols = broker_list(settings, PROTOCOLS);
+        if protocols.iter().any(|name| name == "streams") {
+            let note =
+                "streams is not served, so Kafka Streams needs its default, group.protocol=classic";
+            warn(PROTOCOLS, note.into());
+        }
+        if self.node.is_none() && protocols.iter().any(|name| name != "classic") {
             let problem = "Apache's 3.9 on ZooKeeper may refuse to start with this line, and this broker does not need \
                            it: remove it";
             warn(PROTOCOLS, problem.into());

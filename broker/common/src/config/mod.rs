@@ -8,7 +8,8 @@
 //! that stand in for keys, `security_error` the faults in the keys of TLS and SASL, `group` the settings of groups,
 //! `duration` lengths of time as Java writes them, `effect` the dynamic keys that do not act at once,
 //! `disk_limit` the limit for a log directory, `unserved` the settings that stop a start or a topic,
-//! `node` the keys of a file with `process.roles`, `quorum_security` the protection of its controller's listener.
+//! `node` the keys of a file with `process.roles`, `quorum_security` the protection of its controller's listener,
+//! `roles` the role in which a key counts.
 
 mod authorizer;
 mod broker;
@@ -26,6 +27,7 @@ pub mod node;
 pub mod providers;
 pub mod quorum_security;
 mod restrictions;
+pub mod roles;
 mod sasl;
 mod security_error;
 mod settings;

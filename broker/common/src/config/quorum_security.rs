@@ -25,7 +25,7 @@ const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const SUPER_USERS: &str = "super.users";
 
 /// The keys of a listener that a voter reads as they are written.
-const TLS_KEYS: [&str; 14] = [
+pub(super) const TLS_KEYS: [&str; 14] = [
     "ssl.allow.weak.certificates",
     "ssl.cipher.suites",
     "ssl.crl.location",

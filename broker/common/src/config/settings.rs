@@ -13,8 +13,9 @@ use proto_status::check::{Effective, Problem, ProblemKind};
 use super::authorizer;
 use super::def::{Key, Kind, Status, Value};
 use super::keys;
-use super::node::{self, InitialVoters};
+use super::node::InitialVoters;
 use super::providers::{self, Providers};
+use super::roles;
 use super::stored::LISTENER_KEYS;
 
 /// A configuration that cannot be used: its place in the file, and what to write instead.
@@ -60,6 +61,8 @@ pub struct Settings {
     overrides: Properties,
     /// keys that Java properties set, below the file
     pub(super) of_java: Vec<Properties>,
+    /// keys from the controllers' files, above the file of a node that is only a broker
+    of_controllers: Vec<Properties>,
     dynamic_default: BTreeMap<String, String>,
     dynamic_broker: BTreeMap<String, String>,
     /// keys of TLS, SASL and the authorizer that ZooKeeper had at the start, decrypted
@@ -114,6 +117,16 @@ impl Settings {
         Self { initial_voters: Some(voters), ..self }
     }
 
+    /// Returns these settings below the keys of the controllers' files. The first file is the strongest.
+    pub fn with_controllers(&self, files: Vec<Properties>) -> Self {
+        Self { of_controllers: files, ..self.clone() }
+    }
+
+    /// The text in this node's own file or command line.
+    pub fn own_text(&self, name: &str) -> Option<&str> {
+        self.overrides.value(name).or_else(|| self.file.value(name)).map(trim)
+    }
+
     pub fn dynamic_default(&self) -> &BTreeMap<String, String> {
         &self.dynamic_default
     }
@@ -140,7 +153,8 @@ impl Settings {
 
     /// The strongest one first.
     fn static_layers(&self) -> impl Iterator<Item = &Properties> {
-        [&self.overrides, &self.file].into_iter().chain(self.of_java.iter().rev())
+        let own = [&self.overrides, &self.file];
+        self.of_controllers.iter().chain(own).chain(self.of_java.iter().rev())
     }
 
     /// The text that counts, and its layer; defaults left out.
@@ -340,18 +354,15 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
-        if key.default != Some(text) && !self.is_in_force(key) {
-            let note = key.status.no_effect_reason();
+        if roles::may_be_mistake(key, text) {
+            let note = roles::no_effect_reason(self, key);
             found.extend(note.map(|note| format!("{name} has no effect: it {note}")));
         }
         found
     }
 
     fn is_in_force(&self, key: &Key) -> bool {
-        match key.status {
-            Status::Node => node::is_node(self),
-            status => matches!(status, Status::Effective | Status::Protection),
-        }
+        roles::no_effect_reason(self, key).is_none()
     }
 
     fn has_authorizer(&self) -> bool {
@@ -374,11 +385,10 @@ impl Settings {
             let why = "ACLs are read through zookeeper.connect";
             return Some((Setting, format!("{name} has no effect: {why}")));
         }
-        if name.starts_with(SHARE_STATE_TOPIC) && node::is_node(self) {
+        if let Some(why) = keys::unbuilt_reason(strip_listener_prefix(name).unwrap_or(name)) {
             // Kafka 4 ships a file with the value 1, which asks for nothing that any topic does not have.
-            let asks_for_more = self.text(name).is_some_and(|(text, _)| trim(text) != "1");
-            let why = "share groups keep their states in __consumer_offsets, with the keys offsets.topic.*";
-            return asks_for_more.then(|| (Setting, format!("{name} has no effect: {why}")));
+            let is_met = name.starts_with(SHARE_STATE_TOPIC) && self.own_text(name) == Some("1");
+            return (!is_met).then(|| (Setting, format!("{name} has no effect: it {why}")));
         }
 
         let hidden = self.file.get(name).and_then(|property| {

@@ -21,9 +21,7 @@ const HEADER: &str = "# Each start of the node writes this file again.\n";
 const OWN_USER: &str = "node";
 
 /// The lines that do not depend on the node. The log grows in steps of 1 MB, because a lab's disk may be small or in memory.
-const FIXED_LINES: &str = "tickTime=500\n\
-    initLimit=80\n\
-    syncLimit=20\n\
+const FIXED_LINES: &str = "initLimit=80\n\
     minSessionTimeout=1000\n\
     maxSessionTimeout=600000\n\
     maxClientCnxns=1000\n\
@@ -31,6 +29,10 @@ const FIXED_LINES: &str = "tickTime=500\n\
     autopurge.snapRetainCount=3\n\
     autopurge.purgeInterval=24\n\
     admin.enableServer=false\n";
+
+const TICK_MS: i32 = 500;
+/// The ticks of silence after which voters part, unless the node's file asks for another time.
+const SYNC_TICKS: i32 = 20;
 
 /// Four-letter words need no login. These show only whether the server serves, and a few counters.
 const PUBLIC_WORDS: &str = "srvr,ruok,isro";
@@ -97,6 +99,7 @@ pub fn files(
         Admitted::All | Admitted::Certificates(_) => format!("{PUBLIC_WORDS},{READING_WORDS}"),
     };
     add_line(&mut text, "4lw.commands.whitelist", words);
+    add_timeouts(&mut text, formatted.config.voter_silence_ms());
     text.push_str(FIXED_LINES);
 
     Ok(vec![
@@ -104,6 +107,17 @@ pub fn files(
         VoterFile { name: SECURITY_FILE, text: format_security(&security) },
         VoterFile { name: CONFIG_FILE, text },
     ])
+}
+
+fn add_timeouts(text: &mut String, silence_ms: Option<i32>) {
+    let ticks = silence_ms.map_or(SYNC_TICKS, |ms| ms / TICK_MS);
+    add_line(text, "tickTime", TICK_MS);
+    add_line(text, "syncLimit", ticks.max(SYNC_TICKS));
+
+    // A shorter `syncLimit` would also part from a voter whose disk is slow.
+    if let Some(ms) = silence_ms.filter(|ms| *ms < SYNC_TICKS * TICK_MS) {
+        add_line(text, "failureDetectionMs", ms);
+    }
 }
 
 fn format_security(security: &PortSecurity) -> String {
@@ -146,4 +160,11 @@ pub fn read_own_login(node: &Node) -> Result<Option<Login>, FileError> {
     let file = Properties::parse(SECURITY_FILE, &bytes).unwrap_or_default();
     let login = file.value("login.user").zip(file.value("login.password"));
     Ok(login.map(|(user, password)| Login { user: user.to_owned(), password: password.to_owned() }))
+}
+
+/// Reads the port that the node's last start has given to its voter. `None` before the first start.
+pub fn read_former_port(node: &Node) -> Result<Option<u16>, FileError> {
+    let bytes = read_if_exists(&quorum_dir(node).join(CONFIG_FILE))?.unwrap_or_default();
+    let file = Properties::parse(CONFIG_FILE, &bytes).unwrap_or_default();
+    Ok(file.value("clientPort").and_then(|port| port.parse().ok()))
 }

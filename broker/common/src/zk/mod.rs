@@ -4,6 +4,7 @@
 pub mod access;
 pub mod acls;
 pub mod consumer_offsets;
+pub mod controllers;
 pub mod eligible;
 pub mod json;
 pub mod log_reports;

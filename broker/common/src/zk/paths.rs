@@ -9,6 +9,8 @@ pub const TOPICS: &str = "/brokers/topics";
 pub const CLUSTER_ID: &str = "/cluster/id";
 pub const CONFIG_CHANGES: &str = "/config/changes";
 pub const CONTROLLER: &str = "/controller";
+/// Parent of a znode for each node with the role controller. Apache Kafka does not have it.
+pub const CONTROLLER_RECORDS: &str = "/cluster/controllers";
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
 pub const DELETE_TOPICS: &str = "/admin/delete_topics";
 pub const FEATURE: &str = "/feature";

@@ -107,7 +107,8 @@ impl Call {
     pub(super) fn has_made_topic(&self) {
         let quotas = &self.broker.quotas;
         if quotas.are_set() {
-            let partitions = self.broker.config().num_partitions.into();
+            let (partitions, _) = self.broker.config().auto_creation_defaults();
+            let partitions = partitions.into();
             let now_ms = self.broker.uptime_ms();
             let _ = quotas.with_usage(|usage| {
                 usage.record_mutations(self.client(), partitions, false, now_ms)

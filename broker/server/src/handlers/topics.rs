@@ -317,7 +317,10 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
                 ("unclean.leader.election.enable", "false"),
             ]),
         ),
-        _ => (config.num_partitions, config.default_replication_factor, TopicOverrides::new()),
+        _ => {
+            let (partitions, factor) = config.auto_creation_defaults();
+            (partitions, factor, TopicOverrides::new())
+        }
     };
 
     let size = |value: i32| usize::try_from(value).unwrap_or(0);

@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_common::config::roles::SESSION_TIMEOUT;
 use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
+use broker_common::zk::controllers::{self, RecordError};
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
@@ -147,7 +149,8 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
         default.unwrap_or_else(|_| before.settings.dynamic_default().clone()),
         own.unwrap_or_else(|_| before.settings.dynamic_broker().clone()),
     ];
-    let next = with_dynamic(&before, layers);
+    let of_files = reload_controllers(client, &before).await?;
+    let next = with_dynamic(of_files.as_ref().unwrap_or(&before), layers);
     for line in next.settings.deferred_change_notes(&before.settings) {
         info!("{line}");
     }
@@ -160,6 +163,31 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
     resize_shards(broker);
     update_logs(broker, broker.replicas.hosted_partitions());
     Ok(())
+}
+
+/// Returns the configuration with the current keys of the controllers' files, or `None` if the former ones stay.
+async fn reload_controllers(
+    client: &ZkClient,
+    before: &KafkaConfig,
+) -> Result<Option<KafkaConfig>, Error> {
+    let next = match controllers::adopt_keys(client, before).await {
+        Ok(Some(next)) if next.cluster_texts() != before.cluster_texts() => next,
+        Ok(_) => return Ok(None),
+        Err(RecordError::Client(error)) => return Err(error),
+        Err(error) => {
+            warn!("The former keys of the controllers stay in force: {error}");
+            return Ok(None);
+        }
+    };
+
+    info!("The keys in the controllers' files have changed");
+    for line in next.outranked_key_notes() {
+        warn!("{line}");
+    }
+    if next.zookeeper_session_timeout() != before.zookeeper_session_timeout() {
+        warn!("The controllers' new {SESSION_TIMEOUT} applies from this broker's next start on");
+    }
+    Ok(Some(next))
 }
 
 /// The dynamic configuration of all brokers, and of this one.

@@ -566,7 +566,15 @@ impl ClusterMembership {
     ) -> Result<(), ControlLoss> {
         match path {
             paths::CONFIG_CHANGES => {
+                let before = Arc::clone(&self.broker.config());
                 changes.handle(client, &self.broker, inbox).await?;
+
+                // A controller reads the keys of the files only when it begins.
+                let has_new_rules = self.broker.config().cluster_texts() != before.cluster_texts();
+                if has_new_rules && controllership.active().is_some() {
+                    *controllership = Controllership::Resigned;
+                    *controllership = self.run_election(client, events, None).await?;
+                }
                 match controllership.active() {
                     Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),

@@ -3,19 +3,21 @@
 
 use std::time::{Duration, Instant};
 
+use broker_common::config::KafkaConfig;
 use broker_common::config::node::Node;
 use broker_common::names;
 use broker_common::node::QUORUM_FOLDER;
 use broker_common::node::storage::{FormattedNode, INSTANCE_ID};
 use broker_common::zk::json::{self, ClusterId};
 use broker_common::zk::protection::client_config;
-use broker_common::zk::{access, paths};
+use broker_common::zk::{access, controllers, paths};
 use proto::zk::ErrorCode;
 use proto_client::wrong_port;
 use proto_client::zk_client::{States, ZkClient};
 use proto_security::tls::Connector;
 use tracing::warn;
 
+use super::record;
 use crate::replication::topic_ids::new_topic_id;
 use crate::start_error::{StartError, to_start_error};
 
@@ -25,8 +27,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// Pause of a broker between two looks for the cluster that a controller is about to found.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns when the quorum answers, and has the cluster of these folders.
-pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
+/// Returns when the quorum answers, and has the cluster of these folders. The result includes the keys of the controllers' files.
+pub(crate) async fn join(formatted: &FormattedNode) -> Result<KafkaConfig, StartError> {
     // A node with a voter waits without a limit, because the others may need its vote.
     let timeout = formatted.config.initial_broker_registration_timeout_ms.max(0).unsigned_abs();
     let timeout = Duration::from_millis(timeout.into());
@@ -38,17 +40,46 @@ pub(crate) async fn join(formatted: &FormattedNode) -> Result<(), StartError> {
         let (client, _events) = ZkClient::connect(client_config).map_err(to_start_error)?;
         wait_for_quorum(formatted, &client, tls.as_deref(), deadline).await?;
 
-        let found = find_cluster(formatted, &client, deadline).await;
+        let joined = join_in_session(formatted, &client, deadline).await;
         let has_expired = !client.state().is_alive();
         client.close().await;
-        match found {
-            Ok(cluster) => return adopt_cluster(formatted, &cluster),
+        match joined {
+            Ok(config) => return Ok(config),
             Err(error) if has_expired && client.state() != States::AuthFailed => {
                 warn!("{error}; retrying");
             }
             Err(error) => return Err(error),
         }
     }
+}
+
+async fn join_in_session(
+    formatted: &FormattedNode,
+    client: &ZkClient,
+    deadline: Option<Instant>,
+) -> Result<KafkaConfig, StartError> {
+    let cluster = find_cluster(formatted, client, deadline).await?;
+    adopt_cluster(formatted, &cluster)?;
+
+    // The others may need this voter, so a quorum that refuses writes does not end its start.
+    match record::publish(formatted, client).await {
+        Err(error) if client.state().is_alive() => {
+            warn!("Other nodes do not get this controller's keys until its next start: {error}");
+        }
+        published => published.map_err(to_start_error)?,
+    }
+    if let Err(error) = record::compare(formatted, client).await {
+        warn!("The keys of the controllers cannot be compared: {error}");
+    }
+
+    let adopted = controllers::adopt_keys(client, &formatted.config).await;
+    let Some(config) = adopted.map_err(to_start_error)? else {
+        return Ok(formatted.config.clone());
+    };
+    for line in config.outranked_key_notes() {
+        warn!("{line}");
+    }
+    Ok(config)
 }
 
 async fn wait_for_quorum(
@@ -151,7 +182,8 @@ async fn found_cluster(formatted: &FormattedNode, client: &ZkClient) -> Result<(
         creations.push(access::create_op(path, json::encode_config(settings)));
     }
 
-    access::create_all(client, "/cluster", None).await.map_err(to_start_error)?;
+    // A broker that finds the cluster must also find its keys. This creates the parent of the ids too.
+    record::publish(formatted, client).await.map_err(to_start_error)?;
     if !users.is_empty() {
         access::create_all(client, "/config/users", None).await.map_err(to_start_error)?;
     }

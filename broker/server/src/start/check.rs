@@ -60,5 +60,6 @@ fn check_security(
 }
 
 pub fn is_known_key(key: &str) -> bool {
-    keys::broker_key(strip_listener_prefix(key).unwrap_or(key)).is_some()
+    let key = strip_listener_prefix(key).unwrap_or(key);
+    keys::broker_key(key).is_some() || keys::unbuilt_reason(key).is_some()
 }

@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use broker_common::config::KafkaConfig;
 use broker_common::config::node::Node;
+use broker_common::config::roles::idle_key_notes;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::voter_config;
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::thread_dump::ThreadDump;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::stop::{Lifetime, StopEvents};
 use super::{run_broker, warn_of};
-use crate::node::cluster;
 use crate::node::voter::Voter;
+use crate::node::{address, cluster};
 use crate::service::Broker;
 use crate::start_error::{StartError, to_start_error};
 
@@ -31,6 +32,9 @@ pub(super) async fn run_node(
     formatted.config.check_java_restrictions().map_err(to_start_error)?;
 
     warn_of(&formatted.config, lifetime);
+    for line in idle_key_notes(&formatted.config.settings) {
+        warn!("{line}");
+    }
     info!(
         target: STARTUP,
         "Node {} starts from a file for KRaft, but this is not KRaft: its controllers are ZooKeeper servers, so Apache's nodes \
@@ -39,6 +43,10 @@ pub(super) async fn run_node(
     );
 
     if node.controller.is_some() {
+        tokio::select! {
+            checked = address::check(&formatted) => checked?,
+            stop = stop_events.wait() => return stop,
+        }
         let voter = tokio::select! {
             voter = Voter::start(&formatted) => voter?,
             stop = stop_events.wait() => return stop,
@@ -59,12 +67,12 @@ async fn run_in_cluster(
     stop_events: &mut StopEvents,
     dump: &ThreadDump,
 ) -> Result<(), StartError> {
-    tokio::select! {
+    let config = tokio::select! {
         joined = cluster::join(&formatted) => joined?,
         stop = stop_events.wait() => return stop,
-    }
+    };
     if formatted.node.has_broker {
-        return run_broker(formatted.config, lifetime, stop_events, dump).await;
+        return run_broker(config, lifetime, stop_events, dump).await;
     }
 
     info!(target: STARTUP, "[ControllerServer id={}] started", formatted.node.id);

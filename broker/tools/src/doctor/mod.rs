@@ -51,7 +51,9 @@ impl KafkaSupport for Brokers {
     }
 
     fn is_known_key(&self, key: &str) -> bool {
-        keys::broker_key(strip_listener_prefix(key).unwrap_or(key)).is_some()
+        let bare = strip_listener_prefix(key).unwrap_or(key);
+        keys::broker_key(bare).is_some()
+            || keys::unbuilt_reason(bare).is_some()
             || AUTHORIZER_KEYS.contains(&key)
     }
 

@@ -8,7 +8,7 @@ use crate::config::def::{Key, key};
 pub(super) const KEYS: &[Key] = &[
     key("broker.heartbeat.interval.ms", Int, Some("2000"), Any, Medium, ReadOnly, Since28, KRaft,
         "Interval of heartbeats to a KRaft controller."),
-    key("broker.session.timeout.ms", Int, Some("9000"), Any, Medium, ReadOnly, Since28, KRaft,
+    key("broker.session.timeout.ms", Int, Some("9000"), Any, Medium, ReadOnly, Since28, Node,
         "Time without heartbeats after which a KRaft controller fences a broker."),
     key("controller.listener.names", Str, None, Any, High, ReadOnly, Since28, Node,
         "Listeners of KRaft controllers."),
@@ -20,7 +20,7 @@ pub(super) const KEYS: &[Key] = &[
         "Longest wait before a new KRaft election."),
     key("controller.quorum.election.timeout.ms", Int, Some("1000"), Any, High, ReadOnly, Since28, KRaft,
         "Time without a KRaft leader before an election."),
-    key("controller.quorum.fetch.timeout.ms", Int, Some("2000"), Any, High, ReadOnly, Since28, KRaft,
+    key("controller.quorum.fetch.timeout.ms", Int, Some("2000"), Any, High, ReadOnly, Since28, Node,
         "Time without a fetch after which a KRaft leader steps down."),
     key("controller.quorum.request.timeout.ms", Int, Some("2000"), Any, Medium, ReadOnly, Since28, KRaft,
         "Time that a request in the KRaft quorum may take."),

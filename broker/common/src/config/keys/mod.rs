@@ -1,4 +1,5 @@
-//! Every key of server.properties and of topics that Kafka 2.7 or 3.9 knows, and the keys of groups. One file an area.
+//! Every key of server.properties and of topics that Kafka 2.7 or 3.9 knows, the further broker keys of 4.4, and the keys of
+//! groups. One file an area.
 
 mod group;
 mod kraft;
@@ -9,6 +10,7 @@ mod replication;
 mod security;
 mod server;
 mod topic;
+mod unbuilt;
 mod zookeeper;
 
 use std::collections::HashMap;
@@ -65,6 +67,11 @@ pub fn group_key(name: &str) -> Option<&'static Key> {
 /// The broker key of this name.
 pub fn broker_key(name: &str) -> Option<&'static Key> {
     BROKER_BY_NAME.get(name).copied()
+}
+
+/// Returns the reason why a key of Kafka 4 is not among [`broker_keys`].
+pub fn unbuilt_reason(name: &str) -> Option<&'static str> {
+    unbuilt::KEYS.iter().find(|(_, names)| names.contains(&name)).map(|(reason, _)| *reason)
 }
 
 /// The topic key of this name.

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use broker_common::config::def::Status;
 use broker_common::config::node::{Address, Node, ROLES};
+use broker_common::config::roles::{CLUSTER_KEYS, SESSION_TIMEOUT, ZOOKEEPER_TIMEOUT};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol, keys};
 use broker_common::node::storage::FormattedNode;
 use proto::java::properties::{Properties, escape_value};
@@ -36,8 +37,9 @@ const AUTHORIZER: &str = "authorizer.class.name";
 const ACL_AUTHORIZER: &str = "kafka.security.authorizer.AclAuthorizer";
 const MAX_BROKER_ID: &str = "reserved.broker.max.id";
 /// Keys that only a node reads, or that only a node ignores.
-const DROPPED_KEYS: [&str; 5] = [
+const DROPPED_KEYS: [&str; 6] = [
     ROLES,
+    "group.coordinator.rebalance.protocols",
     "node.id",
     "sasl.mechanism.controller.protocol",
     "zookeeper.clientCnxnSocket",
@@ -89,7 +91,9 @@ impl Configs {
                 address.host = LOOPBACK.to_owned();
                 connect = address.to_string();
             }
-            files.push(zookeeper_file(node, &address, data_dir, peer_ports)?);
+            let mut file = zookeeper_file(node, &address, data_dir, peer_ports)?;
+            file.summary.extend(describe_cluster_keys(config));
+            files.push(file);
         }
         if node.has_broker {
             files.push(broker_file(config, node, file, &connect)?);
@@ -103,6 +107,17 @@ impl Configs {
         let server_id = server_id(node, position.unwrap_or_default());
         Ok(Self { header, files, server_id, warning })
     }
+}
+
+/// Names the keys that other nodes have taken from this controller's file. ZooKeeper does not pass them on.
+fn describe_cluster_keys(config: &KafkaConfig) -> Option<String> {
+    let to_line = |(name, text): (&str, Option<&str>)| {
+        let name = if name == SESSION_TIMEOUT { ZOOKEEPER_TIMEOUT } else { name };
+        Some(format!("{name}={}", text?))
+    };
+    let entries = CLUSTER_KEYS.into_iter().zip(config.cluster_texts());
+    let lines: Vec<_> = entries.filter_map(to_line).collect();
+    (!lines.is_empty()).then(|| format!("; each broker's own file now needs {}", lines.join(", ")))
 }
 
 fn describe_lost_protection(is_local: bool) -> String {

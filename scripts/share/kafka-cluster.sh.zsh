@@ -16,7 +16,7 @@ _kafka-cluster.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
-'*--bootstrap-controller=[KRaft controllers to connect to. A cluster on ZooKeeper has none]:CONTROLLERS:' \
+'*--bootstrap-controller=[Controllers to connect to, in the place of brokers]:CONTROLLERS:' \
 '*--config=[Property file for the connection]:FILE:_files' \
 '*--id=[Broker to unregister. A cluster on ZooKeeper does that by itself]:ID:' \
 '*--include-fenced-brokers[With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none]' \

@@ -16,7 +16,7 @@ _kafka-configs.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
-'*--bootstrap-controller=[Controllers to connect to. Only clusters in KRaft mode have them]:SERVERS:' \
+'*--bootstrap-controller=[Controllers to connect to. They describe only the settings that they store]:SERVERS:' \
 '*--zookeeper=[ZooKeeper servers to connect to, as in Kafka up to 2.8\: host\:port\[/chroot\], separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
 '*--entity-type=[Type of the entity\: topics, groups, brokers, broker-loggers, users, clients or ips. users and clients may be combined]:TYPE:' \

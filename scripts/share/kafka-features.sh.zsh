@@ -15,7 +15,19 @@ _kafka-features.sh() {
 
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
+'--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
+'--bootstrap-controller=[Controllers to connect to, in the place of brokers]:CONTROLLERS:' \
+'--command-config=[Property file for the connection]:FILE:_files' \
+'--node-id=[With describe\: the node to ask]:ID:' \
+'*--feature=[A feature, with disable only its name. May be repeated]:NAME=LEVEL:' \
+'--release-version=[A release of Kafka]:VERSION:' \
+'--metadata=[A version of KRaft'\''s metadata]:VERSION:' \
+'--unsafe[With downgrade or disable\: has no effect]' \
+'--dry-run[Only say whether the request would succeed]' \
 '--version[Print the version]' \
+'-h[Print help]' \
+'--help[Print help]' \
+'::COMMAND -- Print the levels that the cluster serves, ask for a level, or look up the levels of Apache'\''s releases:(describe upgrade downgrade disable version-mapping feature-dependencies)' \
 && ret=0
 }
 

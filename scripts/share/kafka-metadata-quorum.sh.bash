@@ -23,13 +23,20 @@ _kafka__metadata__quorum.sh() {
 
     case "${cmd}" in
         kafka__metadata__quorum.sh)
-            opts="-h --bootstrap-server --command-config --status --replication --version --help describe"
+            opts="-h --bootstrap-server --bootstrap-controller --command-config --status --replication --version --help describe"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --bootstrap-server)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --bootstrap-controller)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

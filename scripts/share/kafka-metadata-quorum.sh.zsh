@@ -16,6 +16,7 @@ _kafka-metadata-quorum.sh() {
     local context curcontext="$curcontext" state line
     _arguments "${_arguments_options[@]}" : \
 '--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
+'--bootstrap-controller=[Controllers to connect to, in the place of brokers]:CONTROLLERS:' \
 '--command-config=[Property file for the connection]:FILE:_files' \
 '--status[Print the leader, the voters and the other brokers]' \
 '--replication[Print a row for each node]' \

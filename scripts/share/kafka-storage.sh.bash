@@ -23,7 +23,7 @@ _kafka__storage.sh() {
 
     case "${cmd}" in
         kafka__storage.sh)
-            opts="-c -t -S -g -r -f -s -N -I -h --config --cluster-id --add-scram --ignore-formatted --release-version --feature --standalone --no-initial-controllers --initial-controllers --to --peer-ports --allow-open-zookeeper --execute --version --help info format random-uuid convert"
+            opts="-c -t -S -g -r -f -s -N -I -h --config --cluster-id --add-scram --ignore-formatted --release-version --feature --standalone --no-initial-controllers --initial-controllers --to --peer-ports --allow-open-zookeeper --execute --version --help info format random-uuid convert version-mapping feature-dependencies"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -21,10 +21,10 @@ _kafka-storage.sh() {
 '--cluster-id=[With format\: the id that all nodes of the cluster share]:ID:' \
 '*-S+[With format\: a user that the cluster begins with, as '\''SCRAM-SHA-256=\[name=alice,password=SECRET\]'\''. May be repeated]:CREDENTIAL:' \
 '*--add-scram=[With format\: a user that the cluster begins with, as '\''SCRAM-SHA-256=\[name=alice,password=SECRET\]'\''. May be repeated]:CREDENTIAL:' \
-'-r+[With format\: a release of Kafka. It is checked, and has no effect]:VERSION:' \
-'--release-version=[With format\: a release of Kafka. It is checked, and has no effect]:VERSION:' \
-'*-f+[With format\: a feature of KRaft. It is checked, and has no effect]:NAME=LEVEL:' \
-'*--feature=[With format\: a feature of KRaft. It is checked, and has no effect]:NAME=LEVEL:' \
+'-r+[A release of Kafka. With format it is checked, and has no effect]:VERSION:' \
+'--release-version=[A release of Kafka. With format it is checked, and has no effect]:VERSION:' \
+'*-f+[A feature of KRaft. With format it is checked, and has no effect]:NAME=LEVEL:' \
+'*--feature=[A feature of KRaft. With format it is checked, and has no effect]:NAME=LEVEL:' \
 '-I+[With format\: all voters, as ID@HOST\:PORT\:DIRECTORY_ID and separated by commas. Each controller needs the same list]:VOTERS:' \
 '--initial-controllers=[With format\: all voters, as ID@HOST\:PORT\:DIRECTORY_ID and separated by commas. Each controller needs the same list]:VOTERS:' \
 '--to=[With convert\: the folder for ZooKeeper'\''s data, zoo.cfg and the new server.properties]:DIR:_files -/' \
@@ -40,7 +40,7 @@ _kafka-storage.sh() {
 '--version[Print the version]' \
 '-h[Print help]' \
 '--help[Print help]' \
-'::COMMAND -- Print the state of a node'\''s folders, format them, print a new cluster id, or turn a stopped node into an ordinary broker and ZooKeeper server:(info format random-uuid convert)' \
+'::COMMAND -- Print the state of a node'\''s folders, format them, print a new cluster id, turn a stopped node into an ordinary broker and ZooKeeper server, or look up the features of Apache'\''s releases:(info format random-uuid convert version-mapping feature-dependencies)' \
 && ret=0
 }
 

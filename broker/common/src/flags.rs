@@ -365,9 +365,8 @@ fn unknown_option_error(flags: &[Flag], typed: &str) -> UsageError {
     if typed == "broker-list" && find(flags, "bootstrap-server").is_some() {
         text.push_str(": this tool has --bootstrap-server for it");
     }
-    // As a known option it would make the abbreviation `--bootstrap` ambiguous.
     if typed == "bootstrap-controller" && find(flags, "bootstrap-server").is_some() {
-        text.push_str(": only KRaft has controllers that answer tools, so name a broker with --bootstrap-server");
+        text.push_str(": name only a broker, with --bootstrap-server");
     }
     if let Some(stray) = Stray::find(typed) {
         text.push_str(&format!(": it has {stray}"));

@@ -1,6 +1,7 @@
-//! `kafka-cluster`: prints the id or the brokers of a cluster (Java: `ClusterTool`).
+//! `kafka-cluster`: prints the id, the brokers or the controllers of a cluster (Java: `ClusterTool`).
 
 use broker_common::arguments::asks_for_help;
+use broker_common::config::node::Voter;
 use broker_common::flags::{Table, flag, options, takes_value, usage};
 use clap::{Arg, Command};
 use proto::kafka::ErrorCode;
@@ -9,9 +10,9 @@ use proto_client::kafka_client::Cluster;
 use proto_security::secrets::shown_value;
 
 use crate::errors::{self, Failure};
+use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
 use crate::shared::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, NO_CONTROLLERS, Tool, connect, on_standard_error,
-    parse_with_words,
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
 
 const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
@@ -37,7 +38,7 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         bootstrap_controller: Option<String> = takes_value(
             "CONTROLLERS",
-            "KRaft controllers to connect to. A cluster on ZooKeeper has none",
+            "Controllers to connect to, in the place of brokers",
         ),
         config: Option<String> = COMMAND_CONFIG.or_named("command-config"),
         id: Option<i32> = takes_value("ID", "Broker to unregister. A cluster on ZooKeeper does that by itself"),
@@ -124,8 +125,8 @@ fn check(options: &Options, words: &[String]) -> Result<(), String> {
 
 /// Returns the text to print.
 async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
-    if let Some(controllers) = &options.bootstrap_controller {
-        return Err(refuse_controllers(controllers, options).await);
+    if let Some(servers) = &options.bootstrap_controller {
+        return ask_controllers(command, servers, options).await;
     }
 
     let mut cluster =
@@ -175,8 +176,46 @@ async fn unregister(cluster: &mut Cluster) -> Result<String, Failure> {
     Ok("The target cluster does not support the broker unregistration API.".to_owned())
 }
 
-/// Returns the answer of a broker that is taken for a controller.
-async fn refuse_controllers(servers: &str, options: &Options) -> Failure {
+async fn ask_controllers(
+    command: &str,
+    servers: &str,
+    options: &Options,
+) -> Result<String, Failure> {
+    if options.include_fenced_brokers {
+        return Err(Failure::new(
+            "The option --include-fenced-brokers is only supported with --bootstrap-server option",
+        ));
+    }
+
+    let question = async |quorum: &Controllers| match command {
+        "cluster-id" => Ok(format!("Cluster ID: {}", quorum.cluster_id)),
+        "list-endpoints" => Ok(format_voters(&quorum.read_voters().await?)),
+        _ => Err(Failure::new(NEEDS_BROKER)),
+    };
+    match controllers::ask(servers, options.config.as_deref(), question).await {
+        Err(failure) if controllers::is_kafka_server(&failure) => {
+            Err(add_brokers_answer(failure, servers, options).await)
+        }
+        answer => answer,
+    }
+}
+
+fn format_voters(voters: &[Voter]) -> String {
+    let host_width = voters.iter().map(|voter| voter.address.host.len()).max().unwrap_or(0);
+    let format_row = |[id, host, port, rack, kind]: [&str; 5]| {
+        format!("{id:10} {host:host_width$} {port:10} {rack:10} {kind:15}")
+    };
+
+    let mut rows = vec![format_row(["ID", "HOST", "PORT", "RACK", "ENDPOINT_TYPE"])];
+    for Voter { id, address } in voters {
+        let port = address.port.to_string();
+        rows.push(format_row([&id.to_string(), &address.host, &port, "null", "controller"]));
+    }
+    rows.join("\n")
+}
+
+/// Puts the answer of a broker that is taken for a controller before the failure.
+async fn add_brokers_answer(failure: Failure, servers: &str, options: &Options) -> Failure {
     let request =
         DescribeClusterRequest { endpoint_type: CONTROLLERS, ..DescribeClusterRequest::default() };
     let ask = async {
@@ -188,13 +227,10 @@ async fn refuse_controllers(servers: &str, options: &Options) -> Failure {
             "org.apache.kafka.common.errors.MismatchedEndpointTypeException: {}",
             errors::message(response.error_code, response.error_message.as_ref())
         ),
-        Ok(response) => {
+        Ok(response) if !response.error_code.is_none() => {
             errors::exception_with_reason(response.error_code, response.error_message.as_ref())
         }
-        // The port of a node's controller takes no requests of Kafka.
-        Err(_) => return Failure::new(NO_CONTROLLERS),
+        _ => return failure,
     };
-    Failure(format!(
-        "{why}\nThis tool works with brokers alone: name them with --bootstrap-server."
-    ))
+    Failure(format!("{why}\n{failure}"))
 }

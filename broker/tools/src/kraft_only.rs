@@ -1,4 +1,4 @@
-//! The tools for KRaft's metadata log and its features. Lessons call them, so each says why it cannot work here.
+//! The tool for KRaft's metadata log. Lessons call it, so it says why it cannot work here.
 
 use broker_common::arguments::print_version;
 use clap::Command;
@@ -7,8 +7,6 @@ use crate::shared::options::on_standard_error;
 
 pub(super) const METADATA_SHELL: &str = "kafka-metadata-shell.sh reads the metadata log of KRaft, and these brokers keep their \
     metadata in ZooKeeper servers, which zookeeper-shell.sh reads.";
-pub(super) const FEATURES: &str = "kafka-features.sh manages the feature levels of KRaft, and these brokers keep their metadata \
-    in ZooKeeper servers, so they have no metadata.version to show or change.";
 
 pub(super) fn command(name: &'static str) -> Command {
     Command::new(name).disable_help_flag(true)

@@ -24,10 +24,12 @@ mod dump_log;
 mod elections;
 mod end_to_end;
 pub mod errors;
+mod features;
 mod get_offsets;
 pub mod groups;
 mod internal;
 mod kraft_only;
+mod list_groups;
 mod log_dirs;
 mod metadata_quorum;
 pub mod producer;
@@ -157,11 +159,18 @@ static TOOLS: &[Tool] = &[
         run: |args| Box::pin(kraft_only::refuse(kraft_only::METADATA_SHELL, args)),
     },
     Tool {
-        script: "kafka-features.sh",
-        summary: "Explain that these brokers have no feature levels of KRaft",
+        script: features::SCRIPT,
+        summary: "Print the features of Kafka 4 that the cluster serves",
         classes: &[],
-        command: kraft_only::command,
-        run: |args| Box::pin(kraft_only::refuse(kraft_only::FEATURES, args)),
+        command: features::command,
+        run: |args| Box::pin(features::run(args)),
+    },
+    Tool {
+        script: "kafka-groups.sh",
+        summary: "List the groups of all types",
+        classes: &["org.apache.kafka.tools.GroupsCommand"],
+        command: list_groups::Options::command,
+        run: |args| Box::pin(list_groups::run(args)),
     },
     Tool {
         script: "kafka-streams-application-reset.sh",
@@ -447,7 +456,7 @@ mod tests {
             };
             let known = long_options(tool);
             for flag in columns {
-                // These two answer with the advice to name a broker.
+                // These two rewrite the option before they parse it.
                 if flag == "--bootstrap-controller"
                     && ["kafka-acls", "kafka-reassign-partitions"].contains(&tool)
                 {

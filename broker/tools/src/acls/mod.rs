@@ -20,6 +20,7 @@ use proto_client::zk_client::ZkClient;
 use self::options::{Options, Wanted};
 use super::errors;
 use crate::errors::Failure;
+use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
 use crate::shared::options::{Tool, connect, on_standard_error, parse};
 use crate::shared::znodes;
 
@@ -31,7 +32,8 @@ const DEPRECATED: &str = "Warning: support for ACL configuration directly throug
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
-pub(super) async fn run(args: Vec<String>) -> i32 {
+pub(super) async fn run(mut args: Vec<String>) -> i32 {
+    let asks_controllers = controllers::rewrite_option(&mut args);
     let options: Options = match parse(&TOOL, args) {
         Ok(options) => options,
         Err(code) => return code,
@@ -59,7 +61,10 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         return on_standard_error(&mistake);
     }
 
-    match execute(&options).await {
+    if asks_controllers && (options.add || options.remove) {
+        return on_standard_error(NEEDS_BROKER);
+    }
+    match execute(&options, asks_controllers).await {
         Ok(()) => 0,
         Err(failure) => print_failure(&failure.0),
     }
@@ -70,9 +75,16 @@ fn print_failure(why: &str) -> i32 {
     1
 }
 
-async fn execute(options: &Options) -> Result<(), Failure> {
+async fn execute(options: &Options, asks_controllers: bool) -> Result<(), Failure> {
     if let Some(servers) = &options.bootstrap_server {
         let config = options.command_config.as_deref();
+        if asks_controllers {
+            let question = async |quorum: &Controllers| {
+                Store::ZooKeeper(quorum.client.clone()).execute(options).await
+            };
+            return controllers::ask(servers, config, question).await;
+        }
+
         let mut store = Store::Brokers(connect(Some(servers), config).await?);
         return store.execute(options).await;
     }

@@ -2,6 +2,7 @@
 //! clients and addresses, and the passwords of users (Java: `ConfigCommand` of 2.7 and 3.9).
 #![allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
 
+mod controllers;
 pub(crate) mod credentials;
 pub(super) mod options;
 mod quotas;
@@ -76,8 +77,8 @@ impl<E: Into<Failure>> From<E> for End {
 }
 
 async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Result<(), End> {
-    if options.bootstrap_controller.is_some() {
-        return Err(End::Refused(crate::shared::options::NO_CONTROLLERS.to_owned()));
+    if let Some(servers) = &options.bootstrap_controller {
+        return controllers::execute(servers, options, entities).await;
     }
     if let Some(hosts) = &options.zookeeper {
         println!(
@@ -122,18 +123,21 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         None => list_entities(&mut cluster, kind).await?,
     };
     for name in names {
-        let whose = kind.to_string();
-        let which = if options.all { "All" } else { "Dynamic" };
-        match &*name {
-            "" => println!("Default configs for {whose} in the cluster are:"),
-            name => println!("{which} configs for {} {name} are:", whose.trim_end_matches('s')),
-        }
+        print_heading(kind, &name, if options.all { "All" } else { "Dynamic" });
         let configs = describe_config(&mut cluster, resource, &name).await?;
         for config in configs.iter().filter(|c| options.all || is_own(c, resource, &name)) {
             println!("  {}", format_config(config));
         }
     }
     Ok(())
+}
+
+fn print_heading(kind: Kind, name: &str, which: &str) {
+    let whose = kind.to_string();
+    match name {
+        "" => println!("Default configs for {whose} in the cluster are:"),
+        name => println!("{which} configs for {} {name} are:", whose.trim_end_matches('s')),
+    }
 }
 
 fn print_completed(entities: &Entities) {

@@ -42,7 +42,7 @@ options! {
         bootstrap_server: Option<String> = BOOTSTRAP_SERVER,
         bootstrap_controller: Option<String> = takes_value(
             "SERVERS",
-            "Controllers to connect to. Only clusters in KRaft mode have them",
+            "Controllers to connect to. They describe only the settings that they store",
         ),
         zookeeper: Option<String> = ZOOKEEPER,
         command_config: Option<String> = COMMAND_CONFIG,

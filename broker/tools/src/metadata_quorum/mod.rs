@@ -1,7 +1,9 @@
-//! `kafka-metadata-quorum`: prints the leader and the members of a quorum of nodes (Java: `MetadataQuorumCommand`). A broker asks
-//! the voters, and `view` gives its report the layout of Apache's tool.
+//! `kafka-metadata-quorum`: prints the leader and the members of a quorum of nodes (Java: `MetadataQuorumCommand`). A broker or
+//! this tool asks the voters, and `view` gives the report the layout of Apache's tool.
 
 mod view;
+
+use std::collections::BTreeSet;
 
 use broker_common::extensions::Extension;
 use broker_common::node::quorum_report::QuorumReport;
@@ -12,8 +14,9 @@ use proto_client::kafka_client::admin::WithLogs;
 use self::view::Quorum;
 use crate::errors::Failure;
 use crate::shared::argparse::{self, Arguments, option, switch};
+use crate::shared::controllers::{self, Controllers};
 use crate::shared::listing::print_table;
-use crate::shared::options::{NO_CONTROLLERS, connect, on_standard_error};
+use crate::shared::options::{connect, on_standard_error};
 
 pub(super) const SCRIPT: &str = "kafka-metadata-quorum.sh";
 
@@ -33,7 +36,11 @@ pub(super) fn command(name: &'static str) -> Command {
             "SERVERS",
             "Brokers to connect to: host:port, separated by commas",
         ),
-        option(BOOTSTRAP_CONTROLLER, "CONTROLLERS", "").hide(true),
+        option(
+            BOOTSTRAP_CONTROLLER,
+            "CONTROLLERS",
+            "Controllers to connect to, in the place of brokers",
+        ),
         option(COMMAND_CONFIG, "FILE", "Property file for the connection"),
         switch(STATUS, "Print the leader, the voters and the other brokers"),
         switch(REPLICATION, "Print a row for each node"),
@@ -60,10 +67,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 fn parse(args: &[String]) -> Result<Arguments, i32> {
     let arguments = Arguments::parse(command(SCRIPT), args)?;
-    if arguments.has(BOOTSTRAP_CONTROLLER) {
-        return Err(on_standard_error(NO_CONTROLLERS));
-    }
-    arguments.check(&[BOOTSTRAP_SERVER], &[COMMAND_CONFIG, STATUS, REPLICATION, HUMAN_READABLE])?;
+    arguments.check_one_of(&[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER])?;
 
     let mistake = match (arguments.has(STATUS), arguments.has(REPLICATION)) {
         (true, true) => {
@@ -81,6 +85,18 @@ fn parse(args: &[String]) -> Result<Arguments, i32> {
 }
 
 async fn describe(arguments: &Arguments) -> Result<(), Failure> {
+    let Some(servers) = arguments.value(BOOTSTRAP_CONTROLLER) else {
+        return describe_through_broker(arguments).await;
+    };
+
+    let question = async |quorum: &Controllers| {
+        let brokers = quorum.read_brokers().await?.into_keys().collect();
+        print(arguments, &quorum.report().await?, brokers, Some(&quorum.cluster_id))
+    };
+    controllers::ask(servers, arguments.value(COMMAND_CONFIG), question).await
+}
+
+async fn describe_through_broker(arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster =
         connect(arguments.value(BOOTSTRAP_SERVER), arguments.value(COMMAND_CONFIG)).await?;
     let metadata = cluster.fetch_metadata(Some(&[])).await?;
@@ -95,10 +111,18 @@ async fn describe(arguments: &Arguments) -> Result<(), Failure> {
         )
     })?;
     let brokers = metadata.brokers.iter().map(|broker| broker.node_id).collect();
-    let quorum = Quorum::new(&report, brokers)?;
+    print(arguments, &report, brokers, metadata.cluster_id.as_deref())
+}
 
+fn print(
+    arguments: &Arguments,
+    report: &QuorumReport,
+    brokers: BTreeSet<i32>,
+    cluster_id: Option<&str>,
+) -> Result<(), Failure> {
+    let quorum = Quorum::new(report, brokers)?;
     if arguments.has(STATUS) {
-        println!("{}", quorum.format_status(metadata.cluster_id.as_deref()));
+        println!("{}", quorum.format_status(cluster_id));
     } else {
         print_table(&view::COLUMNS, &quorum.rows());
     }

@@ -36,7 +36,7 @@ impl<'a> Quorum<'a> {
             Some((voter, progress.zxid))
         });
         let (leader, leader_zxid) = claims.max_by_key(|(_, zxid)| *zxid).ok_or_else(|| {
-            Failure::new("The broker reaches no leader of the quorum: more than half of the controllers must run.")
+            Failure::new("The quorum has no leader that answers at its listed address: more than half of the controllers must run.")
         })?;
 
         let ids: Option<BTreeSet<i32>> = report.voters.iter().map(|voter| voter.id).collect();

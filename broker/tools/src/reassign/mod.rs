@@ -25,6 +25,7 @@ use self::plan::{Replicas, join_commas, plural_suffix};
 use self::planner::Goal;
 use self::zookeeper::ZooKeeper;
 use crate::errors::Failure;
+use crate::shared::controllers::{self, NEEDS_BROKER};
 use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool {
@@ -84,7 +85,8 @@ trait Cluster {
     ) -> Result<(), Failure>;
 }
 
-pub(super) async fn run(args: Vec<String>) -> i32 {
+pub(super) async fn run(mut args: Vec<String>) -> i32 {
+    let asks_controllers = controllers::rewrite_option(&mut args);
     let options: Options = match parse(&TOOL, args) {
         Ok(options) => options,
         Err(code) => return code,
@@ -93,7 +95,13 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         Ok(action) => action,
         Err(message) => return on_standard_error(&message),
     };
-    match execute(&options, action).await {
+
+    let done = match action {
+        Action::List if asks_controllers => list_at_controllers(&options).await,
+        _ if asks_controllers => return on_standard_error(NEEDS_BROKER),
+        _ => execute(&options, action).await,
+    };
+    match done {
         Ok(()) => return 0,
         Err(End::Refused(text)) => println!("{text}"),
         Err(End::Failed(failure)) => println!("Error: {failure}"),
@@ -441,14 +449,24 @@ async fn cancel(cluster: &mut kafka_client::Cluster, options: &Options) -> Resul
 }
 
 async fn list(cluster: &mut kafka_client::Cluster) -> Result<(), End> {
-    let under_way = cluster.under_way().await?;
+    print_reassignments(&cluster.under_way().await?);
+    Ok(())
+}
+
+async fn list_at_controllers(options: &Options) -> Result<(), End> {
+    let servers = options.bootstrap_server.as_deref().unwrap_or_default();
+    let file = options.command_config.as_deref();
+    print_reassignments(&controllers::ask(servers, file, zookeeper::read_moving).await?);
+    Ok(())
+}
+
+fn print_reassignments(under_way: &BTreeMap<TopicPartition, Assignment>) {
     if under_way.is_empty() {
         println!("No partition reassignments found.");
-        return Ok(());
+        return;
     }
     println!("Current partition reassignments:");
-    for (tp, assignment) in &under_way {
+    for (tp, assignment) in under_way {
         println!("{}", plan::format_in_progress(tp, assignment));
     }
-    Ok(())
 }

@@ -15,6 +15,7 @@ use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use super::plan::Replicas;
 use super::{Changes, Cluster, End, Entity, IN_PROGRESS};
 use crate::errors::Failure;
+use crate::shared::controllers::Controllers;
 use crate::shared::znodes;
 
 pub(super) struct ZooKeeper {
@@ -41,6 +42,23 @@ impl ZooKeeper {
         let decoded = data.map(|data| decode(&data)).transpose();
         decoded.map_err(|error| Failure::new(error.to_string()))
     }
+}
+
+/// Returns the partitions that are gaining or losing replicas.
+pub(super) async fn read_moving(
+    quorum: &Controllers,
+) -> Result<BTreeMap<TopicPartition, Assignment>, Failure> {
+    let zookeeper = ZooKeeper { client: quorum.client.clone() };
+    let mut moving = BTreeMap::new();
+    for topic in znodes::children(&quorum.client, paths::TOPICS, false).await? {
+        let known = zookeeper.read(&paths::topic(&topic), TopicAssignment::decode).await?;
+        for (index, assignment) in known.into_iter().flat_map(|topic| topic.partitions) {
+            if !assignment.adding.is_empty() || !assignment.removing.is_empty() {
+                moving.insert(TopicPartition::new(&topic, index), assignment);
+            }
+        }
+    }
+    Ok(moving)
 }
 
 impl Cluster for ZooKeeper {

@@ -94,6 +94,15 @@ impl Arguments {
         Err(report(&self.definition, &format!("argument {missing} is required")))
     }
 
+    /// Checks that exactly one of these options is given. The error is the exit code.
+    pub(crate) fn check_one_of(&self, options: &[&str]) -> Result<(), i32> {
+        if options.iter().any(|long| self.has(long)) {
+            return self.check_exclusive(options);
+        }
+        let mistake = format!("one of the arguments --{} is required", options.join(" --"));
+        Err(report(&self.definition, &mistake))
+    }
+
     /// Checks that at most one of these options is given. The error is the exit code.
     pub(crate) fn check_exclusive(&self, options: &[&str]) -> Result<(), i32> {
         let given = options.iter().filter(|long| self.has(long));

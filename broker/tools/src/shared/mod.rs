@@ -3,6 +3,7 @@
 pub(crate) mod argparse;
 pub(crate) mod configs;
 pub(crate) mod consuming;
+pub(crate) mod controllers;
 pub(crate) mod damage;
 pub(crate) mod date_format;
 pub(crate) mod json_file;

@@ -31,10 +31,6 @@ pub(crate) const ZK_TLS_CONFIG_FILE: Flag = takes_value(
     "Property file with the broker's keys for TLS to ZooKeeper, such as zookeeper.ssl.truststore.location",
 );
 
-/// The answer to `--bootstrap-controller`.
-pub(crate) const NO_CONTROLLERS: &str =
-    "Only KRaft has controllers that answer tools, so name a broker with --bootstrap-server.";
-
 /// A broker that closes a connection sooner after a request has refused the client, for example for want of a login.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// A broker that is just stopping closes connections at once too, so a refusal counts only when it is repeated.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker_common::config::providers::{self, Providers};
 use proto::java::config_lint::{Shape, Stray, lint_value};
-use proto::java::jaas::parse_value;
+use proto::java::jaas::{LoginModule, parse_value};
 use proto::java::properties::Properties;
 use proto::java::text::{is_word, trim};
 use proto::sasl::Mechanism;
@@ -28,6 +28,8 @@ const WITHOUT_MEANING: [&str; 5] = [
     "value.deserializer",
     "metric.reporters",
 ];
+
+const JAAS: &str = "sasl.jaas.config";
 
 #[derive(Debug, Default)]
 pub struct Settings {
@@ -192,10 +194,16 @@ impl Settings {
         Ok(security)
     }
 
-    /// The user of `sasl.jaas.config`, or else of the section `KafkaClient` in the JAAS file.
-    fn read_login(&mut self) -> Result<Arc<Login>, Failure> {
-        const KEY: &str = "sasl.jaas.config";
+    /// The module of `sasl.jaas.config`, or else those of the section `KafkaClient` in the JAAS file.
+    pub(super) fn read_login_modules(&mut self) -> Result<Vec<LoginModule>, Failure> {
+        if let Some(text) = self.get(JAAS) {
+            return Ok(vec![parse_value(JAAS, text).map_err(|error| Failure(error.to_string()))?]);
+        }
+        let modules = jaas::read_login_modules(&["KafkaClient"]);
+        Ok(modules.map_err(|error| Failure(error.to_string()))?.unwrap_or_default())
+    }
 
+    fn read_login(&mut self) -> Result<Arc<Login>, Failure> {
         let is_default = self.get("sasl.mechanism").is_none();
         let name = self.get("sasl.mechanism").unwrap_or("GSSAPI");
         let mechanism = Mechanism::by_name(name).ok_or_else(|| {
@@ -206,15 +214,7 @@ impl Settings {
             ))
         })?;
 
-        let modules = match self.get(KEY) {
-            Some(text) => {
-                vec![parse_value(KEY, text).map_err(|error| Failure(error.to_string()))?]
-            }
-            None => jaas::read_login_modules(&["KafkaClient"])
-                .map_err(|error| Failure(error.to_string()))?
-                .unwrap_or_default(),
-        };
-
+        let modules = self.read_login_modules()?;
         let mut get = |key: &str| self.get(key).map(str::to_owned);
         let login = Login::new(mechanism, &modules, &mut get);
         login.map(Arc::new).map_err(|error| match error {
@@ -224,13 +224,13 @@ let key = why.key();
             }
             LoginError::Unusable(why) => Failure(why.to_string()),
             LoginError::NoUser if is_default => Failure(format!(
-                "sasl.mechanism is not set, and its default GSSAPI has no user: set it to one of {}, and write {KEY}",
+                "sasl.mechanism is not set, and its default GSSAPI has no user: set it to one of {}, and write {JAAS}",
                 Mechanism::ALL.map(Mechanism::name).join(", ")
             )),
             LoginError::NoUser => {
                 let (class, options) = Login::jaas_template(mechanism);
                 Failure(format!(
-                    "the user is missing: write {KEY}={class} required {options};"
+                    "the user is missing: write {JAAS}={class} required {options};"
                 ))
             }
         })

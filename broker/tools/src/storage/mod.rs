@@ -17,6 +17,7 @@ use proto::java::properties::Properties;
 use proto::kafka::Uuid;
 
 use crate::errors::Failure;
+use crate::features::{DEPENDENCIES, FEATURE, RELEASE_VERSION, VERSION_MAPPING, look_up};
 use crate::shared::argparse::{self, Arguments, option, switch};
 use crate::shared::options::on_standard_error;
 
@@ -26,8 +27,6 @@ const CONFIG: &str = "config";
 const CLUSTER_ID: &str = "cluster-id";
 const ADD_SCRAM: &str = "add-scram";
 const IGNORE_FORMATTED: &str = "ignore-formatted";
-const RELEASE_VERSION: &str = "release-version";
-const FEATURE: &str = "feature";
 const STANDALONE: &str = "standalone";
 const NO_INITIAL_CONTROLLERS: &str = "no-initial-controllers";
 const INITIAL_CONTROLLERS: &str = "initial-controllers";
@@ -37,13 +36,12 @@ const ALLOW_OPEN_ZOOKEEPER: &str = "allow-open-zookeeper";
 const EXECUTE: &str = "execute";
 
 const VOTER_OPTIONS: [&str; 3] = [STANDALONE, NO_INITIAL_CONTROLLERS, INITIAL_CONTROLLERS];
-/// Commands of Kafka 4 about the versions of KRaft's metadata log.
-const KRAFT_COMMANDS: [&str; 2] = ["version-mapping", "feature-dependencies"];
 
 pub(super) fn command(name: &'static str) -> Command {
-    let help = "Print the state of a node's folders, format them, print a new cluster id, or turn a stopped node into an ordinary \
-                broker and ZooKeeper server";
-    argparse::tool(name, help, &["info", "format", "random-uuid", "convert"]).args([
+    let help = "Print the state of a node's folders, format them, print a new cluster id, turn a stopped node into an ordinary \
+                broker and ZooKeeper server, or look up the features of Apache's releases";
+    let commands = ["info", "format", "random-uuid", "convert", VERSION_MAPPING, DEPENDENCIES];
+    argparse::tool(name, help, &commands).args([
         option(CONFIG, "FILE", "The node's server.properties").short('c'),
         option(CLUSTER_ID, "ID", "With format: the id that all nodes of the cluster share").short('t'),
         option(
@@ -54,9 +52,9 @@ pub(super) fn command(name: &'static str) -> Command {
         .short('S')
         .action(ArgAction::Append),
         switch(IGNORE_FORMATTED, "With format: skip the folders that are formatted already").short('g'),
-        option(RELEASE_VERSION, "VERSION", "With format: a release of Kafka. It is checked, and has no effect")
+        option(RELEASE_VERSION, "VERSION", "A release of Kafka. With format it is checked, and has no effect")
             .short('r'),
-        option(FEATURE, "NAME=LEVEL", "With format: a feature of KRaft. It is checked, and has no effect")
+        option(FEATURE, "NAME=LEVEL", "A feature of KRaft. With format it is checked, and has no effect")
             .short('f')
             .action(ArgAction::Append),
         switch(STANDALONE, "With format: make this controller the only voter").short('s'),
@@ -80,11 +78,6 @@ pub(super) fn command(name: &'static str) -> Command {
 }
 
 pub(super) async fn run(args: Vec<String>) -> i32 {
-    if let Some(name) = args.first().filter(|first| KRAFT_COMMANDS.contains(&first.as_str())) {
-        return on_standard_error(&format!(
-            "{name} describes the metadata log of KRaft, and these nodes keep their metadata in ZooKeeper servers instead."
-        ));
-    }
     let arguments = match parse(&args) {
         Ok(arguments) => arguments,
         Err(code) => return code,
@@ -94,6 +87,7 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
         "info" => info::run(&arguments),
         "format" => format::run(&arguments).map(|()| 0),
         "convert" => convert::run(&arguments).map(|()| 0),
+        VERSION_MAPPING | DEPENDENCIES => look_up(&arguments).map(|()| 0),
         _ => {
             println!("{}", random_id());
             Ok(0)
@@ -114,6 +108,8 @@ fn parse(args: &[String]) -> Result<Arguments, i32> {
         "convert" => {
             arguments.check(&[CONFIG, TO], &[PEER_PORTS, ALLOW_OPEN_ZOOKEEPER, EXECUTE])?
         }
+        VERSION_MAPPING => arguments.check(&[], &[RELEASE_VERSION])?,
+        DEPENDENCIES => arguments.check(&[FEATURE], &[])?,
         _ => arguments.check(&[], &[])?,
     }
     Ok(arguments)

@@ -2,12 +2,14 @@
 //! KRaft mode, whose side is recorded.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::process::Command;
 
 use harness::broker::{BrokerConfig, RawKafka, create_on};
 use harness::java_or_skip;
 use harness::peers::{Java, JavaBroker, recorded};
-use harness::proc::{name_port, repo_root, wait_until};
+use harness::proc::{binary, name_port, repo_root, run, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
@@ -134,4 +136,42 @@ fn tools_of_4_4_print_the_same_as_for_apaches_broker() {
         differences.map(|(ours, theirs)| format!("ours   {ours:?}\nJava's {theirs:?}\n"));
     let differences: String = differences.collect();
     assert!(differences.is_empty(), "{differences}");
+}
+
+#[test]
+fn our_list_of_groups_has_the_bytes_of_apaches_tool() {
+    const FILTERS: [&str; 9] = [
+        "",
+        "--consumer",
+        "--share",
+        "--streams",
+        "--group-type Share",
+        "--group-type consumer --protocol share",
+        "--protocol consumer",
+        "--group-type none",
+        "--share --protocol share",
+    ];
+
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let config = BrokerConfig::new(dir.path(), 0, &zookeeper.connect_string(), &SETTINGS);
+    let _broker = config.start();
+    prepare(config.addr());
+
+    let lines =
+        FILTERS.map(|filter| format!("--bootstrap-server {} --list {filter}", config.addr()));
+    let class = main_class("kafka-groups");
+    let calls = lines.iter().map(|line| (class, line.split_whitespace().collect(), ""));
+    let sorted = |text: &str| text.lines().map(str::to_owned).collect::<BTreeSet<_>>();
+    for (line, (code, out, _)) in lines.iter().zip(in_one_machine(java, "kafka-4.4.0", calls)) {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.arg("kafka-groups").args(line.split_whitespace());
+        let ours = run(command, b"");
+        assert_eq!(
+            (ours.status.code(), sorted(&ours.stdout)),
+            (Some(code), sorted(&out)),
+            "{line}"
+        );
+    }
 }

@@ -88,7 +88,6 @@ const DIFFERENCES: &[(Case, &str)] = &[
         (DYNAMIC, &["format -t $ID -c $FILE -I 2@a:1:JEXY6aqzQY-32P5TStzaFg"], ""),
         "A controller outside of the list could never become a voter.",
     ),
-    (("", &["version-mapping"], ""), "A node has no metadata.version."),
 ];
 
 #[derive(Clone, Copy)]

@@ -94,7 +94,7 @@ fn report_needs_the_right_to_describe_the_cluster() {
 }
 
 #[test]
-fn id_that_the_broker_cannot_find_is_unknown() {
+fn broker_without_a_list_finds_the_single_voter() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = NodeConfig::cluster(dir.path(), &[(5, "controller"), (2, "broker")], &[]);
     configure_without_voters(&nodes[1], &nodes[0], &[]);
@@ -102,7 +102,7 @@ fn id_that_the_broker_cannot_find_is_unknown() {
     let _processes = start_all(&nodes);
 
     let status = describe(&nodes[1], "--status").success();
-    assert_eq!(field(&status, "LeaderId"), "unknown");
+    assert_eq!(field(&status, "LeaderId"), "5");
     assert!(field(&status, "CurrentVoters").contains(&nodes[0].controller_addr().to_string()));
 }
 
@@ -134,15 +134,12 @@ fn commands_that_need_kraft_are_refused_in_one_line() {
     for line in [
         format!("kafka-metadata-quorum {broker} add-controller"),
         format!("kafka-metadata-quorum {broker} remove-controller --controller-id 1"),
-        format!("kafka-metadata-quorum {controller} describe --status"),
-        format!("kafka-cluster cluster-id {controller}"),
-        format!("kafka-configs {controller} --describe --entity-type brokers"),
-        format!("kafka-acls {controller} --list"),
-        format!("kafka-reassign-partitions {controller} --list"),
-        format!("kafka-features {broker} describe"),
+        format!("kafka-cluster unregister --id 1 {controller}"),
+        format!("kafka-configs {controller} --alter --broker 1 --add-config num.io.threads=1"),
+        format!("kafka-acls {controller} --add --allow-principal User:a --cluster"),
+        format!("kafka-reassign-partitions {controller} --cancel --reassignment-json-file a"),
         format!("kafka-metadata-shell --snapshot {}", log.display()),
         format!("kafka-dump-log --cluster-metadata-decoder --files {}", log.display()),
-        "kafka-storage version-mapping".to_owned(),
     ] {
         let refused = tool(&line, "");
         assert_eq!(refused.status.code(), Some(1), "{line}");

@@ -2,6 +2,8 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod apache;
+mod controller_file;
+mod controller_tools;
 mod convert;
 mod examples;
 mod guards;

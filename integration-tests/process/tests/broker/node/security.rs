@@ -23,7 +23,7 @@ use proto_security::tls::{Connector, Duplex, Password, Settings, StoreSettings};
 use zk_server::ids::SessionId;
 
 use super::quorum::{CONTROLLERS, await_line, format_cluster, start_all};
-use super::{read_tree, write_first_record};
+use super::{read_tree, tool, write_first_record};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
     allow.everyone.if.no.acl.found=true";
@@ -237,6 +237,38 @@ fn login_within_tls_needs_no_certificate() {
     assert_eq!(peer.with_login(("alice", "hush-2")).open_channels(&nodes[0]), ALL);
     assert_eq!(peer.open_channels(&nodes[0]), NONE);
     assert_eq!(Peer::default().with_login(ADMIN).open_channels(&nodes[0]), NONE);
+}
+
+#[test]
+fn tool_at_the_controllers_port_needs_the_tls_and_the_password_of_a_super_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(&dir.path().join("ca"));
+    let tls = tls_lines(&authority, "IP:127.0.0.1");
+    let lines = [&protocol("SASL_SSL"), &tls, PLAIN, AUTHORIZER, SUPER_ADMIN];
+    let nodes = format_cluster(dir.path(), &CONTROLLERS, &lines);
+    let _processes = start_all(&nodes);
+
+    let file = dir.path().join("client.properties");
+    let describe = |protocol: &str, (user, password): (&str, &str)| {
+        let text = format!(
+            "security.protocol={protocol}\nssl.truststore.location={}\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
+             org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{user}\" password=\"{password}\";",
+            authority.path("ca.pem").display()
+        );
+        fs::write(&file, text).unwrap();
+        let at = format!("{} --command-config {}", nodes[0].controller_addr(), file.display());
+        tool(&format!("kafka-metadata-quorum --bootstrap-controller {at} describe --status"), "")
+    };
+
+    assert!(describe("SASL_SSL", ADMIN).success().contains("LeaderId"));
+    let others =
+        [("SASL_SSL", ("alice", "hush-2")), ("SASL_SSL", ("admin", "hush")), ("SSL", ADMIN)];
+    for (protocol, login) in others {
+        let refused = describe(protocol, login);
+        assert_eq!(refused.status.code(), Some(1));
+        assert!(refused.stderr.contains("refuses this client"), "{refused:?}");
+        assert!(refused.stdout.is_empty() && !refused.stderr.contains("hush"), "{refused:?}");
+    }
 }
 
 #[test]

@@ -3,6 +3,8 @@
 
 mod absent;
 mod apache;
+mod controller_file;
+mod controller_tools;
 mod convert;
 mod examples;
 mod guards;

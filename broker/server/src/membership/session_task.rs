@@ -422,6 +422,7 @@ impl ClusterMembership {
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
             tokio::time::interval_at(tokio::time::Instant::now() + RETRY_EVERY, RETRY_EVERY);
+        let mut known_config = Arc::clone(&self.broker.config());
         let mut controllership = match self.run_election(client, &events, None).await {
             Ok(controllership) => controllership,
             Err(lost) => self.resign(client, &lost),
@@ -439,7 +440,7 @@ impl ClusterMembership {
         }
 
         loop {
-            let done = tokio::select! {
+            let mut done = tokio::select! {
                 event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
                     SessionEvent::WaiterDue(waiter, folders) => {
@@ -504,6 +505,16 @@ impl ClusterMembership {
                 },
             };
 
+            // A controller reads the keys of the files only when it begins.
+            let before = std::mem::replace(&mut known_config, Arc::clone(&self.broker.config()));
+            let has_new_rules = !Arc::ptr_eq(&before, &known_config)
+                && before.cluster_texts() != known_config.cluster_texts();
+            if has_new_rules && done.is_ok() && controllership.active().is_some() {
+                controllership = Controllership::Resigned;
+                let elected = self.run_election(client, &events, None).await;
+                done = elected.map(|elected| controllership = elected);
+            }
+
             if let Err(lost) = done {
                 controllership = self.resign(client, &lost);
                 retry.reset();
@@ -549,15 +560,7 @@ impl ClusterMembership {
     ) -> Result<(), ControlLoss> {
         match path {
             paths::CONFIG_CHANGES => {
-                let before = Arc::clone(&self.broker.config());
                 changes.handle(client, &self.broker, inbox).await?;
-
-                // A controller reads the keys of the files only when it begins.
-                let has_new_rules = self.broker.config().cluster_texts() != before.cluster_texts();
-                if has_new_rules && controllership.active().is_some() {
-                    *controllership = Controllership::Resigned;
-                    *controllership = self.run_election(client, events, None).await?;
-                }
                 match controllership.active() {
                     Some(controller) => controller.handle_event(Event::TopicConfigs).await,
                     None => Ok(()),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_common::ids::BrokerId;
-use broker_common::names::TopicPartition;
+use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
 use proto::kafka::ErrorCode;
 use tracing::warn;
 
@@ -114,7 +114,8 @@ impl Controller {
     /// Sends StopReplica to every replica that can be reached and has not got it; removes the znodes of topics whose
     /// replicas are all gone.
     pub(super) fn resume_deletions(&mut self, out: &mut Vec<Effect>) {
-        let skips_absent = self.rules.deletes_without_absent_brokers;
+        let skips_absent =
+            self.rules.deletes_without_absent_brokers && self.are_offsets_reachable();
         let mut finished = Vec::new();
         for (name, deletion) in &mut self.deletions.topics {
             let Some(topic) = self.context.topics.get(name) else {
@@ -174,6 +175,14 @@ impl Controller {
             let missed = self.find_missed_deletion(&name, absent);
             out.push(Effect::Write(Write::DeleteTopic(name.to_string(), missed)));
         }
+    }
+
+    /// Whether a running broker has the offsets of each group. Other groups would keep their offsets in a deleted topic, and skip
+    /// the records of a new one with its name.
+    fn are_offsets_reachable(&self) -> bool {
+        let Some(topic) = self.context.topics.get(OFFSETS_TOPIC) else { return true };
+        let mut states = topic.partitions.values().filter_map(|one| one.leadership.as_ref());
+        states.all(|one| one.state.isr.iter().any(|id| self.context.brokers.contains_key(id)))
     }
 
     /// Adds the other absent members to the `brokers` with a replica. One that is only cut off has the topic in its metadata.

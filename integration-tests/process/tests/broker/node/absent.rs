@@ -145,3 +145,20 @@ fn missed_deletion_keeps_a_log_with_another_topic_id() {
     assert!(quorum.synced(&note).unwrap().is_none());
     assert_eq!(read_segment(&nodes[2]), records);
 }
+
+#[test]
+fn name_stays_taken_while_the_absent_node_has_the_only_copy_of_offsets() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = format_nodes(dir.path());
+    let (mut processes, mut client) = start(&nodes);
+    assert_eq!(create(&mut client, "__consumer_offsets", &[2]), ErrorCode::NONE);
+    assert_eq!(create(&mut client, TOPIC, &[0, 1, 2]), ErrorCode::NONE);
+
+    processes[2].stop();
+    assert_eq!(delete(&mut client, TOPIC), ErrorCode::NONE);
+    let warning = format!("deletion of topic {TOPIC} waits for broker 2");
+    wait_until("the warning", || processes[0].log().contains(&warning));
+
+    processes[2] = nodes[2].start();
+    assert_eq!(create(&mut client, TOPIC, &[0, 1, 2]), ErrorCode::NONE);
+}

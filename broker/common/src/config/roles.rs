@@ -95,6 +95,26 @@ pub fn idle_key_notes(settings: &Settings) -> Vec<String> {
     settings.names().into_iter().filter_map(describe).collect()
 }
 
+/// Returns a number that grows with the protection that a value gives to records. Only three keys have one.
+fn rank_safety(name: &str, text: &str) -> Option<i32> {
+    match name {
+        "min.insync.replicas" => text.trim().parse().ok(),
+        "delete.topic.enable" | "unclean.leader.election.enable" => {
+            Some(text.trim().eq_ignore_ascii_case("false").into())
+        }
+        _ => None,
+    }
+}
+
+/// Whether one of the `others` is a safer value of this key. A forgotten line of one controller must not weaken all brokers.
+pub(crate) fn has_safer_value<'a>(
+    name: &str,
+    text: &str,
+    mut others: impl Iterator<Item = &'a str>,
+) -> bool {
+    others.any(|other| rank_safety(name, other) > rank_safety(name, text))
+}
+
 fn is_read_by_controller(key: &Key) -> bool {
     let lists: [&[&str]; 3] = [&CLUSTER_KEYS, &VOTER_KEYS, &TLS_KEYS];
     key.status == Status::Node || lists.iter().any(|names| names.contains(&key.name))
@@ -218,6 +238,15 @@ mod tests {
             assert_eq!(reason(name), None, "{name}");
         }
         assert!(reason("log.retention.ms").unwrap().contains("role broker"));
+    }
+
+    #[test]
+    fn only_keys_that_protect_records_have_safer_values() {
+        let yields = |name, text, other| has_safer_value(name, text, [other].into_iter());
+        assert!(yields("min.insync.replicas", "1", "2"));
+        assert!(yields("unclean.leader.election.enable", "true", "False"));
+        assert!(!yields("delete.topic.enable", "false", "true"));
+        assert!(!yields(PARTITIONS, "1", "2"));
     }
 
     #[test]

@@ -12,10 +12,11 @@ use proto_client::four_letter::Srvr;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_security::tls::Connector;
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use super::{access, paths};
 use crate::config::node::{Address, Node, Voter};
-use crate::config::roles::CLUSTER_KEYS;
+use crate::config::roles::{CLUSTER_KEYS, has_safer_value};
 use crate::config::{ConfigError, KafkaConfig};
 use crate::node::quorum_report::Progress;
 
@@ -58,10 +59,18 @@ impl ControllerRecord {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    fn to_file(&self) -> Properties {
+    /// Leaves out the values for which another record or the broker's own file has a safer one.
+    fn to_file(&self, all: &[Self], broker: &KafkaConfig) -> Properties {
         let mut file = Properties::new(format!("the file of controller {}", self.id).as_str());
         for name in CLUSTER_KEYS {
-            if let Some(text) = self.config.get(name) {
+            let Some(text) = self.config.get(name) else { continue };
+            let others = all.iter().filter_map(|other| other.config.get(name)).map(String::as_str);
+            if has_safer_value(name, text, others.chain(broker.settings.own_text(name))) {
+                warn!(
+                    "{}: {name}={text} has no effect: another file has a safer value",
+                    file.source()
+                );
+            } else {
                 file.set(name.to_owned(), text.clone(), 0);
             }
         }
@@ -91,7 +100,8 @@ pub async fn adopt_keys(
         return Ok(None);
     }
 
-    let files = read_records(client).await?.iter().map(ControllerRecord::to_file).collect();
+    let records = read_records(client).await?;
+    let files = records.iter().map(|record| record.to_file(&records, config)).collect();
     let mut next = KafkaConfig::new(config.settings.with_controllers(files))?;
     next.peer_security.clone_from(&config.peer_security);
     Ok(Some(next))

@@ -14,8 +14,10 @@ use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
+use proto::zk::client::ConnectString;
 use proto_client::kafka_client::{Connection, Options};
 use proto_client::zk_client::ZkClient;
+use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, sleep, timeout};
@@ -30,7 +32,8 @@ const MIN_SILENCE: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time in which a session must find another server of ZooKeeper.
-const RECONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const RECONNECT_TIMEOUT: Duration = Duration::from_millis(700);
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 const CONNECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const NO_ZOOKEEPER: &str = "ZooKeeper does not answer: leaderships stay where they are";
@@ -97,7 +100,7 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
     tokio::select! {
         biased;
         () = hand_over(broker, &awaited) => {}
-        () = wait_for_disconnection(&zookeeper) => warn!("{NO_ZOOKEEPER}"),
+        () = wait_for_lost_quorum(broker, &zookeeper) => warn!("{NO_ZOOKEEPER}"),
         () = wait_for_silence(broker, &zookeeper, &observed, limit) => warn!(
             "ZooKeeper, the controller or the followers have not answered for {} ms: leaderships stay where they are",
             limit.as_millis()
@@ -167,11 +170,26 @@ fn find_live_followers(broker: &Broker, partitions: &[TopicPartition]) -> BTreeS
     replicas.filter(|id| *id != broker.id && image.nodes.contains_key(id)).collect()
 }
 
-/// Returns when the session has lost its connection, and has found no other server.
-async fn wait_for_disconnection(zookeeper: &ZkClient) {
-    while zookeeper.wait_connected(RECONNECT_TIMEOUT).await.is_ok() {
+/// Returns when the session has no connection, and too few servers run to elect a leader. An election may take some seconds.
+async fn wait_for_lost_quorum(broker: &Broker, zookeeper: &ZkClient) {
+    let servers = broker.config().zookeeper_connect.clone();
+    while zookeeper.wait_connected(RECONNECT_TIMEOUT).await.is_ok()
+        || does_majority_listen(&servers).await
+    {
         sleep(CONNECTION_POLL_INTERVAL).await;
     }
+}
+
+async fn does_majority_listen(connect: &str) -> bool {
+    let Ok(ConnectString { servers, .. }) = ConnectString::parse(connect) else { return false };
+    let mut attempts = JoinSet::new();
+    for server in servers {
+        attempts.spawn(timeout(ACCEPT_TIMEOUT, TcpStream::connect((server.host, server.port))));
+    }
+
+    let results = attempts.join_all().await;
+    let listening = results.iter().filter(|result| matches!(result, Ok(Ok(_)))).count();
+    2 * listening > results.len()
 }
 
 /// Returns when ZooKeeper or the awaited brokers have not answered for `limit`.
@@ -267,5 +285,24 @@ async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>,
         Ok(Ok(left)) => Ok(left.into_iter().collect()),
         Ok(Err(code)) => Err(format!("{code:?}")),
         Err(_) => Err("this broker is not the controller any more".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn election_is_awaited_only_while_a_majority_listens() {
+        let running = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stopped = TcpSocket::new_v4().unwrap();
+        stopped.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let up = running.local_addr().unwrap();
+        let down = stopped.local_addr().unwrap();
+
+        assert!(does_majority_listen(&format!("{up},{up},{down}/kafka")).await);
+        assert!(!does_majority_listen(&format!("{up},{down},{down}")).await);
     }
 }

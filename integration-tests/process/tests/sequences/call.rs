@@ -92,13 +92,16 @@ pub(crate) const PLACED: &str = "topic-placed";
 pub(crate) struct Draw {
     pub(crate) rng: Rng,
     pub(crate) mode: Mode,
+    /// The number of odd values so far.
+    pub(crate) odd_values: usize,
     names: Vec<String>,
     serial: usize,
 }
 
 impl Draw {
     pub(crate) fn new(mode: Mode, seed: u64) -> Self {
-        let mut draw = Self { rng: Rng::new(seed), mode, names: Vec::new(), serial: 0 };
+        let mut draw =
+            Self { rng: Rng::new(seed), mode, odd_values: 0, names: Vec::new(), serial: 0 };
         for kind in [
             ASSIGNED, ASSIGNED, ASSIGNED, PLACED, PLACED, "group", "group", "group", "user", "user",
         ] {
@@ -133,9 +136,16 @@ impl Draw {
         *self.rng.pick(values)
     }
 
+    /// Decides whether the next value is one that the servers may refuse.
+    pub(crate) fn is_odd(&mut self, percent: usize) -> bool {
+        let is_odd = self.rng.chance(percent);
+        self.odd_values += usize::from(is_odd);
+        is_odd
+    }
+
     /// Picks one of the usual values, or sometimes one that the servers may refuse.
     pub(crate) fn mostly<T: Copy>(&mut self, usual: &[T], odd: &[T]) -> T {
-        let values = if self.rng.chance(12) { odd } else { usual };
+        let values = if self.is_odd(12) { odd } else { usual };
         self.pick(values)
     }
 

@@ -34,13 +34,14 @@ pub(crate) fn create(draw: &mut Draw) -> Call {
     let mut request = create_on(&name, []);
     request.validate_only = draw.rng.chance(10);
 
-    let mut subject = "CreateTopics".to_owned();
+    let odd_before = draw.odd_values;
+    let mut setting = String::new();
     let mut title = format!("create, only validate: {}", request.validate_only);
     if name.starts_with(ASSIGNED) {
         let factor = draw.pick(&[1, 2, 2, 3, 3]);
         let mut lists: Vec<Vec<i32>> =
             (0..draw.pick(&[1, 2, 3])).map(|_| shuffled_brokers(draw)[..factor].to_vec()).collect();
-        if draw.rng.chance(6) {
+        if draw.is_odd(6) {
             lists.push(draw.pick(&[&[1, 1][..], &[], &[1, 2, 3, 9]]).to_vec());
         }
         title += &format!(", on {lists:?}");
@@ -55,21 +56,26 @@ pub(crate) fn create(draw: &mut Draw) -> Call {
 
     if draw.rng.chance(30) {
         let (key, value) = configs::setting(draw);
-        subject += &format!(" {key}={value}");
+        setting = format!(" {key}={value}");
         title += &format!(", {key}={value}");
         request.topics[0].configs.push(CreatableTopicConfig {
             name: key.into(),
             value: Some(value.into()),
             ..Default::default()
         });
-    } else if draw.rng.chance(5) {
+    } else if draw.is_odd(5) {
         let invalid = draw.pick(&["", "..", "with blank"]);
         title += &format!(", as {invalid:?}");
         request.topics[0].name = invalid.into();
     }
     request.timeout_ms = TIMEOUT_MS;
+    let odd_values = draw.odd_values - odd_before;
 
     let call = Call::new(&name, title, move |side, _, facts| {
+        let faults = odd_values + IDS.len() - side.servers.running().len();
+        let kind = if faults > 1 { " with several faults" } else { "" };
+        let subject = format!("CreateTopics{kind}{setting}");
+
         let result = side.ask_controller(7, &request).topics.remove(0);
         facts.note(&subject, result.error_code);
         if result.error_code.is_none() {

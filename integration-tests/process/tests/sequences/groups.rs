@@ -162,6 +162,8 @@ fn is_blank(side: &mut Side, group: &str) -> bool {
 pub(crate) fn delete(draw: &mut Draw) -> Call {
     let group = draw.name("group");
     let call = Call::new(&group, "delete", |side, group, facts| {
+        let subject =
+            if is_blank(side, group) { "DeleteGroups of a blank group" } else { "DeleteGroups" };
         let request =
             DeleteGroupsRequest { groups_names: vec![group.into()], ..Default::default() };
         facts

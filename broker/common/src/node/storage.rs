@@ -207,6 +207,8 @@ pub struct FormattedNode {
     pub cluster_id: String,
     /// [`INSTANCE_ID`], once the node has joined the cluster
     pub instance_id: Option<String>,
+    /// whether the metadata directory has [`sample::MARK`]
+    pub is_of_sample: bool,
 }
 
 impl FormattedNode {
@@ -251,7 +253,8 @@ impl FormattedNode {
         if node.controller.is_some() && node.voters.is_empty() {
             return Err(StorageError::NoVoters);
         }
-        Ok(Self { config, node, cluster_id, instance_id })
+        let is_of_sample = first.get(sample::MARK).is_some();
+        Ok(Self { config, node, cluster_id, instance_id, is_of_sample })
     }
 
     /// Stores [`INSTANCE_ID`] in the metadata directory. The broker does that in the log directories.

@@ -41,6 +41,14 @@ pub(super) async fn run_node(
          cannot join them, and neither side opens the other's data",
         node.id
     );
+    if formatted.is_of_sample {
+        info!(
+            target: STARTUP,
+            "{} was formatted for a node, so zookeeper.connect has no effect: for a broker with ZooKeeper, name another folder in \
+             log.dirs",
+            node.metadata_dir.display()
+        );
+    }
 
     if node.controller.is_some() {
         tokio::select! {

@@ -29,6 +29,7 @@ const KAFKA_SERVER: &str = "A Kafka server answers there: name a broker with --b
 
 /// Java's `default.api.timeout.ms`.
 const API_TIMEOUT: Duration = Duration::from_secs(60);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl From<RecordError> for Failure {
@@ -90,7 +91,9 @@ pub(crate) async fn ask<T>(
             client.reach().describe_failures()
         )))
     });
-    client.close().await;
+
+    // A server that is not ZooKeeper never answers the close.
+    let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
     answer
 }
 

@@ -42,9 +42,13 @@ impl<'a> Placement<'a> {
         like: Option<i32>,
     ) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
         let live = self.image.nodes.len();
-        let needs_absent = live > 0 && live < factor && factor <= self.broker_count();
+        let needs_absent = live > 0 && live < factor && !self.absent.is_empty();
         if !needs_absent {
             return assign_to_live(self.image, partitions, factor, first, like);
+        }
+        if factor > self.broker_count() {
+            let why = AssignError::Brokers { factor, brokers: self.broker_count() };
+            return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, why.to_string()));
         }
 
         let mut assignment = assign_to_live(self.image, partitions, live, first, like)?;
@@ -153,10 +157,10 @@ mod tests {
                 assert!(replicas.iter().take(2).all(|id| *id <= 2), "{replicas:?}");
             }
         }
-        assert_eq!(
-            placement.assign(1, 6, 0, None).unwrap_err().code,
-            ErrorCode::INVALID_REPLICATION_FACTOR
-        );
+
+        let refusal = placement.assign(1, 6, 0, None).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::INVALID_REPLICATION_FACTOR);
+        assert!(refusal.text().ends_with("brokers: 5."), "{refusal:?}");
     }
 
     #[test]

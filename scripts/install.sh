@@ -130,6 +130,10 @@ mkdir -p "$kafka"/config/{kraft,monitoring}
 for name in server broker controller; do
   keep "$source_dir/conf/kraft/$name.properties" "$kafka/config/kraft/$name.properties"
 done
+# Kafka 4 has these two files one folder higher.
+for name in broker controller; do
+  keep "$source_dir/conf/kraft/$name.properties" "$kafka/config/$name.properties"
+done
 # The quickstart of Kafka 3.9 names this file.
 keep "$source_dir/conf/kraft/server.properties" "$kafka/config/kraft/reconfig-server.properties"
 for file in "$source_dir"/conf/monitoring/*; do

@@ -98,9 +98,9 @@ pub fn idle_key_notes(settings: &Settings) -> Vec<String> {
 /// Returns a number that grows with the protection that a value gives to records. Only three keys have one.
 fn rank_safety(name: &str, text: &str) -> Option<i32> {
     match name {
-        "min.insync.replicas" => text.trim().parse().ok(),
+        "min.insync.replicas" => trim(text).parse().ok(),
         "delete.topic.enable" | "unclean.leader.election.enable" => {
-            Some(text.trim().eq_ignore_ascii_case("false").into())
+            Some(trim(text).eq_ignore_ascii_case("false").into())
         }
         _ => None,
     }

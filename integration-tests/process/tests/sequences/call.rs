@@ -41,7 +41,7 @@ pub(crate) struct Call {
     pub(crate) is_routed: bool,
     /// Our brokers must show these views right at the first try.
     pub(crate) immediate_views: Vec<Call>,
-    /// These views depend on replication, so both clusters get time for them.
+    /// Both clusters get time for these views, because they depend on replication.
     pub(crate) eventual_views: Vec<Call>,
 }
 

@@ -10,7 +10,7 @@ use harness::proc::pause_before_retry;
 use crate::call::{Call, Draw, Facts};
 use crate::manual::{Difference, Manual};
 use crate::servers::{Mode, Servers};
-use crate::side::{GROUP, PATIENCE, POLL_INTERVAL, Side, TRANSACTION};
+use crate::side::{GROUP, POLL_INTERVAL, SETTLE_TIMEOUT, Side, TRANSACTION};
 use crate::{access, configs, groups, records, topics};
 
 type Kind = fn(&mut Draw) -> Call;
@@ -194,7 +194,7 @@ impl Comparison {
 
                 let is_known =
                     found.iter().all(|difference| self.unlisted.contains_key(difference));
-                if is_known || start.elapsed() > PATIENCE {
+                if is_known || start.elapsed() > SETTLE_TIMEOUT {
                     self.report(view, found);
                     self.draw.retire(&view.name);
                     return false;

@@ -13,7 +13,7 @@ use proto::kafka::messages::metadata::{MetadataRequest, MetadataResponse, Metada
 use crate::servers::Servers;
 
 /// The time after which an error or a difference counts as lasting.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) const GROUP: i8 = 0;
@@ -150,7 +150,7 @@ fn retry<T: Debug>(errors: &[&str], mut ask: impl FnMut() -> T) -> T {
     loop {
         let answer = ask();
         let text = format!("{answer:?}");
-        if !errors.iter().any(|error| text.contains(error)) || start.elapsed() > PATIENCE {
+        if !errors.iter().any(|error| text.contains(error)) || start.elapsed() > SETTLE_TIMEOUT {
             return answer;
         }
         pause_before_retry(POLL_INTERVAL);

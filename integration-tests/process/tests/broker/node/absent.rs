@@ -149,7 +149,7 @@ fn missed_deletion_keeps_a_log_with_another_topic_id() {
 #[test]
 fn name_stays_taken_while_the_absent_node_has_the_only_copy_of_offsets() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = format_nodes(dir.path());
+    let nodes = format_cluster(dir.path(), &[(0, COMBINED), (1, "broker"), (2, "broker")], &[]);
     let (mut processes, mut client) = start(&nodes);
     assert_eq!(create(&mut client, "__consumer_offsets", &[2]), ErrorCode::NONE);
     assert_eq!(create(&mut client, TOPIC, &[0, 1, 2]), ErrorCode::NONE);

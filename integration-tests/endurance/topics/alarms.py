@@ -12,7 +12,8 @@ from machines import NUMBERS
 from .site import Site
 from .writers import CODECS, Configs, draw_configs
 
-OLDEST_PROTOCOL = ["inter.broker.protocol.version=2.7"]
+# This version has no AlterIsr yet. A leader of 2.7.0 commits nothing more after a controller of 3.9 has refused such a request.
+OLDEST_PROTOCOL = ["inter.broker.protocol.version=2.7-IV1"]
 # Only the scrub may have a reason to change a file.
 NO_COMPACTION = ["log.cleaner.enable=false", "log.cleaner.delete.retention.ms=86400000"]
 

@@ -149,7 +149,8 @@ impl Comparison {
 
         self.compared_values += theirs.0.len();
         let found = differences(&theirs, &ours);
-        let has_diverged = found.iter().any(|[_, theirs, ours]| theirs == "NONE" || ours == "NONE");
+        let has_diverged =
+            found.iter().any(|[_, theirs, ours]| !is_error(theirs) || !is_error(ours));
         self.report(call, found);
         if has_diverged {
             self.draw.retire(&call.name);
@@ -237,6 +238,10 @@ impl Comparison {
             println!("    after {line}");
         }
     }
+}
+
+fn is_error(value: &str) -> bool {
+    value != "NONE" && value.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_')
 }
 
 /// Returns the subjects with different values. If a request's error code differs, its details are left out.

@@ -1,6 +1,7 @@
 //! Calls for groups and their offsets. A group has at most one member, so no call waits for a rebalance.
 
 use bytes::{BufMut, Bytes};
+use proto::kafka::ErrorCode;
 use proto::kafka::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
 use proto::kafka::messages::describe_groups::DescribeGroupsRequest;
@@ -190,8 +191,17 @@ pub(crate) fn delete_offset(draw: &mut Draw) -> Call {
             if is_blank(side, group) { "OffsetDelete of a blank group" } else { "OffsetDelete" };
         let answer = side.ask_coordinator((GROUP, group), 0, &request);
         facts.note(subject, answer.error_code);
+
+        let is_unknown =
+            answer.topics.iter().any(|topic| {
+                topic.partitions[0].error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            }) && subject == "OffsetDelete";
         for topic in answer.topics {
             facts.note(format!("{subject} partition"), topic.partitions[0].error_code);
+        }
+        if is_unknown {
+            let state = if is_blank(side, group) { "group removed" } else { "group kept" };
+            facts.note("OffsetDelete of an unknown partition", state);
         }
     });
     call.shows(view(&group, draw))

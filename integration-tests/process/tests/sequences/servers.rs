@@ -146,6 +146,8 @@ fn format_nodes(dir: &Path, java: Option<Java>) -> Configs {
         };
         let mut format = java.command("kafka-4.4.0", &[], "kafka.tools.StorageTool");
         format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(node.file());
+        // With this feature, Apache's nodes may not start after a kill: the controller fails at eligible replicas of a deleted topic.
+        format.args(["--feature", "eligible.leader.replicas.version=0"]);
         run(format, b"").success();
     }
     Configs::Nodes(nodes)

@@ -89,11 +89,19 @@ pub(crate) fn create(draw: &mut Draw) -> Call {
 pub(crate) fn create_by_metadata(draw: &mut Draw) -> Call {
     let name = draw.name(PLACED);
     let call = Call::new(&name, "create by metadata", |side, name, facts| {
-        let code = side.ask(12, &metadata(name, true)).topics[0].error_code;
-        facts.note("Metadata that creates", code);
-        if code.is_retriable() && check_name(side, name, -1) == ErrorCode::NONE {
+        let is_possible = check_name(side, name, -1).is_none();
+        facts.note(
+            "Metadata that creates",
+            side.ask(12, &metadata(name, true)).topics[0].error_code,
+        );
+        if !is_possible {
+            return;
+        }
+
+        // The answer does not say that the topic exists, so the brokers of both clusters get time.
+        for broker in side.servers.running() {
             wait_until("the topic", || {
-                side.ask(12, &metadata(name, true)).topics[0].error_code.is_none()
+                side.ask_broker(broker, 12, &metadata(name, false)).topics[0].error_code.is_none()
             });
         }
     });
@@ -178,6 +186,7 @@ pub(crate) fn reassign(draw: &mut Draw) -> Call {
     let replicas =
         draw.mostly(&usual, &[Some(&[]), Some(&[2, 2]), Some(&[1, 9])]).map(<[i32]>::to_vec);
 
+    let target = replicas.clone().unwrap_or_default();
     let title = format!("reassign {partition_index} to {replicas:?}");
     let partition = ReassignablePartition { partition_index, replicas, ..Default::default() };
     let topic = ReassignableTopic {
@@ -195,16 +204,25 @@ pub(crate) fn reassign(draw: &mut Draw) -> Call {
             .map_or(answer.error_code, |topic| topic.partitions[0].error_code);
         facts.note("AlterPartitionReassignments", code);
 
-        if side.servers.running().len() == IDS.len() {
-            wait_until("the end of the reassignment", || moves(side, name).is_empty());
+        if code.is_some() {
+            return;
         }
+
+        let running = side.servers.running();
         wait_until("the new replicas", || {
-            let running = side.servers.running();
-            side.topic(name)
-                .partitions
-                .iter()
-                .all(|partition| partition.leader_id < 0 || has_caught_up(partition, &running))
+            let partition = side.topic(name).partitions.remove(partition_index as usize);
+            let is_known = target.iter().all(|id| partition.replica_nodes.contains(id));
+            is_known && (partition.leader_id < 0 || has_caught_up(&partition, &running))
         });
+
+        let is_complete =
+            |side: &mut Side| moves(side, name).iter().all(|(index, ..)| *index != partition_index);
+        if !target.iter().all(|id| running.contains(id)) {
+            let state = if is_complete(side) { "complete" } else { "waiting" };
+            facts.note("AlterPartitionReassignments that names a broker that is down", state);
+        } else if !target.is_empty() && side.leader(name, partition_index).is_some() {
+            wait_until("the end of the reassignment", || is_complete(side));
+        }
     });
     call.leads_to(moves_view(&name)).leads_to(view(&name)).leads_to(records::view(&name))
 }

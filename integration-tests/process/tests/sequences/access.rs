@@ -111,7 +111,7 @@ pub(crate) fn change_quota(draw: &mut Draw) -> Call {
 }
 
 pub(crate) fn change_credential(draw: &mut Draw) -> Call {
-    let user = draw.name("user");
+    let user = draw.name("login");
     let name = (&user).into();
     let mechanism = draw.mostly(&[1, 2], &[0]);
     let iterations = draw.mostly(&[4_096, 8_192], &[100, 20_000]);

@@ -103,7 +103,8 @@ impl Draw {
         let mut draw =
             Self { rng: Rng::new(seed), mode, odd_values: 0, names: Vec::new(), serial: 0 };
         for kind in [
-            ASSIGNED, ASSIGNED, ASSIGNED, PLACED, PLACED, "group", "group", "group", "user", "user",
+            ASSIGNED, ASSIGNED, ASSIGNED, PLACED, PLACED, "group", "group", "group", "user",
+            "user", "login", "login",
         ] {
             let name = draw.new_name(kind);
             draw.names.push(name);

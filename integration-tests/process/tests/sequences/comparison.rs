@@ -70,6 +70,11 @@ impl Comparison {
     }
 
     pub(crate) fn start(&mut self, ids: &[i32]) {
+        // A node of Kafka 4.4 may lack a user's credential after a restart, if other credentials were deleted.
+        if self.apache.servers.is_kraft() {
+            self.draw.names("login").iter().for_each(|name| self.draw.retire(name));
+        }
+
         for side in [&mut self.apache, &mut self.ours] {
             ids.iter().for_each(|id| side.servers.spawn(*id));
         }
@@ -129,7 +134,8 @@ impl Comparison {
             ]);
         }
         views.extend(self.draw.names("group").iter().map(|group| groups::view(group, &self.draw)));
-        views.extend(self.draw.names("user").iter().map(|user| access::view(user)));
+        let users = [self.draw.names("user"), self.draw.names("login")].concat();
+        views.extend(users.iter().map(|user| access::view(user)));
         views
     }
 

@@ -48,12 +48,16 @@ pub(crate) fn commit(draw: &mut Draw) -> Call {
             topics: topics.clone(),
             ..Default::default()
         };
+        let mut subject = "OffsetCommit";
         if let Some(member) = side.members.get(group).filter(|_| is_by_member) {
             request.member_id = (&member.id).into();
             request.generation_id_or_member_epoch = member.epoch;
+            if !member.is_classic {
+                subject = "OffsetCommit of the new protocol";
+            }
         }
         let answer = side.ask_coordinator((GROUP, group), 9, &request);
-        facts.note("OffsetCommit", answer.topics[0].partitions[0].error_code);
+        facts.note(subject, answer.topics[0].partitions[0].error_code);
     });
     call.leads_to(view(&group, draw))
 }

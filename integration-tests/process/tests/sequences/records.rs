@@ -23,6 +23,7 @@ use proto::kafka::messages::produce::ProduceRequest;
 use proto::records::{BatchBuilder, BatchOptions, Batches};
 
 use crate::call::{Call, Draw, Facts};
+use crate::configs;
 use crate::side::{Side, TRANSACTION};
 use crate::topics::TIMEOUT_MS;
 
@@ -261,7 +262,10 @@ pub(crate) fn list_offset(draw: &mut Draw) -> Call {
         move |side, name, facts| {
             let (code, offset) = find_offset(side, (name, index), timestamp);
             facts.note("ListOffsets", code);
-            facts.note(format!("ListOffsets {kind}"), offset);
+
+            let (_, start) = find_offset(side, (name, index), EARLIEST);
+            let state = if start > 0 { " after DeleteRecords" } else { "" };
+            facts.note(format!("ListOffsets {kind}{state}"), offset);
         },
     )
 }
@@ -286,8 +290,19 @@ pub(crate) fn delete(draw: &mut Draw) -> Call {
         move |side, name, facts| {
             let answer = side.ask_leader((name, partition_index), 2, &request);
             let result = &answer.topics[0].partitions[0];
-            facts.note("DeleteRecords", result.error_code);
-            facts.note("DeleteRecords start", result.low_watermark);
+
+            let has_no_policy = configs::view(name)
+                .send(side)
+                .0
+                .get("DescribeConfigs cleanup.policy")
+                .is_some_and(|value| value == " (topic)");
+            let subject = if has_no_policy {
+                "DeleteRecords with an empty cleanup.policy"
+            } else {
+                "DeleteRecords"
+            };
+            facts.note(subject, result.error_code);
+            facts.note(format!("{subject} start"), result.low_watermark);
         },
     );
     call.shows(view(&name))

@@ -4,10 +4,10 @@
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
-# Health checks of users call nc, curl and pgrep, commands call openssl, and `kubectl cp` calls tar. tini is the first process.
+# Health checks of users call nc, curl and pgrep, commands call openssl, and `kubectl cp` calls tar.
 image_packages=(
   base-files bash busybox coreutils curl dash grep gzip hostname libc-bin libc6 libgcc-s1 libgssapi-krb5-2 libproc2-0
-  netcat-openbsd openssl sed tar tini
+  netcat-openbsd openssl sed tar
 )
 # Further commands that compose files and charts call.
 busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)
@@ -46,7 +46,7 @@ fetch_debian_layer() {
     # Scanners for vulnerabilities read the versions there.
     dpkg-deb --field "$package" > "$tree/var/lib/dpkg/status.d/$(basename "${package%_*_*}")"
   done
-  rm -rf "$tree"/usr/share/{man,info,locale,lintian,zoneinfo/right} "$tree"/usr/lib/*/gconv "$tree/usr/bin/tini-static"
+  rm -rf "$tree"/usr/share/{man,info,locale,lintian,zoneinfo/right} "$tree"/usr/lib/*/gconv
   find "$tree/usr/share/doc" ! -type d ! -type l ! -name copyright -delete
   # The packages' installation scripts would create these files. A certificate's last line may have no end.
   (export LC_ALL=C && awk 1 "$tree"/usr/share/ca-certificates/mozilla/*.crt) > "$tree/etc/ssl/certs/ca-certificates.crt"

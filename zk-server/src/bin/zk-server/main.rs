@@ -12,6 +12,7 @@ mod arguments;
 mod check;
 mod lifetime;
 mod open_ports;
+mod orphans;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -150,6 +151,7 @@ fn serve_as_voter(mut arguments: &[String], flags: JvmFlags) -> ExitCode {
 
 fn serve(arguments: &[String], flags: JvmFlags, lifetime: Lifetime) -> ExitCode {
     let dump = ThreadDump::on_quit(environment::own_version());
+    orphans::reap_if_first_process();
     let mut log_file = log_file(&flags);
     let loaded = match arguments {
         [file] => config::load(Path::new(file), flags),

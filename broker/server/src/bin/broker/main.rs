@@ -3,6 +3,8 @@
 //! The start and stop scripts call `broker --control`. Everything else is in the library.
 #![allow(clippy::disallowed_methods, reason = "sets the process up")]
 
+mod orphans;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -52,6 +54,7 @@ fn main() -> ExitCode {
 
     proto_runtime::process::allocator::configure_trimming();
     let dump = ThreadDump::on_quit(own_version());
+    orphans::reap_if_first_process();
     let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
     let console = match set_up_logging(&file) {
         Ok(console) => console,

@@ -146,14 +146,14 @@ fn certify_hosts(engine: &Engine) -> Authority {
 }
 
 #[test]
-fn images_reap_orphans_and_have_their_files() {
+fn servers_are_process_1_reap_orphans_and_have_their_files() {
     let Some(engine) = Engine::new() else { return };
     let servers = start_healthy(&engine, &[service("zoo1", "")]);
     let broker = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181");
     let brokers = start_healthy(&engine, &[broker]);
     for (container, program) in [(&servers[0], "/zk-server"), (&brokers[0], "/broker")] {
-        let children = container.exec("pgrep -a -P 1", "").success();
-        assert!(children.contains(program), "{children}");
+        let first = container.exec("cat /proc/1/cmdline", "").success();
+        assert!(first.contains(program), "{first}");
         let orphan = container.shell("sleep 0.1 & echo /proc/$!").success();
         wait_until("the orphan to be reaped", || {
             container.shell(&format!("test ! -e {orphan}")).status.success()

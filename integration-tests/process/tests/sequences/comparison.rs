@@ -85,6 +85,17 @@ impl Comparison {
             side.coordinator(TRANSACTION, "first");
             topics::restore_preferred_leaders(side);
         }
+
+        // A broker of Kafka 3.9 may keep a topic that was deleted in its absence, and then never serves a new one with that name.
+        if self.draw.mode == Mode::ZooKeeper {
+            self.phase = "after a start";
+            for name in self.draw.names("topic") {
+                self.compare_view(&topics::view(&name), false, true);
+                if self.apache.topic(&name).error_code.is_some() {
+                    self.draw.retire(&name);
+                }
+            }
+        }
     }
 
     pub(crate) fn stop(&mut self, ids: &[i32]) {

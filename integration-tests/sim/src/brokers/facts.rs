@@ -151,6 +151,8 @@ pub enum Seen<'a> {
         session: i64,
         /// the registered broker that has that session
         writer: Option<i32>,
+        /// the broker that has that session, also before its registration
+        owner: Option<i32>,
     },
     /// a controller was elected
     Elected {

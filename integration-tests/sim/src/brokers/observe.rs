@@ -295,6 +295,7 @@ impl World {
             state: &state,
             session: *session,
             writer,
+            owner: writer.or_else(|| self.owner_of_session(*session)),
         });
         self.facts.accidents.on_state(&partition, before.as_ref(), &state, self.now);
         for (node, id) in self.nodes.iter_mut().zip(1..) {

@@ -230,6 +230,12 @@ impl World {
         self.next_session
     }
 
+    /// Returns the broker that has the session with this id of ZooKeeper's.
+    pub(super) fn owner_of_session(&self, id: i64) -> Option<i32> {
+        let link = self.sessions.values().find(|link| link.session.credentials().id == id)?;
+        link.owner.map(|(node, _)| node as i32 + 1)
+    }
+
     /// Does what the machine wants done; whether that was anything.
     pub(super) fn drive(&mut self, id: u64) -> bool {
         let now = self.now / MS;

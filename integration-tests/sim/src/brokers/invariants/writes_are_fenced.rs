@@ -6,7 +6,7 @@ use broker_common::zk::json::LeaderAndIsr;
 use super::{Facts, Seen, Verdict};
 
 pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Written { partition, state, session, writer } = seen else {
+    let Seen::Written { partition, state, session, writer, owner } = seen else {
         return Verdict::Silent;
     };
     if *session == facts.controller_session && state.controller_epoch <= facts.controller_epoch {
@@ -35,7 +35,7 @@ pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     // A leader names a successor that is in sync. It leaves the ISR if its disk is full, and stays if its log is damaged.
     let hands_over = |before: &LeaderAndIsr| {
         let others = before.isr.iter().filter(|id| **id != before.leader);
-        *writer == Some(before.leader)
+        *owner == Some(before.leader)
             && (others.eq(&state.isr) || before.isr == state.isr)
             && state.isr.contains(&state.leader)
             && state.leader_epoch > before.leader_epoch

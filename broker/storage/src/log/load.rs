@@ -42,6 +42,15 @@ pub struct LoadOptions {
     pub now_ms: i64,
 }
 
+/// Further offsets that the checkpoints have for a log. They may be missing or outdated.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Checkpointed {
+    /// from `cleaner-offset-checkpoint`
+    pub cleaned_to: Option<i64>,
+    /// from `replication-offset-checkpoint`, or from the log's later note
+    pub high_watermark: i64,
+}
+
 /// Gets the bytes that recovery has checked since the last call, and says whether it is to go on.
 pub type Observer<'a> = &'a dyn Fn(u64) -> bool;
 
@@ -54,17 +63,18 @@ fn segment_bases(names: &[String]) -> BTreeSet<i64> {
 impl Log {
     /// Opens the log in `dir`, which exists; an empty directory becomes an empty log.
     pub fn load(dir: &Path, options: LoadOptions) -> Result<Self, LogError> {
-        Self::load_observed(dir, options, None, &|_| true)
+        Self::load_observed(dir, options, Checkpointed::default(), &|_| true)
     }
 
-    /// Loads a log, and fails when the observer says so. `cleaned_to` is from `cleaner-offset-checkpoint`.
+    /// Loads a log, and fails when the observer says so.
     pub fn load_observed(
         dir: &Path,
         options: LoadOptions,
-        cleaned_to: Option<i64>,
+        checkpointed: Checkpointed,
         observer: Observer<'_>,
     ) -> Result<Self, LogError> {
         let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
+        let Checkpointed { cleaned_to, high_watermark } = checkpointed;
 
         // The folder is listed only once, because a start opens thousands of logs.
         let names = finish_swaps(dir)?;
@@ -125,6 +135,7 @@ impl Log {
         let recovery = Recovery {
             stored_epochs: stored_epochs.entries(),
             stored_epochs_end: recovery_point,
+            stored_batch_ends: [recovery_point, high_watermark],
             now_ms,
             observer,
         };

@@ -106,7 +106,7 @@ pub use error::LogError;
 pub use file::{Disk, NotCached, WriteBack};
 pub use known_producers::KnownProducers;
 pub(crate) use limit::StableSegment;
-pub use load::{LoadOptions, Observer};
+pub use load::{Checkpointed, LoadOptions, Observer};
 pub(crate) use offer::Gauge;
 pub(crate) use output::MAX_SEGMENT_BYTES;
 pub use partition_log::{FileToDelete, FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};

@@ -416,7 +416,11 @@ impl Log {
 
         self.flush_asked = base;
         // A truncation in a gap of compaction leaves the log's end above its last batch.
-        if self.active_segment().next_offset().is_ok_and(|end| end == Some(base)) {
+        if self
+            .active_segment()
+            .find_end()
+            .is_ok_and(|end| end.is_some_and(|end| end.offset == base))
+        {
             self.active_segment().write_end_note();
         }
 

@@ -20,7 +20,7 @@ use super::header_walk::Sequences;
 use super::load::Observer;
 use super::partition_log::Log;
 use super::scan::{Judged, Step};
-use super::segment::Segment;
+use super::segment::{Segment, SegmentEnd};
 
 /// Batches that are checked before they are entered into the indexes, and their bytes.
 const MAX_BATCHES_PER_CHECK: usize = 1024;
@@ -35,6 +35,8 @@ pub(super) struct Recovery<'a> {
     pub(super) stored_epochs: &'a [EpochEntry],
     /// The offset below which that file is right. It is at least the recovery point.
     pub(super) stored_epochs_end: i64,
+    /// The recovery point and the high watermark. Each was the end of a batch when it was stored.
+    pub(super) stored_batch_ends: [i64; 2],
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,
 }
@@ -151,7 +153,7 @@ impl Log {
                 read_intact(segment, position, &mut continuity, &mut sequences, written)?;
             let begin = position;
             for Checked { judged, marker } in found {
-                if self.is_unconfirmed(&judged, &end, next_base) {
+                if self.is_unconfirmed(&judged, &end, next_base, recovery) {
                     last_step = Some(Step::Flawed(Flaw::Offset));
                     break;
                 }
@@ -226,20 +228,31 @@ impl Log {
     }
 
     /// Returns whether a segment's last batch follows a gap that nothing explains. No later batch shows a damaged offset there.
-    fn is_unconfirmed(&self, judged: &Judged, end: &SoundEnd, next_base: Option<i64>) -> bool {
+    fn is_unconfirmed(
+        &self,
+        judged: &Judged,
+        end: &SoundEnd,
+        next_base: Option<i64>,
+        recovery: &Recovery<'_>,
+    ) -> bool {
         let is_directly_after_gap = judged.has_gap_before && judged.position == end.position;
         if !is_directly_after_gap || judged.following.is_some() {
             return false;
         }
 
         let next_offset = judged.header.next_offset();
-        match next_base {
-            Some(next_base) => next_offset > next_base,
-            None => {
-                let may_have_gaps = end.has_gaps || self.may_be_compacted(end.offset);
-                !may_have_gaps && next_offset != self.recovery_point
-            }
+        if let Some(next_base) = next_base {
+            return next_offset > next_base;
         }
+        if recovery.stored_batch_ends.contains(&next_offset) {
+            return false;
+        }
+
+        // Compaction explains a gap, but not that the log once ended where this batch would end without the gap.
+        let gap = first_offset(&judged.header) - end.offset;
+        let is_contradicted = recovery.stored_batch_ends.contains(&(next_offset - gap));
+        let may_have_gaps = end.has_gaps || self.may_be_compacted(end.offset);
+        is_contradicted || !may_have_gaps
     }
 
     /// Enters a sound batch into the indexes, and what it says of epochs and producers.
@@ -468,11 +481,17 @@ impl Log {
         clean: bool,
         recovery: &Recovery<'_>,
     ) -> Result<i64, LogError> {
-        let end = last.next_offset()?;
-        let is_checkpointed = clean && self.recovery_point > last.base_offset;
-        if let Some(end) = end.filter(|end| !is_checkpointed || *end <= self.recovery_point) {
-            self.segments.push_back(last);
-            return Ok(end);
+        let end = last.find_end()?;
+        if let Some(SegmentEnd { offset, is_confirmed }) = end {
+            let is_checkpointed = self.recovery_point > last.base_offset;
+            let exceeds_checkpoint = is_checkpointed && offset > self.recovery_point;
+            let is_as_left = offset == self.recovery_point || (is_confirmed && !exceeds_checkpoint);
+
+            // After a crash, recovery has just judged this segment.
+            if !clean || is_as_left {
+                self.segments.push_back(last);
+                return Ok(offset);
+            }
         }
 
         // Nothing may be appended after bytes that are no batch, or after a damaged offset.

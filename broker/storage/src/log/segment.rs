@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use broker_common::log_files::{Continuity, first_offset};
+use broker_common::log_files::first_offset;
 use broker_common::set_aside::DAMAGED;
 use bytes::Bytes;
 use proto::records::{BatchHeader, NO_TIMESTAMP, RecordsError, V2_OVERHEAD};
@@ -24,8 +24,11 @@ use super::read::LastWrite;
 use super::scan::{ScanError, Scanner};
 use super::txn_index::TxnIndex;
 
+mod end;
 mod holes;
 mod indexes;
+
+pub(super) use end::SegmentEnd;
 
 pub(super) use holes::IntactPart;
 
@@ -423,19 +426,6 @@ impl Segment {
         let indexed = self.times.lookup(timestamp, disk)?;
         let is_usable = indexed > start && self.confirms_time_entry(timestamp, indexed, disk)?;
         self.scan_from(if is_usable { indexed } else { start }, disk)
-    }
-
-    /// The offset after the last batch; `None` if the file does not end where a batch does.
-    pub(super) fn next_offset(&mut self) -> io::Result<Option<i64>> {
-        let last = self.offsets.last(Disk::Wait)?;
-        let start = last.map_or(0, |(_, position)| position);
-        let mut continuity = Continuity::new(self.base_offset, i64::MAX);
-        let mut end = start;
-        let mut scanner = Scanner::new(&mut self.log, start, Disk::Wait);
-        while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
-            end = judged.end_position();
-        }
-        Ok((end == self.log.len()).then_some(continuity.next_offset()))
     }
 
     /// Clears the indexes, so that `reindex` can rebuild them.

@@ -25,7 +25,8 @@ use super::settings::LogManagerSettings;
 use super::shards::Shards;
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
-    CheckpointStamp, LoadOptions, Log, LogConfig, LogError, Observer, Offsets as LogOffsets, file,
+    CheckpointStamp, Checkpointed, LoadOptions, Log, LogConfig, LogError, Observer,
+    Offsets as LogOffsets, file,
 };
 
 fn millis_since(start: Instant) -> u128 {
@@ -480,7 +481,8 @@ pub(super) fn load_one(
         whole: job.whole,
         now_ms: now_ms(),
     };
-    let mut log = Log::load_observed(&job.dir, options, job.cleaned_to, observer)?;
+    let stored = Checkpointed { cleaned_to: job.cleaned_to, high_watermark: job.high_watermark };
+    let mut log = Log::load_observed(&job.dir, options, stored, observer)?;
 
     // Unless the machine has lost power, the log still has all that was committed.
     let committed = if job.clean || job.whole { job.high_watermark } else { 0 };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::log_files::checkpoint::format_lines;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
+use broker_storage::log::{Checkpointed, Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
 use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition};
 use proto::records::Batches;
 
@@ -291,7 +291,11 @@ impl World {
                 whole,
                 ..self.load_options(index, &partition)
             };
-            match Log::load_observed(&dir, options, checkpoint.cleaned_to, &|_| true) {
+            let stored = Checkpointed {
+                cleaned_to: checkpoint.cleaned_to,
+                high_watermark: checkpoint.high_watermark,
+            };
+            match Log::load_observed(&dir, options, stored, &|_| true) {
                 Ok(mut log) => {
                     log.set_sole_isr_epoch(checkpoint.sole_isr_epoch);
                     if let Some(process) = self.at(index) {

@@ -400,7 +400,7 @@ impl Log {
         }
 
         for index in 0..self.segments.len() - 1 {
-            let end = self.segments[index].next_offset()?;
+            let end = self.segments[index].find_end()?.map(|end| end.offset);
             self.segments[index].close_handles();
             let next_base = self.end_of_segment(index);
             let fits = end.is_some_and(|end| {

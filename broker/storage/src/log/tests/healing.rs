@@ -14,6 +14,7 @@ use super::*;
 
 mod copies;
 mod derived;
+mod ends;
 mod hints;
 mod lawful;
 mod random;
@@ -141,8 +142,8 @@ impl Replica {
             log_start: if is_checkpointed { offsets.log_start } else { 0 },
             ..options(self.log.config().clone())
         };
-        let cleaned_to = self.log.cleaned_to();
-        self.log = Log::load_observed(self.dir.path(), options, cleaned_to, &|_| true).unwrap();
+        let stored = Checkpointed { cleaned_to: self.log.cleaned_to(), high_watermark: 0 };
+        self.log = Log::load_observed(self.dir.path(), options, stored, &|_| true).unwrap();
         self.log.set_high_watermark(offsets.high_watermark);
     }
 

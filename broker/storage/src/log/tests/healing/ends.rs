@@ -1,0 +1,58 @@
+//! The end of a log: no later batch confirms the offset of its last one.
+
+use super::*;
+
+/// Returns a stopped replica whose last batch has a flipped bit in its offset.
+fn with_flipped_offset(history: &History, compact: bool, bit: u8) -> Replica {
+    let mut replica = Replica::new(history, LogConfig { compact, ..config() });
+    replica.log.close(NOW).unwrap();
+
+    let last = replica.log.segments.len() - 1;
+    let position = replica.log.segments[last].size() - history.batches.last().unwrap().len() as u64;
+    flip_bit(&replica.path(last, ".log"), position + 7 - u64::from(bit / 8), bit % 8);
+    replica
+}
+
+/// Starts a replica whose checkpoints have only these offsets.
+fn start(replica: &mut Replica, clean: bool, recovery_point: i64, high_watermark: i64) {
+    let config = replica.log.config().clone();
+    let options = LoadOptions { clean, whole: true, recovery_point, ..options(config) };
+    let stored = Checkpointed { cleaned_to: None, high_watermark };
+    replica.log = Log::load_observed(replica.dir.path(), options, stored, &|_| true).unwrap();
+}
+
+#[test]
+fn start_believes_no_damaged_offset_of_the_last_batch() {
+    for history in [History::plain(1), History::plain(4)] {
+        let end = history.end;
+        // The rows say whether the log is compacted, and have the recovery point and the high watermark.
+        for (compact, recovery_point, committed) in [(false, 0, 0), (true, end, 0), (true, 0, end)]
+        {
+            for clean in [false, true] {
+                for bit in [0, 1, 2, 3, 17, 30, 31, 33, 62, 63] {
+                    let mut replica = with_flipped_offset(&history, compact, bit);
+                    start(&mut replica, clean, recovery_point, committed);
+
+                    let case = (end, compact, recovery_point, clean, bit);
+                    assert_eq!(replica.log.log_end(), end - 2, "{case:?}");
+                    assert!(replica.log.has_lost_at_load(), "{case:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn start_keeps_a_last_batch_after_a_gap_of_compaction() {
+    let mut history = History::plain(4);
+    history.batches.remove(2);
+    for stored in [0, 2, 4, history.end] {
+        for clean in [false, true] {
+            let mut replica = Replica::new(&history, LogConfig { compact: true, ..config() });
+            replica.log.close(NOW).unwrap();
+
+            start(&mut replica, clean, stored, stored);
+            assert_eq!(replica.log.log_end(), history.end, "{stored} {clean}");
+        }
+    }
+}

@@ -205,7 +205,9 @@ impl Log {
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
         self.check_room()?;
-        self.truncate_overlap(records, now_ms)?;
+        if !self.truncate_overlap(records, now_ms)? {
+            return Ok(self.log_end);
+        }
         self.check_fetched(records)?;
 
         let mut batches = Batches::new(records);
@@ -246,21 +248,25 @@ impl Log {
     ///
     /// After DeleteRecords a leader's log may start inside a batch, and the follower gets that batch as a whole. Any records
     /// that the follower has at those offsets are not the leader's.
-    fn truncate_overlap(&mut self, records: &Bytes, now_ms: i64) -> Result<(), LogError> {
+    ///
+    /// Returns false if the log then ends before that batch. The follower has to fetch again from there.
+    fn truncate_overlap(&mut self, records: &Bytes, now_ms: i64) -> Result<bool, LogError> {
         let Some(batch) = Batch::first(records)? else {
-            return Ok(());
+            return Ok(true);
         };
 
         let first = first_offset(&batch.header);
-        let last = batch.header.last_offset();
-        if first < self.log_end && last >= self.log_end {
-            if self.log_start() == self.log_end {
-                self.truncate_fully(first, now_ms)?;
-            } else {
-                self.truncate_to(first, now_ms)?;
-            }
+        let overlaps = first < self.log_end && batch.header.last_offset() >= self.log_end;
+        if !overlaps {
+            return Ok(true);
         }
-        Ok(())
+
+        if self.log_start() == self.log_end {
+            self.truncate_fully(first, now_ms)?;
+        } else {
+            self.truncate_to(first, now_ms)?;
+        }
+        Ok(self.log_end == first)
     }
 
     fn check_fits(&self, size: usize) -> Result<(), LogError> {

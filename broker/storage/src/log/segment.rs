@@ -505,7 +505,7 @@ impl Segment {
         Scanner::new(&mut self.log, position, disk)
     }
 
-    /// Removes every batch that holds or follows `offset`; returns where the log ends then. `head` is a copy of the data that
+    /// Removes every batch that holds or follows `offset`; returns where the removed offsets begin. `head` is a copy of the data that
     /// stays, and gets the former data in exchange.
     pub(super) fn truncate_to(
         &mut self,

@@ -75,7 +75,9 @@ impl Log {
 
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
-        let offset = self.poison_on_error(cut)?;
+        let cut = self.poison_on_error(cut)?;
+        let end = self.find_end_after_cut(cut);
+        let offset = self.poison_on_error(end)?;
         let active = self.active_segment().create_files();
         self.poison_on_error(active)?;
 
@@ -98,6 +100,21 @@ impl Log {
         self.renew_commit_note(note);
         self.assert_layout();
         self.finish_set_aside(aside)
+    }
+
+    /// Returns the end of the last batch or hole that a cut at this offset has left.
+    ///
+    /// A gap before the cut is fetched again. Only a removed batch has shown that gap, and its offset may have been damaged.
+    fn find_end_after_cut(&mut self, cut: i64) -> io::Result<i64> {
+        let log_start = self.log_start();
+        let active = self.active_segment();
+        let Some(batches) = active.find_end()? else {
+            return Ok(cut);
+        };
+
+        let holes_end = active.damage().holes.last().map_or(0, |hole| hole.range.offsets.end);
+        let known_end = batches.offset.max(holes_end).max(log_start);
+        Ok(known_end.min(cut))
     }
 
     /// Removes the segments that begin after `offset`, newest first, with their producer snapshots. The first segment stays.

@@ -56,3 +56,27 @@ fn start_keeps_a_last_batch_after_a_gap_of_compaction() {
         }
     }
 }
+
+#[test]
+fn truncation_at_a_damaged_offset_leaves_no_gap() {
+    let history = History::plain(4);
+    for bit in [0, 3, 17, 30] {
+        let mut replica = with_flipped_offset(&history, true, bit);
+        start(&mut replica, false, 0, 0);
+
+        replica.log.truncate_to(history.end, NOW).unwrap();
+        replica.catch_up(&history);
+        assert_eq!(replica.rows(), Replica::new(&history, config()).rows(), "bit {bit}");
+    }
+}
+
+#[test]
+fn fetched_batch_that_overlaps_a_damaged_offset_leaves_no_gap() {
+    let history = History::plain(5);
+    let mut replica = with_flipped_offset(&history.before(8), true, 0);
+    start(&mut replica, false, 0, 0);
+
+    replica.log.append_as_follower(&history.batches[4].clone().into(), NOW).unwrap();
+    replica.catch_up(&history);
+    assert_eq!(replica.rows(), Replica::new(&history, config()).rows());
+}

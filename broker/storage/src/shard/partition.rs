@@ -16,7 +16,7 @@ use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
 use super::damage::Handover;
 use super::fetch_wait::StandingReads;
-use super::room::ReplicaSpace;
+use super::full_disk::ReplicaSpace;
 use super::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Gauge, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,

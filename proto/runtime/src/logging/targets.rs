@@ -10,6 +10,8 @@ const PUBLISHED: [(&str, &str); 20] = [
     ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
     ("broker::log_recovery::startup", "broker::controller::log_election::driver"),
     ("broker::log_recovery", "broker::controller::log_election"),
+    ("broker_storage::log::full_disk", "broker::log::room"),
+    ("broker_storage::shard::full_disk", "broker::shard::room"),
     ("broker_storage", "broker"),
     ("kafka_tools::shared", "kafka_tools"),
     ("proto_client", "service_common"),

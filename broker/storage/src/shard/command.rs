@@ -14,7 +14,7 @@ use proto::records::{Origin, RecordsError, Validated};
 use tokio::sync::oneshot;
 
 use super::partition::Partition;
-use super::subscription::{PendingShard, StandingRead};
+use super::serve::subscription::{PendingShard, StandingRead};
 use crate::log::{
     AppendInfo, Disk, FlushTicket, Isolation, LoadOptions, Log, LogError, LogSummary, Offsets,
     ProducerTxnStatus, ReadPlan, TimestampAndOffset,

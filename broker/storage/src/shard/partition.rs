@@ -12,12 +12,12 @@ use proto::records::Origin;
 use tracing::warn;
 
 use super::command::{AppendCondition, AppendItem, ReadItem};
-use super::commit_wait::Uncommitted;
 use super::context::ShardContext;
-use super::damage::Handover;
-use super::fetch_wait::StandingReads;
-use super::full_disk::ReplicaSpace;
-use super::subscription::StandingRead;
+use super::disk::full_disk::ReplicaSpace;
+use super::serve::commit_wait::Uncommitted;
+use super::serve::fetch_wait::StandingReads;
+use super::serve::subscription::StandingRead;
+use super::upkeep::damage::Handover;
 use crate::log::{
     AppendInfo, Disk, Gauge, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
     ProducerTxnStatus, ReadLimits, ReadPlan,

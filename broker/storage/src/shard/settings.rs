@@ -5,11 +5,11 @@ use std::time::Duration;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
 
-use super::cleaner::CleanerSettings;
-use super::load::CHECKED_BEFORE;
-use super::scrub::ScrubSettings;
-use super::set_aside::SetAsideLimits;
-use super::throttle::Window;
+use super::serve::throttle::Window;
+use super::startup::load::CHECKED_BEFORE;
+use super::upkeep::cleaner::CleanerSettings;
+use super::upkeep::scrub::ScrubSettings;
+use super::upkeep::set_aside::SetAsideLimits;
 
 /// From the broker's configuration.
 #[derive(Debug, Clone)]

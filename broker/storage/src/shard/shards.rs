@@ -14,21 +14,21 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
-use super::budget::Budget;
-use super::cleaner::Cleaner;
-use super::clock_watch::ClockWatch;
 use super::command::{
     AppendCondition, AppendItem, AppendReply, Appended, Command, OffsetQuery, OffsetsFound,
     ReadItem, ReadResults, ReadWait, Tries, WhenAppended,
 };
 use super::context::{IsrEvent, ShardContext};
-use super::damage::DamageBoard;
 use super::partition::Partition;
-use super::recovery::Recovery;
 use super::routes::Routes;
 use super::runner::InlineAccess;
-use super::subscription::{Found, ReadItems, Round, Slot, StandingRead};
-use super::throttle::Throttles;
+use super::serve::budget::Budget;
+use super::serve::subscription::{Found, ReadItems, Round, Slot, StandingRead};
+use super::serve::throttle::Throttles;
+use super::startup::recovery::Recovery;
+use super::upkeep::cleaner::Cleaner;
+use super::upkeep::clock_watch::ClockWatch;
+use super::upkeep::damage::DamageBoard;
 use super::worker::{Worker, not_here_error};
 use crate::log::{KnownProducers, LogError, Offsets};
 use crate::metrics::WaitMeter;

@@ -13,19 +13,19 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
-use super::budget::Budget;
-use super::clock_watch::ClockWatch;
 use super::command::{
     AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
 };
 use super::context::{IsrEvent, ShardContext};
-use super::control::Event;
-use super::damage::DamageBoard;
-use super::flusher::DiskTask;
-use super::offers::Waves;
+use super::disk::flusher::DiskTask;
 use super::partition::Partition;
-use super::subscription::{Found, Round, Slot};
-use super::throttle::{Throttles, Window};
+use super::serve::budget::Budget;
+use super::serve::offers::Waves;
+use super::serve::subscription::{Found, Round, Slot};
+use super::serve::throttle::{Throttles, Window};
+use super::upkeep::clock_watch::ClockWatch;
+use super::upkeep::control::Event;
+use super::upkeep::damage::DamageBoard;
 use super::worker::{Worker, not_here_error};
 use crate::log::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, Disk, FlushJob,

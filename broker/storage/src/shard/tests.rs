@@ -285,7 +285,7 @@ async fn polled<T>(mut future: std::pin::Pin<&mut impl Future<Output = T>>) -> P
 /// A client may ask for a wait of weeks and go, again and again.
 #[test]
 fn dropped_requests_leave_the_waiters() {
-    const TIMES: usize = 4 * super::commit_wait::MIN_WAITERS_TO_SWEEP;
+    const TIMES: usize = 4 * super::serve::commit_wait::MIN_WAITERS_TO_SWEEP;
     let dir = tempfile::tempdir().unwrap();
     let manager = start(dir.path());
     run(async {
@@ -310,7 +310,10 @@ fn dropped_requests_leave_the_waiters() {
         for p in 0..4 {
             let waiting = shards.run_on(tp(p), |h| Ok(h.reads.len())).await;
             let waiting = waiting.unwrap().unwrap();
-            assert!(waiting < 2 * super::commit_wait::MIN_WAITERS_TO_SWEEP, "{waiting} wait");
+            assert!(
+                waiting < 2 * super::serve::commit_wait::MIN_WAITERS_TO_SWEEP,
+                "{waiting} wait"
+            );
         }
         append(shards, 0, b"x").await;
         assert!(stays.await.unwrap()[0].as_ref().unwrap().len > 0);
@@ -480,7 +483,7 @@ fn ids_of_cluster_and_broker_must_fit() {
 
 #[test]
 fn names_of_directories() {
-    use super::dirs::{DirKind, delete_name, parse_dir};
+    use super::startup::dirs::{DirKind, delete_name, parse_dir};
     assert_eq!(parse_dir("a-b-12"), Some(DirKind::Partition(TopicPartition::new("a-b", 12))));
     assert_eq!(parse_dir("lost+found"), None);
     for other in ["t-00", "t-012", "t-+0", "t-0-stray", "t-0.f9a1-delete", "do-not-delete", "a b-1"]

@@ -12,17 +12,17 @@ use proto_runtime::metrics::Latency;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
-use super::append::StagedAppends;
 use super::closing::close_each;
 use super::command::{
     Command, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
-use super::commit_wait::{FinishedAppend, WaitingAppends};
 use super::context::ShardContext;
-use super::control::Event;
-use super::flusher::{DiskTask, FlushTask};
+use super::disk::flusher::{DiskTask, FlushTask};
 use super::partition::{Partition, Role};
-use super::subscription::StandingRead;
+use super::serve::append::StagedAppends;
+use super::serve::commit_wait::{FinishedAppend, WaitingAppends};
+use super::serve::subscription::StandingRead;
+use super::upkeep::control::Event;
 use crate::log::{Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport};
 use crate::threads::ThreadSlot;
 

@@ -4,14 +4,18 @@
 use std::borrow::Cow;
 
 /// The beginning of a module's path, and its published name. The first match applies.
-const PUBLISHED: [(&str, &str); 20] = [
+const PUBLISHED: &[(&str, &str)] = &[
     ("broker::controller::fenced_writer", "broker::controller::writer"),
     ("broker::group::server_assigned", "broker::group::modern"),
     ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
     ("broker::log_recovery::startup", "broker::controller::log_election::driver"),
     ("broker::log_recovery", "broker::controller::log_election"),
     ("broker_storage::log::full_disk", "broker::log::room"),
-    ("broker_storage::shard::full_disk", "broker::shard::room"),
+    ("broker_storage::shard::disk::full_disk", "broker::shard::room"),
+    ("broker_storage::shard::disk", "broker::shard"),
+    ("broker_storage::shard::serve", "broker::shard"),
+    ("broker_storage::shard::startup", "broker::shard"),
+    ("broker_storage::shard::upkeep", "broker::shard"),
     ("broker_storage", "broker"),
     ("kafka_tools::shared", "kafka_tools"),
     ("proto_client", "service_common"),
@@ -46,6 +50,8 @@ mod tests {
     fn modules_keep_their_released_names() {
         for (target, name) in [
             ("broker_storage::log::load", "broker::log::load"),
+            ("broker_storage::shard::upkeep::cleaner", "broker::shard::cleaner"),
+            ("broker_storage::shard::disk::full_disk", "broker::shard::room"),
             ("broker::log_recovery::full_disk", "broker::controller::full_disk"),
             ("broker::log_recovery::notices", "broker::controller::log_election::notices"),
             ("broker::group::server_assigned::door", "broker::group::modern::door"),

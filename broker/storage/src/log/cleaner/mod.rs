@@ -2,7 +2,7 @@
 //!
 //! `candidate` says what may be compacted and whether it is worth it, `clean` reads and writes files, `offset_map` has
 //! the newest offset of each key, `aborted` and `transactions` what is aborted, `owner` is the part of the log's owner. Threads and
-//! the choice among logs are in `shard/cleaner.rs`.
+//! the choice among logs are in `shard/upkeep/cleaner.rs`.
 
 mod aborted;
 mod candidate;

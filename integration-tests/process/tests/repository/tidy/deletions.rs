@@ -51,7 +51,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/server/src/membership/session.rs",
     "broker/storage/src/log/checkpoint.rs",
     "broker/storage/src/log/markers.rs",
-    "broker/storage/src/shard/clock_watch.rs",
+    "broker/storage/src/shard/upkeep/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",

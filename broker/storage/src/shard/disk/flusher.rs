@@ -1,0 +1,80 @@
+//! The threads that wait for the disk, so that shards need not: one for write-back and the fsyncs of rolled segments, and
+//! some for syncs that clients wait for.
+
+use std::sync::{Mutex, PoisonError, mpsc};
+use std::thread::JoinHandle;
+
+use broker_common::names::TopicPartition;
+
+use crate::log::{FlushJob, WriteBack};
+use crate::shard::command::Command;
+
+/// Syncs that clients wait for, at a time: the system writes those of several files together.
+const MAX_CONCURRENT_SYNCS: usize = 8;
+
+pub(in crate::shard) enum DiskTask {
+    Flush(FlushTask),
+    WriteBack(WriteBack),
+}
+
+pub(in crate::shard) struct FlushTask {
+    pub(in crate::shard) partition: TopicPartition,
+    pub(in crate::shard) job: FlushJob,
+    /// the shard to report to
+    pub(in crate::shard) shard: tokio::sync::mpsc::WeakSender<Command>,
+    /// a client waits for it; it covers all that came before in its log
+    pub(in crate::shard) is_urgent: bool,
+}
+
+impl FlushTask {
+    fn run(self) {
+        let result = self.job.run();
+        if let Some(shard) = self.shard.upgrade() {
+            let done =
+                Command::Flushed { partition: self.partition, ticket: self.job.ticket(), result };
+            // A shard that has ended has flushed by itself.
+            let _ = shard.blocking_send(done);
+        }
+    }
+}
+
+/// Starts the threads; they end when all senders are gone.
+pub(in crate::shard) fn start() -> std::io::Result<(mpsc::Sender<DiskTask>, JoinHandle<()>)> {
+    let (tasks, inbox) = mpsc::channel();
+    let thread =
+        std::thread::Builder::new().name("log-flush".into()).spawn(move || run_flusher(inbox))?;
+    Ok((tasks, thread))
+}
+
+fn run_flusher(inbox: mpsc::Receiver<DiskTask>) {
+    let (urgent, waiting) = mpsc::channel::<FlushTask>();
+    let waiting = Mutex::new(waiting);
+    let next = || {
+        let waiting = waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting.recv()
+    };
+    let run_urgent = || {
+        while let Ok(task) = next() {
+            task.run();
+        }
+    };
+
+    std::thread::scope(|scope| {
+        let mut threads = 0;
+        for task in inbox {
+            // Most brokers never need these threads.
+            let is_urgent = matches!(&task, DiskTask::Flush(task) if task.is_urgent);
+            if is_urgent && threads < MAX_CONCURRENT_SYNCS {
+                let started = std::thread::Builder::new().spawn_scoped(scope, run_urgent);
+                threads += usize::from(started.is_ok());
+            }
+
+            match task {
+                DiskTask::Flush(task) if is_urgent && threads > 0 => drop(urgent.send(task)),
+                DiskTask::Flush(task) => task.run(),
+                DiskTask::WriteBack(range) => range.start(),
+            }
+        }
+        drop(urgent);
+    });
+}

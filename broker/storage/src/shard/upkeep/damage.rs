@@ -1,0 +1,201 @@
+//! Damaged partitions in their shards: the list that the repairs work through, and the handover of a damaged leader.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use tokio::sync::Notify;
+
+use crate::log::{DamageReport, Findings, LogError, Repair, RepairOutcome, Repaired};
+use crate::shard::partition::{Partition, Role};
+use crate::shard::shards::Shards;
+
+/// A damaged leader looks for a successor for this long. Two damaged replicas then exchange the leadership no more often.
+const HANDOVER_INTERVAL_MS: i64 = 30_000;
+
+/// The offsets at which a damaged leader asks each other replica whether it can serve them.
+const MAX_HANDOVER_PROBES: usize = 4;
+
+/// The numbers of findings and of repairs since the broker's start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DamageCounts {
+    pub findings: u64,
+    pub repairs: u64,
+}
+
+/// The partitions of all shards that have damage.
+#[derive(Debug, Default)]
+pub struct DamageBoard {
+    /// For each partition, whether its damage has changed since [`Self::take_partitions`].
+    partitions: Mutex<BTreeMap<TopicPartition, bool>>,
+    news: Notify,
+    findings: AtomicU64,
+    repairs: AtomicU64,
+    /// The uptime until which some leader wants to hand over.
+    handovers_until_ms: AtomicI64,
+}
+
+impl DamageBoard {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, bool>> {
+        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add(&self, partition: &TopicPartition) {
+        self.lock().insert(partition.clone(), true);
+        self.news.notify_one();
+    }
+
+    pub(in crate::shard) fn remove(&self, partition: &TopicPartition) {
+        self.lock().remove(partition);
+    }
+
+    /// Returns the damaged partitions, each with whether its damage has changed since the last call.
+    pub fn take_partitions(&self) -> Vec<(TopicPartition, bool)> {
+        let mut partitions = self.lock();
+        partitions.iter_mut().map(|(name, is_new)| (name.clone(), std::mem::take(is_new))).collect()
+    }
+
+    /// Waits until the damage of a partition changes.
+    pub async fn wait_for_change(&self) {
+        self.news.notified().await;
+    }
+
+    pub fn counts(&self) -> DamageCounts {
+        DamageCounts {
+            findings: self.findings.load(Ordering::Relaxed),
+            repairs: self.repairs.load(Ordering::Relaxed),
+        }
+    }
+}
+
+impl Shards {
+    /// Returns the known damage of each partition that has some.
+    pub async fn damage_report(&self) -> Vec<(TopicPartition, DamageReport)> {
+        let names: Vec<TopicPartition> = self.damage().lock().keys().cloned().collect();
+        let reports = self.inspect_each(&names, |hosted| hosted.log.damage_report()).await;
+
+        let found = names.into_iter().zip(reports.unwrap_or_default());
+        let found = found.filter_map(|(name, report)| Some((name, report?)));
+        found.filter(|(_, report)| *report != DamageReport::default()).collect()
+    }
+
+    /// Returns whether a damaged leader may have an offer to hand over.
+    pub fn has_damage_handover(&self) -> bool {
+        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Relaxed)
+    }
+}
+
+/// The wish of a damaged leader to let another replica lead.
+#[derive(Debug)]
+pub(in crate::shard) struct Handover {
+    /// The replicas that have had the missing records. Empty once the leadership has moved.
+    intact: Vec<BrokerId>,
+    until_ms: i64,
+}
+
+impl Partition {
+    /// Puts the partition on the board if its log has new damage.
+    pub(in crate::shard) fn publish_damage(&mut self) {
+        if self.log.take_damage_news() {
+            self.context.damage.add(&self.name);
+        }
+    }
+
+    /// Records the result of an inspection.
+    pub fn apply_findings(&mut self, findings: Findings) {
+        let count = self.log.apply_findings(findings);
+        self.context.damage.findings.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns the repair of the first damage from `offset` on. `peers` are the partition's other replicas.
+    pub fn plan_repair(
+        &mut self,
+        offset: i64,
+        peers: &[BrokerId],
+        now_ms: i64,
+    ) -> Result<Option<Repair>, LogError> {
+        // Only a role shows that the other replicas have the same topic.
+        if matches!(self.role(), Role::Unknown) || self.is_of_former_topic {
+            return Ok(None);
+        }
+        self.log.plan_repair(offset, peers, now_ms)
+    }
+
+    pub fn finish_repair(
+        &mut self,
+        repaired: Repaired,
+        now_ms: i64,
+    ) -> Result<RepairOutcome, LogError> {
+        let offsets = repaired.describe_offsets();
+        let is_own_damage = !self.log.fills_inherited_gap(&repaired);
+        let outcome = self.log.finish_repair(repaired, now_ms)?;
+
+        if outcome == RepairOutcome::Healed {
+            self.context.damage.repairs.fetch_add(1, Ordering::Relaxed);
+        }
+        if outcome == RepairOutcome::Healed && is_own_damage {
+            let log_dir = self.log.dir().parent().unwrap_or(self.log.dir());
+            self.context.scrubber.add_repair(log_dir, &format!("{offsets} of {}", self.name));
+        }
+        Ok(outcome)
+    }
+
+    /// Takes a partition without damage off the board, and lets the cleaner continue. Returns whether it has none.
+    pub fn settle_damage(&mut self) -> bool {
+        let is_whole = !self.log.has_damage();
+        if is_whole {
+            self.context.damage.remove(&self.name);
+        }
+        if !self.log.stops_compaction() {
+            self.context.cleaner.retry(&self.name);
+        }
+        is_whole
+    }
+
+    /// Gives up the ranges that no replica has supplied, and returns them.
+    pub fn accept_loss(&mut self) -> Vec<std::ops::Range<i64>> {
+        self.log.accept_loss()
+    }
+
+    /// Returns some offsets at which this leader cannot serve, if it may look for a successor now.
+    pub fn offsets_to_hand_over(&self) -> Vec<i64> {
+        let mut offsets =
+            if self.may_ask_handover() { self.log.unservable_offsets() } else { Vec::new() };
+        offsets.truncate(MAX_HANDOVER_PROBES);
+        offsets
+    }
+
+    fn may_ask_handover(&self) -> bool {
+        let is_recent =
+            self.handover.as_ref().is_some_and(|last| self.context.now_ms() < last.until_ms);
+        !is_recent && self.leader().is_ok()
+    }
+
+    /// Has a damaged leader offer its leadership to the replicas that have the missing records. A quick repair ends that first.
+    pub fn ask_handover(&mut self, intact: Vec<BrokerId>) {
+        if intact.is_empty() || !self.may_ask_handover() {
+            return;
+        }
+
+        let until_ms = self.context.now_ms() + HANDOVER_INTERVAL_MS;
+        self.handover = Some(Box::new(Handover { intact, until_ms }));
+        self.context.damage.handovers_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    }
+
+    /// Ends the wish to hand over, because another replica leads.
+    pub(in crate::shard) fn end_handover(&mut self) {
+        if let Some(handover) = &mut self.handover {
+            handover.intact.clear();
+        }
+    }
+
+    /// Returns whether this damaged leader wants that replica to lead.
+    pub(in crate::shard) fn wants_to_hand_over_to(&self, replica: BrokerId) -> bool {
+        let is_wanted = self.handover.as_ref().is_some_and(|handover| {
+            handover.intact.contains(&replica) && self.context.now_ms() < handover.until_ms
+        });
+        is_wanted && !self.log.unservable_offsets().is_empty()
+    }
+}

@@ -1,0 +1,90 @@
+//! Decides whether a partition may delete records: by retention, by compaction, or for a client.
+
+use broker_common::clock::AgeClock;
+use broker_common::ids::BrokerId;
+
+use crate::log::{LogError, RetentionReport};
+use crate::mutants::{self, Mutant};
+use crate::shard::partition::{Partition, Role};
+
+/// Reason why a log deletes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+enum Paused<'a> {
+    #[error("no controller has assigned it to this broker")]
+    Unassigned,
+    #[error("it has no leader, or the controller has stopped this replica")]
+    Stopped,
+    #[error("it belongs to an earlier topic of this name")]
+    FormerTopic,
+    #[error("its topic has {0}=true, which this broker does not implement")]
+    Unserved(&'a str),
+    #[error("{0}")]
+    UnknownSettings(&'a str),
+}
+
+impl Partition {
+    /// Premise of all deletions: the log's settings are those of its topic. Only a role shows that the log belongs to the
+    /// topic that ZooKeeper has under its name, and only a readable znode shows that topic's settings.
+    fn why_paused(&self) -> Option<Paused<'_>> {
+        let without_role = match self.role() {
+            _ if mutants::is_active(Mutant::RetainWithoutRole) => None,
+            _ if self.is_of_former_topic => Some(Paused::FormerTopic),
+            Role::Unknown => Some(Paused::Unassigned),
+            Role::Follower { leader, .. } if *leader == BrokerId::NONE => Some(Paused::Stopped),
+            Role::Follower { .. } | Role::Leader(_) => None,
+        };
+        let unknown = match self.log.config().unknown.as_deref() {
+            Some(_) if mutants::is_active(Mutant::UnreadableMeansDefault) => None,
+            unknown => unknown,
+        };
+        let unserved = self.log.config().unserved_key.map(Paused::Unserved);
+        without_role.or(unserved).or(unknown.map(Paused::UnknownSettings))
+    }
+
+    pub(in crate::shard) fn is_paused(&self) -> bool {
+        self.why_paused().is_some()
+    }
+
+    /// Stops all deletions until the next role: the controller has assigned a topic of this name with another id.
+    pub fn mark_of_former_topic(&mut self) {
+        self.is_of_former_topic = true;
+    }
+
+    /// Whether retention and DeleteRecords may remove records.
+    pub fn may_delete(&self) -> bool {
+        self.log.config().delete && self.why_paused().is_none()
+    }
+
+    pub(in crate::shard) fn may_compact(&self) -> bool {
+        let is_ready = || !self.log.is_poisoned() && !self.log.waits_for_check();
+        self.log.config().compact && is_ready() && self.why_paused().is_none()
+    }
+
+    /// Deletes the segments that are beyond the log's limits.
+    ///
+    /// Premise: the log has a role and known settings.
+    pub(in crate::shard) fn retain(
+        &mut self,
+        report: &RetentionReport,
+        clock: &AgeClock,
+    ) -> Result<(), LogError> {
+        if self.why_paused().is_some() {
+            return Ok(());
+        }
+        if self.context.full.contains_log(self.log.dir()) {
+            self.log.delete_emptied_segments(clock.wall_ms())?;
+        }
+        report.apply(&mut self.log, clock)
+    }
+
+    /// Explains why the oldest segment is not deleted at this time of day.
+    pub fn explain_kept(&mut self, wall_ms: i64) -> Result<String, LogError> {
+        if let Some(why) = self.why_paused() {
+            return Ok(self
+                .log
+                .describe_kept(&format!("{why}, so nothing is deleted or compacted")));
+        }
+        let kept = self.log.explain_kept(&self.context.clock_watch.read(wall_ms))?;
+        Ok(kept + &self.explain_limit())
+    }
+}

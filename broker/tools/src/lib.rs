@@ -372,9 +372,10 @@ pub fn commands() -> impl Iterator<Item = (&'static str, Command)> {
     TOOLS.iter().map(|tool| (tool.summary, (tool.command)(tool.script)))
 }
 
-/// Runs the tool with this name or Java class on this thread. Returns its exit code.
+/// Runs the tool with this name, script or Java class on this thread. Returns its exit code.
 pub fn run(name: &str, args: Vec<String>) -> i32 {
-    let is_named = |tool: &&Tool| tool.name() == name || tool.classes.contains(&name);
+    let is_named =
+        |tool: &&Tool| tool.name() == name || tool.script == name || tool.classes.contains(&name);
     let run: fn(Vec<String>) -> Running = match TOOLS.iter().find(is_named) {
         Some(tool) => tool.run,
         None if name == container::NAME => |args| Box::pin(container::run(args)),
@@ -398,8 +399,26 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
     }
 }
 
+/// Returns the help of the program itself, which lists the tools.
+pub fn help() -> String {
+    let width = TOOLS.iter().map(|tool| tool.name().len()).max().unwrap_or(0);
+    let mut rows: Vec<String> =
+        TOOLS.iter().map(|tool| format!("  {:width$}  {}", tool.name(), tool.summary)).collect();
+    rows.sort();
+
+    format!(
+        "usage: kafka-tools NAME ARGUMENTS\n\n\
+         Runs one of Kafka's command line tools. `kafka-tools NAME --help` lists its options.\n\n{}",
+        rows.join("\n")
+    )
+}
+
 fn run_without_tool(argument: &str) -> i32 {
     match argument {
+        "--help" | "-h" | "help" => {
+            println!("{}", help());
+            0
+        }
         "--version" => print_version(),
         "--classes" => {
             let classes = TOOLS.iter().flat_map(|tool| tool.classes);

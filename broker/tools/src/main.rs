@@ -10,7 +10,7 @@ fn main() -> ExitCode {
     proto_runtime::process::console::exit_on_broken_pipe();
     let mut args = proto_runtime::process::console::arguments().into_iter();
     let Some(tool) = args.next() else {
-        eprintln!("usage: kafka-tools NAME ARGUMENTS (the scripts kafka-*.sh call it)");
+        eprintln!("{}", kafka_tools::help());
         return ExitCode::FAILURE;
     };
     let code = kafka_tools::run(&tool, args.collect());

@@ -27,8 +27,20 @@ fn tool_is_found_by_its_class_in_java() {
     let (code, classes, _) = run(&["--classes"]);
     assert_eq!(code, Some(0));
     assert!(classes.lines().any(|class| class == "kafka.admin.TopicCommand"));
-    for name in ["kafka-topics", "kafka.admin.TopicCommand"] {
+    for name in ["kafka-topics", "kafka-topics.sh", "kafka.admin.TopicCommand"] {
         let (code, version, _) = run(&[name, "--version"]);
         assert_eq!((code, version.as_str()), (Some(0), "3.9.2\n"));
+    }
+}
+
+#[test]
+fn help_lists_each_tool_with_its_summary() {
+    let (code, help, _) = run(&["--help"]);
+    assert_eq!(code, Some(0));
+
+    for (summary, command) in kafka_tools::commands() {
+        let name = command.get_name().trim_end_matches(".sh");
+        let is_listed = help.lines().any(|line| line.contains(name) && line.ends_with(summary));
+        assert!(is_listed, "{name} is not in: {help}");
     }
 }

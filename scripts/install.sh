@@ -72,16 +72,16 @@ if [ -z "$binaries" ]; then
   elif [ -n "$(find "$root"/{proto,zk-server,broker} -name '*.rs' -newer "$binaries/broker" -print -quit)" ]; then
     if ! command -v cargo > /dev/null; then
       echo "install.sh: the programs in $binaries are older than their sources: build them first, as who built them before:" \
-        "cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p deploy-planner" >&2
+        "cargo build --release --locked" >&2
       exit 1
     fi
     build=yes
   fi
-  [ -z "${build:-}" ] || (cd "$root" && env -u CARGO_TARGET_DIR cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p deploy-planner)
+  [ -z "${build:-}" ] || (cd "$root" && env -u CARGO_TARGET_DIR cargo build --release --locked)
 fi
 for name in zk-server zk-cli zk-txnlog zk-snapshot zk-cleanup broker kafka-tools; do
   [ -x "$binaries/$name" ] && continue
-  echo "install.sh: $name is not in $binaries; build it with: cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p deploy-planner" >&2
+  echo "install.sh: $name is not in $binaries; build it with: cargo build --release --locked" >&2
   exit 1
 done
 zookeeper=$prefix/zookeeper

@@ -85,7 +85,7 @@ stage_build() {
 }
 
 # Some code exists only without debug assertions.
-stage_release() { cargo check --release --locked --bins -p zk-server -p broker -p kafka-tools -p deploy-planner; }
+stage_release() { cargo check --release --locked; }
 
 stage_clippy() {
   command -v clippy-driver > /dev/null || { echo "clippy-driver is missing, so the build had no lints" && return 1; }

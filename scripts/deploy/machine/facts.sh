@@ -18,7 +18,8 @@ print_system() {
   [[ $(uname -m) != armv6* ]] || echo "problem=its processor is an ARMv6, and the programs need a Raspberry Pi 2 or later"
   version=$(getconf GNU_LIBC_VERSION)
   dpkg --compare-versions "${version#* }" ge 2.31 || echo "problem=it has $version, and the programs need 2.31 (Debian 11) or later"
-  [ -z "$(installed_version zookeeperd)" ] || echo "problem=Debian's package zookeeperd conflicts with ours. See docs/reference/migration.md"
+  [ -z "$(installed_version zookeeperd)" ] ||
+    echo "problem=Debian's package zookeeperd conflicts with ours. Follow \"Debian's zookeeperd\" in docs/reference/migration.md"
   echo "version=$(installed_version $package)"
   echo "checksum=$(cat "$state/package.sha256" 2> /dev/null)"
 }

@@ -33,6 +33,30 @@ install_packages() {
   $sudo apt-get update -q && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q "$@"
 }
 
+# Puts the program $1 on the PATH, or fails. Debian 12 has no package of cargo-deny or actionlint.
+need_linter() {
+  local prefix
+  prefix=$(realpath -m "${CARGO_TARGET_DIR:-target}/$1")
+  PATH=$PATH:$prefix/bin
+  command -v "$1" > /dev/null && return
+
+  if apt-cache show "$1" &> /dev/null; then
+    install_packages "$1 is missing." "$1"
+  elif command -v micromamba > /dev/null; then
+    echo "$1 is missing. Installing it from conda-forge into $prefix"
+    micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "$1"
+  elif [ "${CI:-}" = true ]; then
+    # Only continuous integration waits for these builds. That of cargo-deny takes longer than the whole workspace's.
+    echo "$1 is missing. Building it in $prefix"
+    case $1 in
+      cargo-deny) cargo install --locked --root "$prefix" cargo-deny ;;
+      # Later versions need a newer Go than that of Debian 12.
+      actionlint) GOBIN=$prefix/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7 ;;
+    esac
+  fi
+  command -v "$1" > /dev/null
+}
+
 # Whether the version $1 is at least $2.
 at_least() { [ "$(printf '%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; }
 

@@ -27,15 +27,19 @@ export TEST_SKIP_FILE=$logs/skipped RUST_BACKTRACE=${RUST_BACKTRACE:-1}
 stages="fmt          source format
 deny         licences, sources and forbidden crates among the dependencies
 python       lints and types of the annotated Python
+shell        lints of the shell scripts
+workflow     lints of the workflow for GitHub
 build        every program and every test, compiled once
 clippy       the lints of that build
 release      the compiler's check of a release build; runs with all, or by its name
+rustdoc      the crates' documentation; runs with all, or by its name
+fuzz         the compiler's check of the fuzz targets; runs with all, or by its name
 unit         unit, property and golden tests of the crates
 simulation   both services in simulated worlds with faults, and known bugs put in
 clients      own tests of kazoo, go-zookeeper, Apache's C client, kafka-python, librdkafka and franz-go; the short endurance plans
 integration  real processes, ours and Apache's"
 basic_stages=(fmt build clippy unit simulation integration)
-extended_stages=(deny python build unit simulation clients integration)
+extended_stages=(deny python shell workflow build unit simulation clients integration)
 
 # The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.
 lints_from=0.1.85 lints_to=0.1.96
@@ -43,35 +47,47 @@ clippy_version() { cargo clippy --version 2> /dev/null | cut -d' ' -f2; }
 
 stage_fmt() { cargo fmt --all --check; }
 
-# The check of advisories needs the network: `cargo deny check advisories`.
+# Records that a stage cannot run on this machine. In continuous integration that is a failure.
+skip_stage() { # STAGE REASON
+  echo "$1: $2" | tee -a "$TEST_SKIP_FILE"
+  [ "${CI:-}" != true ]
+}
+
+# The check of advisories needs the network, so release.sh runs it.
 stage_deny() {
-  PATH=$PATH:$target/cargo-deny/bin
-  command -v cargo-deny > /dev/null || install_cargo_deny
-  if command -v cargo-deny > /dev/null; then
+  if need_linter cargo-deny; then
     cargo deny --locked check --hide-inclusion-graph bans licenses sources
   else
-    echo "deny: no cargo-deny here (cargo install --locked cargo-deny)" | tee -a "$TEST_SKIP_FILE"
-    [ "${CI:-}" != true ]
+    skip_stage deny 'no cargo-deny here (cargo install --locked cargo-deny)'
   fi
 }
 
-# Debian 12 has no package of it, and its build takes longer than the whole workspace's.
-install_cargo_deny() {
-  if apt-cache show cargo-deny &> /dev/null; then
-    install_packages 'cargo deny is missing.' cargo-deny
-  elif command -v micromamba > /dev/null; then
-    echo "cargo deny is missing. Installing it from conda-forge into $target/cargo-deny"
-    micromamba create --quiet --yes --prefix "$target/cargo-deny" --channel conda-forge cargo-deny
-  elif [ "${CI:-}" = true ]; then
-    echo "cargo deny is missing. Building it in $target/cargo-deny"
-    cargo install --locked --root "$target/cargo-deny" cargo-deny
+stage_workflow() {
+  if need_linter actionlint; then
+    actionlint .github/workflows/*.yml
+  else
+    skip_stage workflow 'no actionlint here'
   fi
 }
+
+# Many scripts have no suffix, so their first lines identify them.
+stage_shell() {
+  grep -rlIZE --exclude-dir={golden,share,target} --exclude='*.'{rs,py,md} '^(#!/.*\b(ba)?sh$|# shellcheck shell=)' .ci scripts integration-tests |
+    xargs -0 shellcheck --severity=warning
+}
+
+stage_rustdoc() { RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --locked; }
+
+stage_fuzz() { cargo check --locked --manifest-path integration-tests/fuzz/Cargo.toml --target-dir "$target"; }
 
 stage_python() (
   tools=$target/python-lints
-  python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.8 || exit
-  cd integration-tests/endurance || exit
+  python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.8 pytest==8.4.2 || exit
+
+  cd "$root/scripts/python" || exit
+  "$tools/bin/ruff" check --no-cache && "$tools/bin/mypy" --cache-dir "$tools/cache" || exit
+
+  cd "$root/integration-tests/endurance" || exit
   "$tools/bin/ruff" check --no-cache --select E4,E7,E9,F,B topics tests/test_model.py &&
     "$tools/bin/mypy" --cache-dir "$tools/cache" --ignore-missing-imports --follow-imports silent --disallow-untyped-defs topics
 )
@@ -174,6 +190,8 @@ prerequisites() {
     case $name:$part in
       fmt:*) need_rustfmt ;;
       python:*) need_venv ;;
+      shell:*) need_program shellcheck shellcheck ;;
+      fuzz:*) need_program c++ g++ ;;
       build:*) need_clippy ;;
       clients:*) need_for_clients ;;
       integration:basic) need_standard_tools ;;
@@ -269,7 +287,7 @@ for file in stages failed skipped counts; do : > "$logs/$file"; done
 # One seed for tests that share out a choice among them.
 export TEST_SEED=${TEST_SEED:-$(date +%s)} TEST_BIN_DIR=$target/debug
 status=0
-for name in fmt deny python release; do
+for name in fmt deny python shell workflow release rustdoc fuzz; do
   ! is_chosen $name || run_stage $name || status=1
 done
 if is_chosen build; then
@@ -284,7 +302,7 @@ fi
 
 # Tests that skipped themselves have passed for Rust's harness.
 skipped=$(wc -l < "$TEST_SKIP_FILE")
-passed=$((-$(grep -vc '^deny: ' "$TEST_SKIP_FILE"))) failed=0
+passed=$((-$(grep -vcE '^(deny|workflow): ' "$TEST_SKIP_FILE"))) failed=0
 printf '\n%-12s %6s %10s\n' stage time 'of a core'
 while read -r name seconds core p f s; do
   passed=$((passed + p)) failed=$((failed + f)) skipped=$((skipped + s))

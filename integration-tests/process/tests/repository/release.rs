@@ -1,0 +1,90 @@
+//! The checks that `release.sh` makes before it builds. `scripts/test.sh packages` runs the build itself.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use harness::proc::{Finished, repo_root, run};
+
+/// A repository with `release.sh`, in which stand-ins replace the build and the linter.
+struct Checkout(tempfile::TempDir);
+
+impl Checkout {
+    fn new(version: &str) -> Self {
+        let checkout = Self(tempfile::tempdir().unwrap());
+        for script in ["scripts/release.sh", "scripts/setup.sh", "scripts/package/toolchain.sh"] {
+            checkout.write(script, &fs::read_to_string(repo_root().join(script)).unwrap());
+        }
+        checkout
+            .write("Cargo.toml", &format!("version = \"{version}\"\nrust-version = \"1.85\"\n"));
+        checkout.write(".gitignore", "/target\n");
+
+        let files = "zookeeper-kafka_armhf.{deb,tar.gz} {zk-server,broker}_armhf.oci.tar";
+        checkout.write(
+            "scripts/package.sh",
+            &format!("#!/bin/bash\ncd \"$PACKAGE_DIR\" && touch {files}"),
+        );
+        checkout.write("scripts/package/notice.py", "");
+        checkout.write(".cargo/bin/rustc", "#!/bin/sh\necho rustc 1.85.0");
+        checkout.write(".cargo/bin/cargo-deny", "#!/bin/bash\n[[ \" $* \" != *\" $FAILING \"* ]]");
+
+        checkout
+            .shell("git init && git config user.name test && git config user.email test@localhost")
+            .success();
+        checkout.shell("git add . && git commit -m First").success();
+        checkout
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn shell(&self, line: &str) -> Finished {
+        let mut shell = Command::new("bash");
+        shell.args(["-c", line]).current_dir(self.0.path()).env("HOME", self.0.path());
+        run(shell, b"")
+    }
+
+    #[track_caller]
+    fn assert_refuses(&self, line: &str, reason: &str) {
+        let finished = self.shell(line);
+        assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+        assert!(finished.stderr.contains(reason), "{finished:?}");
+        assert!(!finished.stdout.contains("SHA256SUMS"), "{finished:?}");
+    }
+}
+
+#[test]
+fn version_is_released_from_only_one_commit() {
+    Checkout::new("1.1.0").assert_refuses("scripts/release.sh armhf", "released before");
+
+    let checkout = Checkout::new("1.10.0");
+    checkout.shell("git tag -a -m Release v1.10.0 && scripts/release.sh armhf").success();
+
+    checkout.shell("echo >> Cargo.toml").success();
+    checkout.assert_refuses("scripts/release.sh --allow-dirty armhf", "released before");
+
+    checkout.shell("git commit -a -m Second").success();
+    checkout.assert_refuses("scripts/release.sh armhf", "released before");
+    checkout.shell("scripts/release.sh --trial armhf").success();
+}
+
+#[test]
+fn tag_has_to_name_the_version() {
+    let checkout = Checkout::new("1.2.0");
+    checkout.assert_refuses("git tag v1.3.0 && scripts/release.sh armhf", "has the tag v1.3.0");
+}
+
+#[test]
+fn advisory_ends_a_release_and_a_missing_database_is_reported() {
+    let checkout = Checkout::new("1.2.0");
+    checkout.assert_refuses("FAILING=check scripts/release.sh armhf", "advisories has failed");
+
+    let offline = checkout.shell("FAILING=fetch scripts/release.sh armhf");
+    assert!(offline.stderr.contains("were not checked"), "{offline:?}");
+    assert!(offline.success().contains("SHA256SUMS"));
+}

@@ -5,9 +5,9 @@
 //! set-user-ID bit, and these limits:
 //!
 //! - It works once in each run of a container. The entry point uses that turn before it starts the server.
-//! - It takes only from [`FORMER_OWNERS`], and only on mounted volumes and in [`DATA_FOLDERS`].
+//! - It takes only from `FORMER_OWNERS`, and only on mounted volumes and in `DATA_FOLDERS`.
 //! - It follows no link, enters no other volume, and passes no folder that the user cannot enter.
-//! - It takes a folder only if that has the data of a server, or else only folders and [`PLACEHOLDERS`]. A folder that the
+//! - It takes a folder only if that has the data of a server, or else only folders and `PLACEHOLDERS`. A folder that the
 //!   user cannot read must have nothing but data. In the image's own files a folder without data must be empty.
 //! - It takes no folder with the metadata log of KRaft.
 //! - Below a folder it takes only the data of a server, and only what the user can read already.

@@ -31,7 +31,7 @@ pub fn line(text: &str) -> Cow<'_, str> {
     line_except(text, &[])
 }
 
-/// Like [`line`], for text whose own layout has the characters `kept`: tabs between fields, or line ends.
+/// Like [`line()`], for text whose own layout has the characters `kept`: tabs between fields, or line ends.
 pub fn line_except<'a>(text: &'a str, kept: &[char]) -> Cow<'a, str> {
     replace(
         text,

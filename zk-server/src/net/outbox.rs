@@ -19,14 +19,14 @@ use crate::ids::ConnId;
 const HIGH_WATER: usize = 1 << 20;
 /// Bytes that may wait in each connection, in either direction, however many wait in others.
 const UNCOUNTED_BYTES: usize = 16 << 10;
-/// Bytes beyond [`UNCOUNTED_BYTES`] that may wait in all connections together.
+/// Bytes beyond `UNCOUNTED_BYTES` that may wait in all connections together.
 const BACKLOG: usize = 512 << 20;
 /// Shorter bytes share memory with others: those that must wait get their own.
 const SHARED: usize = 4 << 10;
 /// Pieces written by one call.
 const PIECES: usize = 64;
 
-/// The bytes beyond [`UNCOUNTED_BYTES`] of all connections.
+/// The bytes beyond `UNCOUNTED_BYTES` of all connections.
 #[derive(Debug, Clone, Default)]
 pub struct Backlog(Arc<Counts>);
 

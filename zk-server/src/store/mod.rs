@@ -13,17 +13,17 @@
 //! | [`log_search`] | the life of a znode or a session | |
 //! | [`snapshot`] | writing and loading snapshots | `FileSnap`, `SnapStream` |
 //! | [`recover`] | what a start does | `FileTxnSnapLog.restore` |
-//! | [`damaged_snapshots`] | what is left when snapshots are damaged | |
+//! | `damaged_snapshots` | what is left when snapshots are damaged | |
 //! | [`logs_alone`] | whether logs without a snapshot are the whole history | |
-//! | [`refill`] | a damaged member, until its leader gives it a snapshot | |
+//! | `refill` | a damaged member, until its leader gives it a snapshot | |
 //! | [`scrub`] | checking the files of a running server, and replacing damaged ones | |
-//! | [`uncached`] | reads that pass the page cache by | |
-//! | [`reserve`] | room that killed servers have reserved | |
+//! | `uncached` | reads that pass the page cache by | |
+//! | `reserve` | room that killed servers have reserved | |
 //! | [`lock`] | one server for each folder | |
 //! | [`cut`] | giving up the end of the log, with a copy kept | `FileTxnLog.truncate` |
 //! | [`dropped`] | a copy of the znodes that another history replaces | |
 //! | [`expiry`] | the limits of age and space for files that are set aside | |
-//! | [`pairing`] | whether `dataDir` and `dataLogDir` belong together | |
+//! | `pairing` | whether `dataDir` and `dataLogDir` belong together | |
 //! | [`snapshot_upload`] | a snapshot that an operator brings | `ZooKeeperServer.restoreFromSnapshot` |
 //! | [`purge`] | removing what no start needs | `PurgeTxnLog` |
 //! | [`epochs`] | `currentEpoch`, `acceptedEpoch` | `QuorumPeer` |

@@ -3,7 +3,7 @@
 //! org.apache.kafka.common.record.LazyDownConversionRecords.
 //!
 //! Java rewrites as the socket takes bytes. Here an answer is rewritten at once, and all that wait to be
-//! sent share [`MAX_CONVERTED_BYTES`]: where it is used up, answers are short, so that clients ask again.
+//! sent share `MAX_CONVERTED_BYTES`: where it is used up, answers are short, so that clients ask again.
 #![allow(
     clippy::disallowed_methods,
     reason = "reads a region of a log's file, away from the threads of connections"

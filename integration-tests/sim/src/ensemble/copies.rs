@@ -1,7 +1,7 @@
 //! Rules that hold whatever accidents do: no intact copy is destroyed, and all members that serve have one tree.
 //!
 //! ZAB promises nothing once a server has forgotten what it acknowledged. All other rules still apply after such a start, until
-//! one of [`FORK_SIGNS`] shows that the ensemble has begun a second history. From then on only [`FORK_PROOF`] rules are checked.
+//! one of `FORK_SIGNS` shows that the ensemble has begun a second history. From then on only `FORK_PROOF` rules are checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

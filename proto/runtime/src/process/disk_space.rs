@@ -130,7 +130,7 @@ pub fn format_megabytes(bytes: u64) -> String {
     format!("{}.{} MB", bytes / MB, bytes % MB / (MB / 10))
 }
 
-/// State of one disk. It is full at the first shortage, and until it has had none for [`SETTLE_TIME`].
+/// State of one disk. It is full at the first shortage, and until it has had none for `SETTLE_TIME`.
 #[derive(Debug, Default)]
 pub struct DiskState {
     shortage: Option<Shortage>,

@@ -183,7 +183,7 @@ impl std::str::FromStr for Uuid {
 /// A piece of a file that the transport sends by itself (sendfile), or reads and encrypts.
 ///
 /// The codec knows only its length; `file` is whatever the log layer and the network layer agreed
-/// on, taken out with [`Any::downcast_ref`].
+/// on, taken out with `Any::downcast_ref`.
 #[derive(Clone)]
 pub struct Region {
     pub file: Arc<dyn Any + Send + Sync>,

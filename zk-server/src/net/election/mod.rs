@@ -176,7 +176,7 @@ impl ElectionNet {
 
     /// Binds the port and begins. `sink` gets what comes in, never from within a call of `notify` or
     /// `configure`. An error says what to change; Java leaves with exit code 14 then. Without a limit for the tries
-    /// this returns after [`BIND_WAIT`], and they go on.
+    /// this returns after `BIND_WAIT`, and they go on.
     pub async fn start(
         self: &Arc<Self>,
         sink: impl Fn(FromServer) + Send + Sync + 'static,

@@ -4,7 +4,7 @@
 //! | module | what it is |
 //! | --- | --- |
 //! | [`port`] | accepts connections, and finds the channel of each |
-//! | `handshake` | both sides of the exchange in [`crate::extensions::greeting`] |
+//! | `handshake` | both sides of the exchange in `crate::extensions::greeting` |
 //! | `membership` | the quorum that this voter's data belongs to |
 
 mod handshake;

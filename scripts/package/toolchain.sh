@@ -70,23 +70,25 @@ need_std() {
   std=$(rustc --print target-libdir --target "$1" 2> /dev/null || true)
   if compgen -G "$std/libstd-*.rlib" > /dev/null; then return; fi
   export RUSTC=$tools/rust-$2/rustc
-  [ -x "$RUSTC" ] || unpack_rust "$2"
+  # The compiler may use libraries of the system, which an upgrade removes.
+  "$RUSTC" --version &> /dev/null || unpack_rust "$2"
 }
 
 # Debian's compiler of this machine and the standard library of $1, from package lists of our own.
 unpack_rust() {
-  local work=$tools/rust-$1.new package
+  local work=$tools/rust-$1.new host package
   if ! command -v apt-get > /dev/null; then
     echo "There is no apt-get here to fetch Rust's standard library for $1: with rustup, add the target and run this again." >&2
     exit 1
   fi
   echo "Fetching a compiler for $1 (200 MB) ..."
-  rm -rf "$work"
+  host=$(dpkg --print-architecture)
+  rm -rf "$work" "$tools/rust-$1"
   mkdir -p "$work"/{lists/partial,cache/archives/partial}
   cat > "$work/apt.conf" <<CONF
 Dir::State::lists "$work/lists";
 Dir::Cache "$work/cache";
-APT::Architectures { "$(dpkg --print-architecture)"; "$1"; };
+APT::Architectures { "$host"; "$1"; };
 APT::Sandbox::User "root";
 Acquire::Languages "none";
 Debug::NoLocking "true";
@@ -104,13 +106,13 @@ CONF
     case ${package##*/} in
       # The C library of this machine must be the one that runs.
       libc6* | libc-* | locales*) ;;
-      libstd-rust*-dev_* | *_amd64.deb) dpkg-deb -x "$package" "$work" ;;
+      libstd-rust*-dev_* | *_"$host".deb) dpkg-deb -x "$package" "$work" ;;
     esac
   done
   rm -r "$work/cache" "$work/lists"
   cat > "$work/rustc" <<RUSTC
 #!/bin/sh
-LD_LIBRARY_PATH=$tools/rust-$1/usr/lib/x86_64-linux-gnu exec $tools/rust-$1/usr/bin/rustc --sysroot $tools/rust-$1/usr "\$@"
+LD_LIBRARY_PATH=$tools/rust-$1/usr/lib/$(cc -print-multiarch) exec $tools/rust-$1/usr/bin/rustc --sysroot $tools/rust-$1/usr "\$@"
 RUSTC
   chmod 755 "$work/rustc"
   mv "$work" "$tools/rust-$1"

@@ -1,6 +1,8 @@
-# Three ZooKeeper servers and three brokers on one machine. docs/reference/containers.md says how to build the images.
+# Three ZooKeeper servers and three brokers on one machine. docs/reference/containers.md describes the images.
 #
 #   docker compose -f conf/compose.yaml up -d --wait
+#
+# In a clone, this command first builds the images that are missing. Elsewhere, load the images before you run it.
 #
 # Clients on this machine connect to localhost:19092, 29092 and 39092. Other containers connect to kafka1:9092 and so on.
 name: zookeeper-kafka
@@ -46,6 +48,8 @@ x-kafka-environment: &kafka-environment
 services:
   zoo1:
     <<: [*service, *zookeeper]
+    # Only one service builds each image. Several builds of one tag can fail with "image already exists".
+    build: {context: .., target: zk-server}
     hostname: zoo1
     environment:
       <<: *zookeeper-environment
@@ -67,6 +71,7 @@ services:
     volumes: ["zoo3-data:/data", "zoo3-datalog:/datalog"]
   kafka1:
     <<: [*service, *kafka]
+    build: {context: .., target: broker}
     hostname: kafka1
     environment:
       <<: *kafka-environment

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Sourced by package.sh, never run: the container images of both services. Each is an OCI layout in a tar file, with the
 # manifest.json that Docker before version 25 reads. Neither root nor a container engine is needed.
+# This file defines the files of each image, and the Dockerfile defines its configuration.
 # shellcheck disable=SC2154 # package.sh sets machine, version, binaries, work, out and tools
 
 # The programs need libc6, libgcc-s1 and, for Kerberos, libgssapi-krb5-2. The scripts need a shell and the locale of libc-bin.
@@ -11,8 +12,6 @@ image_packages=(
 )
 # Further commands that compose files and charts call.
 busybox_commands=(awk find ifconfig ip less netstat nslookup pidof rev route telnet vi wget which xargs)
-# The user of the official image of ZooKeeper, of Confluent's images and of Apache's image of Kafka.
-image_user=1000
 
 # Refuses programs for another processor: an image with them would fail only at its start.
 check_programs() {
@@ -71,11 +70,8 @@ add_blob() { # layout file media-type
   printf '"mediaType":"application/vnd.oci.image.%s","size":%s,"digest":"sha256:%s"' "$3" "$size" "$digest"
 }
 
-# Prints its arguments as the keys of a JSON object without the braces.
-json_keys() {
-  local keys
-  printf -v keys '"%s":{},' "$@"
-  echo "${keys%,}"
+read_dockerfile() { # stage json|user|volumes
+  python3 scripts/package/image_config.py --image-version "$version" Dockerfile "$@"
 }
 
 # Creates links in the tree $1 to the path $2.
@@ -89,10 +85,6 @@ link_to() { # tree target link...
 
 zookeeper_files() { # tree
   local script
-  # Without USER the scripts ask for the name of a user that may have none.
-  variables+=',"ZOOCFGDIR=/dev/shm/zookeeper","USER=zookeeper","ZK_HOME=/opt/zookeeper"'
-  ports=(2181/tcp 2888/tcp 3888/tcp 8080/tcp)
-  volumes=(/data /datalog /var/lib/zookeeper/{data,log})
   writable=(
     var/lib/zookeeper zookeeper/{data,txns} opt/zookeeper{,-3.4.13}/data conf logs etc/zookeeper/secrets
     opt/bitnami/zookeeper/conf zookeeper etc/kafka var/lib/kafka
@@ -111,9 +103,6 @@ zookeeper_files() { # tree
 
 kafka_files() { # tree
   local client
-  variables+=',"KAFKA_HOME=/opt/kafka"'
-  ports=(9092/tcp)
-  volumes=(/var/lib/kafka/data)
   writable=(var/lib/kafka kafka{,/data,/logs} etc/kafka{,/secrets} mnt/shared/config opt/bitnami/kafka/config usr/logs)
   # Testcontainers' modules run ZooKeeper next to the broker.
   writable+=(var/lib/zookeeper)
@@ -136,9 +125,8 @@ kafka_files() { # tree
   link_to "$1" kafka opt/kafka_2.13-2.8.1
 }
 
-# Lays out the files of service $1 in the tree $2. Sets variables, ports and volumes. The folders in writable belong to the
+# Lays out the files of service $1 in the tree $2. Reads image_user and volumes. The folders in writable belong to the
 # image's user with all their content, as in the Dockerfiles of the images that these replace.
-# Compose passes an anonymous volume to a new container only if its image declares it. So a volume stays once it is released.
 service_files() {
   local service=$1 tree=$2 script
   mkdir -p "$tree"/{etc,opt/container,usr/bin}
@@ -156,8 +144,6 @@ service_files() {
   # Compose files name the user of Confluent's and Apache's images.
   echo "appuser:x:$image_user:$image_user::/home/appuser:/bin/bash" >> "$tree/etc/passwd"
   printf '%s\n' root:x:0: "$service:x:$image_user:" "appuser:x:$image_user:" > "$tree/etc/group"
-  # Kerberos keeps its replay cache in /var/tmp by default, which may be read-only.
-  variables="\"PATH=/opt/$service/bin:/usr/local/bin:/usr/sbin:/usr/bin\",\"LANG=C.UTF-8\",\"KRB5RCACHEDIR=/dev/shm\""
   "${service}_files" "$tree"
   writable+=("${volumes[@]#/}" bitnami "bitnami/$service" "bitnami/$service/data" "opt/$service")
   writable+=(home/appuser etc/confluent var/log/{kafka,confluent})
@@ -173,8 +159,13 @@ service_files() {
 }
 
 image() { # program service
-  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest variables ports volumes writable
-  local platform layer blob layers= digests= files= config manifest
+  local tree=$work/$2 layout=$work/$1.oci tag=localhost/$1:latest settings image_user folders volumes writable
+  local platform layer blob layers='' digests='' files='' config manifest
+  settings=$(read_dockerfile "$1" json)
+  image_user=$(read_dockerfile "$1" user)
+  folders=$(read_dockerfile "$1" volumes)
+  read -ra volumes <<< "$folders"
+
   service_files "$2" "$tree"
   # proto/container/src/claim.rs has the limits of this program.
   if [ -e "$binaries/claim-folders" ]; then
@@ -200,20 +191,7 @@ image() { # program service
 {
   $platform,
   "created": "$(date -u -d "@$image_time" +%FT%TZ)",
-  "config": {
-    "User": "$image_user:$image_user",
-    "Env": [$variables],
-    "Entrypoint": ["/opt/container/start"],
-    "WorkingDir": "/opt/$2",
-    "ExposedPorts": {$(json_keys "${ports[@]}")},
-    "Volumes": {$(json_keys "${volumes[@]}")},
-    "StopSignal": "SIGTERM",
-    "Healthcheck": {
-      "Test": ["CMD", "/opt/container/health"],
-      "Interval": 10000000000, "Timeout": 8000000000, "StartPeriod": 60000000000, "Retries": 3
-    },
-    "Labels": {"org.opencontainers.image.title": "$1", "org.opencontainers.image.version": "$version"}
-  },
+  "config": $settings,
   "rootfs": {"type": "layers", "diff_ids": [${digests#,}]},
   "history": [{"comment": "Debian"}, {"comment": "$1"}, {"comment": "files of the user"}]
 }

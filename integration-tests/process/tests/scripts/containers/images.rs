@@ -61,8 +61,13 @@ fn archives(dir: &Path) -> Vec<PathBuf> {
     });
     let files = fs::read_dir(folder).unwrap().flatten();
     let mut files: Vec<PathBuf> = files.map(|entry| entry.path()).collect();
-    files.retain(|file| file.to_string_lossy().ends_with(".oci.tar"));
+    files.retain(|file| is_oci(file) || file.to_string_lossy().ends_with(".docker.tar"));
     files
+}
+
+/// Whether the archive is an OCI layout. The images of the Dockerfile have only Docker's format.
+fn is_oci(archive: &Path) -> bool {
+    archive.to_string_lossy().ends_with(".oci.tar")
 }
 
 fn read_json(file: &Path) -> Value {
@@ -92,6 +97,24 @@ fn blob(layout: &Path, descriptor: &Value) -> String {
     path
 }
 
+/// Checks that the OCI layout describes the same image as Docker's manifest.
+fn check_oci_layout(layout: &Path, docker: &Value, config: &Value) {
+    let version = read_json(&layout.join("oci-layout"));
+    assert_eq!(version["imageLayoutVersion"], "1.0.0");
+
+    let entry = &read_json(&layout.join("index.json"))["manifests"][0];
+    let manifest = read_json(&layout.join(blob(layout, entry)));
+    assert_eq!(config["architecture"], entry["platform"]["architecture"]);
+    assert_eq!(docker["Config"], blob(layout, &manifest["config"]));
+
+    let layers = manifest["layers"].as_array().unwrap();
+    assert_eq!(layers.len(), texts(&docker["Layers"]).len());
+    for (at, layer) in layers.iter().enumerate() {
+        assert_eq!(config["rootfs"]["diff_ids"][at], layer["digest"]);
+        assert_eq!(docker["Layers"][at], blob(layout, layer));
+    }
+}
+
 pub(crate) struct Image {
     pub(crate) tag: String,
     pub(crate) root: PathBuf,
@@ -108,20 +131,14 @@ impl Image {
     fn unpack(archive: &Path, dir: &Path) -> Self {
         let (layout, root) = (dir.join("layout"), dir.join("root"));
         untar(archive, &layout);
-        let version = read_json(&layout.join("oci-layout"));
-        assert_eq!(version["imageLayoutVersion"], "1.0.0");
-        let entry = &read_json(&layout.join("index.json"))["manifests"][0];
-        let manifest = read_json(&layout.join(blob(&layout, entry)));
-        let config_path = blob(&layout, &manifest["config"]);
-        let config = read_json(&layout.join(&config_path));
-        assert_eq!(config["architecture"], entry["platform"]["architecture"]);
         let docker = &read_json(&layout.join("manifest.json"))[0];
-        assert_eq!(docker["Config"], config_path);
-        for (at, layer) in manifest["layers"].as_array().unwrap().iter().enumerate() {
-            let path = blob(&layout, layer);
-            assert_eq!(config["rootfs"]["diff_ids"][at], layer["digest"]);
-            assert_eq!(docker["Layers"][at], path);
-            untar(&layout.join(path), &root);
+        let config = read_json(&layout.join(docker["Config"].as_str().unwrap()));
+        if is_oci(archive) {
+            check_oci_layout(&layout, docker, &config);
+        }
+
+        for layer in texts(&docker["Layers"]) {
+            untar(&layout.join(layer), &root);
         }
         fs::remove_dir_all(layout).unwrap();
         // A container mounts its own file there.

@@ -7,6 +7,7 @@
 ARG BASE=debian:12-slim
 
 # This stage compiles for the target platform, and runs none of its programs. So no build needs an emulator.
+# To build for another platform with buildah 1.28, name your own: --build-arg BUILDPLATFORM=linux/amd64
 FROM --platform=$BUILDPLATFORM $BASE AS build
 COPY scripts/setup.sh /setup.sh
 RUN bash -c '. /setup.sh && install_packages "The build needs its tools." --no-install-recommends \

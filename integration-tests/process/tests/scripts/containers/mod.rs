@@ -7,6 +7,7 @@
     reason = "a test: starts real processes, prints its progress"
 )]
 
+mod dockerfile;
 mod engine;
 mod folders;
 mod images;
@@ -43,11 +44,16 @@ fn service(hostname: &str, variables: &str) -> Service {
     service.with(variables)
 }
 
-/// The services of `conf/compose.yaml`, in the order of `HOSTS`.
-fn compose_services() -> [Service; 6] {
+fn compose_file() -> serde_yaml::Value {
     let text = fs::read_to_string(repo_root().join("conf/compose.yaml")).unwrap();
     let mut file: serde_yaml::Value = serde_yaml::from_str(&text).unwrap();
     file.apply_merge().unwrap();
+    file
+}
+
+/// The services of `conf/compose.yaml`, in the order of `HOSTS`.
+fn compose_services() -> [Service; 6] {
+    let file = compose_file();
     let text = |value: &serde_yaml::Value| value.as_str().unwrap().to_owned();
     HOSTS.map(|name| {
         let service = &file["services"][name];
@@ -193,6 +199,22 @@ fn server_without_quorum_is_unhealthy() {
     stop_all(servers.pop());
     wait_until("a server without a quorum to be unhealthy", || !servers[0].is_healthy());
     stop_all(servers);
+}
+
+#[test]
+fn commands_of_the_manual_pass_a_first_record() {
+    let Some(engine) = Engine::new() else { return };
+    let services = compose_services();
+    let servers = start_healthy(&engine, &services[..3]);
+    let brokers = start_healthy(&engine, &services[3..]);
+
+    let page = fs::read_to_string(repo_root().join("docs/reference/containers.md")).unwrap();
+    let exec = "    docker compose -f conf/compose.yaml exec kafka1 ";
+    let commands = page.lines().filter_map(|line| line.strip_prefix(exec));
+    let outputs: Vec<String> = commands.map(|line| brokers[0].shell(line).success()).collect();
+
+    assert_eq!(outputs.last().unwrap(), "hello\n");
+    drop((brokers, servers));
 }
 
 #[test]

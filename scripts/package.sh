@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Builds both services as a package for this or another machine, in target/packages: zookeeper-kafka_MACHINE.deb for Debian
 # and Raspberry Pi OS, 11 or later, and a .tar.gz with an install.sh for other systems with glibc 2.31 or later.
+# The 64-bit machines also get a wheel for pip.
 #
 #   scripts/package.sh [amd64|arm64|armhf]
 #   scripts/package.sh image [amd64|arm64|armhf]    container images instead: zk-server_MACHINE.oci.tar, broker_MACHINE.oci.tar
+#   scripts/package.sh wheel [amd64|arm64]          only the wheel
 #   scripts/package.sh all [amd64|arm64|armhf]      packages and images
 #
 # arm64 is a Raspberry Pi with a 64-bit system, armhf one with a 32-bit system (Pi 2 or later). Without a word it is this
@@ -25,10 +27,12 @@ cd "$root"
 . scripts/package/image.sh
 
 wanted=packages
-if [ "${1:-}" = image ] || [ "${1:-}" = all ]; then
-  wanted=$1
-  shift
-fi
+case ${1:-} in
+  image | wheel | all)
+    wanted=$1
+    shift
+    ;;
+esac
 case ${1:-} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
@@ -36,7 +40,11 @@ case ${1:-} in
     ;;
 esac
 if [ $# -gt 1 ] || ! name_machine "${1:-$(dpkg --print-architecture 2> /dev/null || uname -m)}"; then
-  echo "usage: scripts/package.sh [image|all] [amd64|arm64|armhf]" >&2
+  echo "usage: scripts/package.sh [image|wheel|all] [amd64|arm64|armhf]" >&2
+  exit 2
+fi
+if [ "$wanted" = wheel ] && [ "$machine" = armhf ]; then
+  echo "There is no wheel for armhf: choose amd64 or arm64." >&2
   exit 2
 fi
 
@@ -55,7 +63,8 @@ build() {
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"
   # A package runs on boards and in emulators, so the quickstart's profile optimizes all crates a little.
   export CARGO_PROFILE_QUICKSTART_OPT_LEVEL=1 CARGO_PROFILE_QUICKSTART_CODEGEN_UNITS=16
-  env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --bins -p zk-server -p broker -p kafka-tools -p deploy-planner --target "$target"
+  env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --bins --target "$target" \
+    -p zk-server -p broker -p kafka-tools -p deploy-planner -p proto-container
   binaries=$root/target/$target/$profile
 }
 
@@ -174,6 +183,25 @@ archive() {
   tar -C "$work" --owner=0 --group=0 --sort=name -c "$folder" | gzip "-$level" > "$out/${name}_$machine.tar.gz"
 }
 
+wheel() {
+  local platform=manylinux_${libc/./_}_${target%%-*}
+  python3 scripts/python/build_wheel.py --prefix "$work/opt" --notice "$work/NOTICE" --platform "$platform" --out "$out"
+}
+
+packages() {
+  # A trial is not worth the minute.
+  level=6
+  [ -z "${PACKAGE_BINARIES:-}" ] || level=1
+
+  [ "$machine" = armhf ] || wheel
+  archive
+  echo "$out/${name}_$machine.tar.gz"
+  if command -v dpkg-deb > /dev/null; then
+    debian
+    echo "$out/${name}_$machine.deb"
+  fi
+}
+
 mkdir -p "$out"
 binaries=${PACKAGE_BINARIES:-}
 [ -n "$binaries" ] || build
@@ -183,16 +211,14 @@ chmod 755 "$work"
 umask 022
 [ "$wanted" = packages ] || check_programs
 write_notice "$work/NOTICE"
-# Images, archive and .deb are made of this one installation. The .deb changes it, and so comes last.
+# Images, wheel, archive and .deb are made of this one installation. The .deb changes it, and so comes last.
 STAGED=yes scripts/install.sh --prefix "$work/opt" --binaries "$binaries" --systemd "$work/units" > /dev/null
-[ "$wanted" = packages ] || images
-[ "$wanted" != image ] || exit 0
-# A trial is not worth the minute.
-level=6
-[ -z "${PACKAGE_BINARIES:-}" ] || level=1
-archive
-echo "$out/${name}_$machine.tar.gz"
-if command -v dpkg-deb > /dev/null; then
-  debian
-  echo "$out/${name}_$machine.deb"
-fi
+case $wanted in
+  image) images ;;
+  wheel) wheel ;;
+  packages) packages ;;
+  all)
+    images
+    packages
+    ;;
+esac

@@ -4,6 +4,7 @@
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
 #   scripts/bench.sh [OPTION]...
+#   scripts/bench.sh wheel FILE    only prints the size of a wheel, and the time until its cluster has a record
 #
 #   --rounds N       rounds of each load (5); the pages need at least 5
 #   --seconds S      seconds of a round (1)
@@ -25,11 +26,13 @@
 # Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. The group scale needs 5 GB in /dev/shm, and a
 # limit of 20,000 open files. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail
+root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 case ${1:-} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
     exit 0
     ;;
+  wheel) exec python3 "$root/integration-tests/bench/measure_wheel.py" "${@:2}" ;;
 esac
 binaries='' options=()
 while (($#)); do
@@ -47,7 +50,6 @@ while (($#)); do
   esac
   shift
 done
-root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 cd "$root"
 . scripts/setup.sh
 need_rust

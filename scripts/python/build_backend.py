@@ -1,0 +1,74 @@
+"""The hooks of PEP 517, with which pip builds a wheel for this machine from a clone. They install no other software.
+
+CARGO_TARGET_DIR names cargo's folder. PACKAGE_PROFILE and PACKAGE_BINARIES have the same meaning as for package.sh.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tempfile
+from pathlib import Path
+
+from build_wheel import ROOT, pack
+
+CRATES = ["zk-server", "broker", "kafka-tools"]
+
+
+class UnsupportedOperation(Exception):
+    """The error with which a backend declines to build a source archive."""
+
+
+def run(*command: str | Path) -> bytes:
+    """Runs a command in the clone, and returns its output."""
+    result = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)
+    if result.returncode != 0:
+        sys.exit(f"The wheel was not built, because this command has failed: {' '.join(map(str, command))}")
+    return result.stdout
+
+
+def check_requirements() -> None:
+    if not sysconfig.get_platform().startswith("linux"):
+        sys.exit("zookeeper-kafka runs only on Linux: on macOS or Windows, install it in a container or in WSL.")
+    if not (ROOT / "Cargo.toml").exists():
+        sys.exit("The build needs the whole repository: use its git URL, or pip 21.3 or later in a clone.")
+    if not (shutil.which("cargo") and shutil.which("rustc")):
+        sys.exit("The build needs Rust, which is not in PATH: get it from https://rustup.rs, or install a built wheel.")
+
+
+def build_programs() -> Path:
+    """Returns the folder of the programs."""
+    if binaries := os.environ.get("PACKAGE_BINARIES"):
+        return ROOT / binaries
+    if not shutil.which("cc"):
+        sys.exit("The build needs a C compiler, and cc is not in PATH: install gcc, or install a built wheel.")
+
+    profile = os.environ.get("PACKAGE_PROFILE") or "release"
+    target = ROOT / (os.environ.get("CARGO_TARGET_DIR") or "target")
+    packages = [f"--package={crate}" for crate in CRATES]
+    run("cargo", "build", "--profile", profile, "--locked", "--bins", "--target-dir", target, *packages)
+    return target / ("debug" if profile == "dev" else profile)
+
+
+def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
+    check_requirements()
+    binaries = build_programs()
+
+    with tempfile.TemporaryDirectory() as work:
+        prefix = Path(work, "opt")
+        run("bash", "scripts/install.sh", "--prefix", prefix, "--binaries", binaries)
+
+        host = run("rustc", "--print", "host-tuple").decode().strip()
+        notice = Path(work, "NOTICE")
+        notice.write_bytes(run(sys.executable, "scripts/package/notice.py", host))
+
+        # The programs need this machine's C library, so the tag is not one of manylinux.
+        platform = sysconfig.get_platform().replace("-", "_")
+        return pack(prefix, notice, platform, Path(wheel_directory)).name
+
+
+def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
+    raise UnsupportedOperation("The package has no source archive: build a wheel from a clone of the repository.")

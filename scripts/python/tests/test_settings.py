@@ -1,0 +1,81 @@
+"""The user's settings apply, and the user's environment does not."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from support import consume, find_processes, produce, run
+
+from zookeeper_kafka import Broker, Cluster, ZooKeeper
+
+LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
+
+
+def find_listening_hosts(pids: list[int]) -> list[str]:
+    """Returns the host of each listening socket, in the kernel's hexadecimal form."""
+    files = set()
+    for pid in pids:
+        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            with suppress(FileNotFoundError):
+                files.add(os.readlink(descriptor))
+
+    listening = "0A"
+    rows = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()]
+    addresses = {row[1] for row in rows if row[3] == listening and f"socket:[{row[9]}]" in files}
+    return [address.split(":")[0] for address in addresses]
+
+
+@pytest.mark.parametrize("kafka_settings", [{"broker.rack": "é\\😀", "auto.create.topics.enable": False}])
+def test_settings_reach_the_broker_and_the_topic(kafka_broker: Broker) -> None:
+    describe = ["--bootstrap-server", kafka_broker.address, "--describe"]
+    settings = run("kafka-configs.sh", *describe, "--all", "--broker", "1")
+    assert "broker.rack=é\\😀 " in settings
+    assert "auto.create.topics.enable=false " in settings
+
+    kafka_broker.create_topic("orders", 4, settings={"retention.ms": 1234})
+    topic = run("kafka-topics.sh", *describe)
+    assert "PartitionCount: 4" in topic
+    assert "retention.ms=1234" in topic
+
+
+@pytest.mark.parametrize("zookeeper_settings", [{"tickTime": 123, "4lw.commands.whitelist": "conf"}])
+def test_settings_reach_zookeeper(zookeeper_server: ZooKeeper) -> None:
+    tool = ["kafka-run-class.sh", "org.apache.zookeeper.client.FourLetterWordMain"]
+    assert "tickTime=123" in run(*tool, "127.0.0.1", str(zookeeper_server.port), "conf")
+
+
+def test_clients_log_in(tmp_path: Path) -> None:
+    settings = {
+        "listener.security.protocol.map": "CLIENT:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.client.plain.sasl.jaas.config": LOGIN,
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:ANONYMOUS;User:a",
+    }
+    client = tmp_path / "client.properties"
+    client.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={LOGIN}\n")
+
+    with Broker(settings) as broker:
+        broker.create_topic("orders")
+        produce(broker.address, "first", "--producer.config", client)
+        assert consume(broker.address, 1, "--consumer.config", client) == ["first"]
+
+
+@pytest.mark.parametrize(("start", "key"), [(Broker, "listeners"), (Cluster, "log.dirs"), (ZooKeeper, "dataLogDir")])
+def test_keys_for_ports_and_folders_are_refused(start: type[Broker | Cluster | ZooKeeper], key: str) -> None:
+    with pytest.raises(ValueError, match=f"{key} cannot be set"):
+        start({key: "other"})
+
+
+def test_servers_ignore_the_environment_and_listen_on_loopback(parent: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("KAFKA_OPTS", "SERVER_JVMFLAGS", "JAVA_TOOL_OPTIONS"):
+        monkeypatch.setenv(name, f"-Djava.security.auth.login.config={parent}/missing")
+    monkeypatch.setenv("JMX_PORT", "9999")
+    monkeypatch.setenv("LOG_DIR", str(parent))
+    monkeypatch.setenv("PATH", str(parent))
+
+    with Broker(), ZooKeeper():
+        assert find_listening_hosts(find_processes(parent)) == ["0100007F"] * 4

@@ -15,8 +15,6 @@ from pathlib import Path
 
 from build_wheel import ROOT, pack
 
-CRATES = ["zk-server", "broker", "kafka-tools"]
-
 
 class UnsupportedOperation(Exception):
     """The error with which a backend declines to build a source archive."""
@@ -48,8 +46,7 @@ def build_programs() -> Path:
 
     profile = os.environ.get("PACKAGE_PROFILE") or "release"
     target = ROOT / (os.environ.get("CARGO_TARGET_DIR") or "target")
-    packages = [f"--package={crate}" for crate in CRATES]
-    run("cargo", "build", "--profile", profile, "--locked", "--bins", "--target-dir", target, *packages)
+    run("cargo", "build", "--profile", profile, "--locked", "--target-dir", target)
     return target / ("debug" if profile == "dev" else profile)
 
 

@@ -15,7 +15,8 @@ from typing import TypeVar
 from ._processes import LOG_FILE, POLL_INTERVAL_S, Guard, ProcessGroup
 
 HOST = "127.0.0.1"
-DEFAULT_TIMEOUT_S = 60.0
+# The voters wait 40 s for a leader that was paused during its election.
+DEFAULT_TIMEOUT_S = 120.0
 _SHOWN_LOG_LINES = 40
 
 _Result = TypeVar("_Result")

@@ -11,5 +11,6 @@ mod quickstart_cluster;
 mod released;
 mod tutorials;
 mod tutorials_streaming;
+mod wheel;
 mod zk_scripts;
 mod zk_scripts_apache;

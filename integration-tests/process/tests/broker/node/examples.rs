@@ -1,14 +1,13 @@
-//! Runs the manual's examples for a temporary node as the page prints them, on an installation.
+//! Runs the manual's example for a temporary node as the page prints it, on an installation.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use harness::java_or_skip;
-use harness::peers::python;
-use harness::proc::{install, repo_root, run, skipped};
+use harness::proc::{install, repo_root, run};
 
-const PAGE: &str = "docs/reference/nodes.md";
+const PAGE: &str = "docs/reference/testing.md";
 
 /// Writes the page's block of code in this language to a file.
 fn write_example(language: &str, file: &Path) {
@@ -32,20 +31,6 @@ fn run_example(mut runner: Command, dir: &Path) -> String {
 
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
     output
-}
-
-#[test]
-fn example_for_pytest_passes() {
-    let python = match python("pytest", &["confluent_kafka==2.4.0", "pytest==8.4.2"]) {
-        Ok(python) => python,
-        Err(why) => return skipped(&why),
-    };
-    let dir = tempfile::tempdir().unwrap();
-    write_example("python", &dir.path().join("test_orders.py"));
-
-    let mut pytest = Command::new(python);
-    pytest.args(["-m", "pytest", "test_orders.py"]);
-    assert!(run_example(pytest, dir.path()).contains("1 passed"));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::packages::run_slow;
 
 const PAGE: &str = "docs/reference/testing.md";
-const TOOLS: [&str; 3] = ["confluent_kafka==2.4.0", "pytest==8.4.2", "pytest-xdist==3.8.0"];
+const TOOLS: [&str; 3] = ["confluent_kafka==2.4.0", "pytest==8.4.2", "pytest-xdist==3.9.0"];
 
 /// A virtual environment without packages.
 struct Environment {

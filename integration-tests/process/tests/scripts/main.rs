@@ -1,6 +1,7 @@
 //! Installations, packages, images and tutorials, through the scripts that operators run.
 
 mod bare_machine;
+mod cargo_install;
 mod containers;
 mod daemons;
 mod deletions;

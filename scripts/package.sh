@@ -63,8 +63,7 @@ build() {
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"
   # A package runs on boards and in emulators, so the quickstart's profile optimizes all crates a little.
   export CARGO_PROFILE_QUICKSTART_OPT_LEVEL=1 CARGO_PROFILE_QUICKSTART_CODEGEN_UNITS=16
-  env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --bins --target "$target" \
-    -p zk-server -p broker -p kafka-tools -p deploy-planner -p proto-container
+  env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --target "$target"
   binaries=$root/target/$target/$profile
 }
 

@@ -85,7 +85,8 @@ stage_python() (
   python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.8 pytest==8.4.2 || exit
 
   cd "$root/scripts/python" || exit
-  "$tools/bin/ruff" check --no-cache && "$tools/bin/mypy" --cache-dir "$tools/cache" || exit
+  "$tools/bin/ruff" check --no-cache --config pyproject.toml . ../package/image_config.py ../../integration-tests/bench || exit
+  "$tools/bin/mypy" --cache-dir "$tools/cache" || exit
 
   cd "$root/integration-tests/endurance" || exit
   "$tools/bin/ruff" check --no-cache --select E4,E7,E9,F,B topics tests/test_model.py &&

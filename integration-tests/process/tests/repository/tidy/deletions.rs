@@ -81,6 +81,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "zk-server/src/tools/backup/files/manifest.rs",
     // results of a build
     "scripts/package.sh",
+    "scripts/package/build-stage.sh",
     "scripts/package/image.sh",
     "scripts/package/toolchain.sh",
     "scripts/release.sh",

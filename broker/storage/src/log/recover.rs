@@ -13,7 +13,7 @@ use proto::records::{BatchHeader, EndTxnMarker};
 
 use super::append::marker_of;
 use super::checkpoint::PARTITION_METADATA;
-use super::damage::shows_compaction;
+use super::damage::{is_thinned, shows_compaction};
 use super::error::LogError;
 use super::file;
 use super::header_walk::Sequences;
@@ -35,7 +35,7 @@ pub(super) struct Recovery<'a> {
     pub(super) stored_epochs: &'a [EpochEntry],
     /// The offset below which that file is right. It is at least the recovery point.
     pub(super) stored_epochs_end: i64,
-    /// The recovery point and the high watermark. Each was the end of a batch when it was stored.
+    /// The recovery point and the high watermark. They are ends of batches, unless a truncation has left one in a gap.
     pub(super) stored_batch_ends: [i64; 2],
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,
@@ -244,14 +244,15 @@ impl Log {
         if let Some(next_base) = next_base {
             return next_offset > next_base;
         }
-        if recovery.stored_batch_ends.contains(&next_offset) {
+        if recovery.stored_batch_ends.contains(&next_offset) || self.is_gap_recorded(end.offset) {
             return false;
         }
 
         // Compaction explains a gap, but not that the log once ended where this batch would end without the gap.
         let gap = first_offset(&judged.header) - end.offset;
         let is_contradicted = recovery.stored_batch_ends.contains(&(next_offset - gap));
-        let may_have_gaps = end.has_gaps || self.may_be_compacted(end.offset);
+        let may_have_gaps =
+            end.has_gaps || is_thinned(&judged.header) || self.may_be_compacted(end.offset);
         is_contradicted || !may_have_gaps
     }
 

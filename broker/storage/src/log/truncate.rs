@@ -104,7 +104,7 @@ impl Log {
 
     /// Returns the end of the last batch or hole that a cut at this offset has left.
     ///
-    /// A gap before the cut is fetched again. Only a removed batch has shown that gap, and its offset may have been damaged.
+    /// A gap before the cut is fetched again if only a removed batch has shown it. The offset of that batch may have been damaged.
     fn find_end_after_cut(&mut self, cut: i64) -> io::Result<i64> {
         let log_start = self.log_start();
         let active = self.active_segment();
@@ -114,7 +114,10 @@ impl Log {
 
         let holes_end = active.damage().holes.last().map_or(0, |hole| hole.range.offsets.end);
         let known_end = batches.offset.max(holes_end).max(log_start);
-        Ok(known_end.min(cut))
+        if known_end >= cut || self.is_gap_recorded(known_end) {
+            return Ok(cut);
+        }
+        Ok(known_end)
     }
 
     /// Removes the segments that begin after `offset`, newest first, with their producer snapshots. The first segment stays.

@@ -99,7 +99,7 @@ impl Log {
 }
 
 /// Returns whether compaction has removed records from a batch, and left others.
-fn is_thinned(header: &BatchHeader) -> bool {
+pub(in crate::log) fn is_thinned(header: &BatchHeader) -> bool {
     header.magic >= 2 && header.count > 0 && header.count <= header.last_offset_delta
 }
 

@@ -47,8 +47,8 @@ use stale::StaleDerivedState;
 
 pub(crate) use checked_read::ReadLimits;
 pub(super) use checked_read::{CheckedRange, Span};
-pub(super) use inspection::shows_compaction;
 pub use inspection::{Findings, Inspection};
+pub(super) use inspection::{is_thinned, shows_compaction};
 pub use repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired};
 pub(super) use writer::is_filler;
 
@@ -357,6 +357,12 @@ impl Log {
         self.config.compact
             || self.config.unknown.is_some()
             || self.cleaned_to.is_some_and(|to| offset < to)
+    }
+
+    /// Returns whether the cleaner or a fetch has recorded that compaction has passed this offset.
+    pub(super) fn is_gap_recorded(&self, offset: i64) -> bool {
+        self.cleaned_to.is_some_and(|to| offset < to)
+            || self.damage.missed.offsets().is_some_and(|missed| missed.contains(&offset))
     }
 
     /// Returns whether a segment may end at `end_offset`, before the next one begins.

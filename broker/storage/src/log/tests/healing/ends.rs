@@ -80,3 +80,20 @@ fn fetched_batch_that_overlaps_a_damaged_offset_leaves_no_gap() {
     replica.catch_up(&history);
     assert_eq!(replica.rows(), Replica::new(&history, config()).rows());
 }
+
+#[test]
+fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncation() {
+    let history = History::plain(4);
+    let mut replica = Replica::new(&history.before(4), LogConfig { compact: true, ..config() });
+    let after_gap = Bytes::from(history.batches[3].clone());
+    replica.log.note_missed(&after_gap, 0).unwrap();
+    replica.log.append_as_follower(&after_gap, NOW).unwrap();
+
+    // The batch would end at 6 without the gap.
+    start(&mut replica, false, 6, 6);
+    assert_eq!(replica.log.log_end(), 8);
+
+    replica.log.truncate_to(6, NOW).unwrap();
+    assert_eq!(replica.log.log_end(), 6);
+    assert_eq!(replica.log.damage.missed.offsets(), Some(4..6));
+}

@@ -30,6 +30,9 @@ jobs:
         env:
           CARGO_INCREMENTAL: "0"
           CARGO_PROFILE_DEV_DEBUG: "0"
+          # With fixed seeds, a tag gets the same result as its commit.
+          TEST_SEED: "0"
+          PROPTEST_RNG_SEED: "0"
 
   release:
     if: github.ref_type == 'tag'

@@ -12,7 +12,8 @@ machine=$1 profile=$2
 
 # Prints the number of compilers that may run at once. Docker Desktop has all cores of a laptop, but only a part of its memory.
 count_jobs() {
-  local job_kb=1800000 memory_kb jobs cores
+  # The optimization of the whole broker needs this much.
+  local job_kb=3400000 memory_kb jobs cores
   memory_kb=$(awk '$1 == "MemTotal:" { print $2 }' /proc/meminfo)
   cores=$(nproc)
 

@@ -17,6 +17,12 @@ def test_failed_start_shows_the_log(start: type[Cluster | ZooKeeper], key: str) 
         start({key: "many"})
 
 
+@pytest.mark.parametrize(("start", "key"), [(Broker, "num.partitons"), (ZooKeeper, "tickTme")])
+def test_misspelled_key_causes_a_warning(start: type[Broker | ZooKeeper], key: str) -> None:
+    with pytest.warns(UserWarning, match=f"{key} .*did you mean"):
+        start({key: 3}).close()
+
+
 def test_failed_restart_shows_the_log(kafka_broker: Broker) -> None:
     kafka_broker.kill()
     (kafka_broker.folder / "data/meta.properties").unlink()

@@ -159,11 +159,12 @@ class _Nodes(SandboxOwner):
         for tool in tools:
             self._sandbox.wait_for("the format of the folders", tool.has_ended)
             if tool.kill() != 0:
-                raise self._sandbox.make_error("A broker's folder cannot be formatted.")
+                raise self._sandbox.make_error("A broker has refused its settings or its folder.")
 
         for member in self.members:
             member._spawn()
         self._wait_until_joined(list(self.members))
+        self.members[0]._warn_of_misspelled_keys()
 
     def _wait_until_joined(self, members: list[Member]) -> None:
         ids = {member.id for member in members}

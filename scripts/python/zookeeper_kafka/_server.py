@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
@@ -108,3 +110,8 @@ class Server(ABC):
         """Raises an error with the logs if the server has ended."""
         if self._find_processes() is None:
             raise self._sandbox.make_error(f"{self._name} has ended before it was ready.")
+
+    def _warn_of_misspelled_keys(self) -> None:
+        """Repeats the server's warnings, because a test that passes shows no log."""
+        for message in set(re.findall(r"\S+ is not a key of .*did you mean \S+", self.log())):
+            warnings.warn(message, stacklevel=3)

@@ -35,6 +35,7 @@ class ZooKeeper(Server, SandboxOwner):
             super().__init__(sandbox, "zookeeper", [PROGRAMS / "zk-server", _CONFIG_FILE])
             self._configure(settings or {})
             self.start()
+            self._warn_of_misspelled_keys()
 
     def _configure(self, settings: Settings) -> None:
         own: Settings = {"dataDir": self.folder / "data", "clientPort": self.port, "clientPortAddress": HOST}

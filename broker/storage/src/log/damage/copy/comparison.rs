@@ -21,6 +21,7 @@ use crate::log::damage::{overlap, span_of};
 pub(super) struct Rules {
     /// The offsets of this replica.
     pub(super) offsets: Range<i64>,
+    pub(super) last_stable: i64,
     pub(super) segment_starts: Vec<i64>,
     pub(super) missed: Option<Range<i64>>,
     pub(super) is_compacted: bool,
@@ -333,6 +334,10 @@ impl Comparison {
 
     /// Ends a walk. Returns the offset at which a further one has to begin.
     pub(super) fn end_walk(&mut self) -> Option<i64> {
+        // Until the later record is stable, consumers get the value before it, whose tombstone this replica may have missed.
+        let shows_old_value = self.orphans.last_superseding >= Some(self.rules.last_stable);
+        self.verdict.is_outdated |= shows_old_value && self.rules.missed.is_some();
+
         for origin in self.orphans.take() {
             self.found[origin.side].entry(origin.last_offset).or_insert((origin, 0)).1 += 1;
         }

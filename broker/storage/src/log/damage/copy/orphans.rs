@@ -30,6 +30,8 @@ pub(super) struct Orphans {
     candidates: BTreeMap<KeyAt, Origin>,
     /// The records of each open transaction that are candidates, or would supersede one.
     undecided: HashMap<i64, Vec<KeyAt>>,
+    /// The highest offset of a record that has superseded a candidate of this replica.
+    pub(super) last_superseding: Option<i64>,
 }
 
 impl Orphans {
@@ -70,7 +72,10 @@ impl Orphans {
 
     fn supersede(&mut self, record: KeyAt) {
         while let Some(older) = self.find_older(record) {
-            self.candidates.remove(&older);
+            let origin = self.candidates.remove(&older);
+            if origin.is_some_and(|origin| origin.side == Side::Own) {
+                self.last_superseding = self.last_superseding.max(Some(record.offset));
+            }
         }
     }
 

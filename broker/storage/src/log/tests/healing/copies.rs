@@ -364,6 +364,23 @@ fn short_absence_drops_no_record_that_the_leader_has_lost_in_silence() {
 }
 
 #[test]
+fn value_behind_an_open_transaction_hides_no_missed_tombstone() {
+    let mut history = History::default();
+    history.add_keys(0..30);
+    let [mut replica, mut leader] = compacted_pair(&history);
+    history.put(None, "key-1", None);
+    leader.remove_tombstones(&mut history);
+
+    history.put(Some(7), "open", Some("value"));
+    history.put(None, "key-1", Some("not stable yet"));
+    leader.catch_up(&history);
+
+    replica.follow(&mut leader);
+    replica.heal(&mut [&mut leader]);
+    assert!(replica.table() == leader.table());
+}
+
+#[test]
 fn zeros_that_end_in_the_offset_of_a_batch_hide_no_loss() {
     let mut history = History::default();
     history.add_keys(0..30);

@@ -158,9 +158,13 @@ fn records_and_offsets_are_all_there() {
 fn data_of_a_killed_broker_of_db4b7be8_is_all_there() {
     let archive = repo_root().join("integration-tests/golden/released/data-db4b7be8.tar.xz");
     let mut here = Installation::unpack_archive(&archive);
-    let znodes = here.start_zookeeper().below("/app");
-    assert!(znodes.iter().any(|node| node.path.starts_with("/app/")));
+    let mut zookeeper = here.start_zookeeper();
+    assert!(zookeeper.below("/app").iter().any(|node| node.path.starts_with("/app/")));
 
+    // The killed broker's registration names a port that this test has not reserved. An answer there would end the start.
+    wait_until("the former registration to expire", || {
+        zookeeper.synced("/brokers/ids/1").unwrap().is_none()
+    });
     let mut kafka = here.start_broker();
     for (topic, partitions, prefix, count) in
         [("plain", 3, "plain-", 900), ("txn", 2, "good-", 500), ("tasks", 1, "", 100)]

@@ -440,14 +440,17 @@ fn rows<'a>(page: &'a str, header: &str) -> Vec<Vec<&'a str>> {
 fn design_pages_name_tests_that_exist() {
     let crates = ["proto", "zk-server", "broker", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
+    let signatures = sources.split("fn ").filter_map(|rest| rest.split_once('('));
+    let functions: BTreeSet<&str> = signatures.map(|(name, _)| name).collect();
+    let strings: BTreeSet<&str> = sources.split('"').collect();
 
     let mut complaints = Vec::new();
     for path in [EVIDENCE, "docs/design/differences.md"] {
         for row in rows(&read(path), "| test |") {
             let tests = row.last().expect("a cell");
             for name in tests.split(", ").map(|name| name.trim_matches('`')) {
-                let is_test = sources.contains(&format!("fn {name}("));
-                let is_rule = sources.contains(&format!("\"{name}\""));
+                let is_test = functions.contains(name);
+                let is_rule = strings.contains(name);
                 if !is_test && !is_rule {
                     complaints.push(format!("{path}: no test or rule {name}"));
                 }

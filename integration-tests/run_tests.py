@@ -243,6 +243,8 @@ def finish(job, progress, options):
 
 def run(jobs, options):
     cores = len(os.sched_getaffinity(0))
+    # Most basic tests wait for half of their time, and end before a sample shows an idle core.
+    min_jobs = options.jobs or (2 * cores + 1 if options.part == "basic" else cores + 1)
     max_jobs = options.jobs or 6 * cores
     waiting, running, idle = list(jobs), [], IdleCores()
     try:
@@ -251,7 +253,7 @@ def run(jobs, options):
                 ended = len(jobs) - len(waiting) - len(running)
                 if finish(job, f"{ended + 1}/{len(jobs)}", options):
                     running.remove(job)
-            has_room = idle.sample() >= 0.5 or len(running) < (options.jobs or cores + 1)
+            has_room = idle.sample() >= 0.5 or len(running) < min_jobs
             if waiting and has_room and len(running) < max_jobs:
                 start(waiting[0], options)
                 running.append(waiting.pop(0))

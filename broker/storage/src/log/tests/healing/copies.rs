@@ -72,11 +72,20 @@ impl Replica {
     fn follow(&mut self, leader: &mut Self) {
         self.now_ms = leader.now_ms;
         self.log.retry_repairs();
+
+        // A replica that has first fetched a compacted log starts after its removed records, also when it leads.
+        let start =
+            LeadersStart { offset: leader.log.log_start(), end_offset: leader.log.log_end() };
+        if self.log.log_end() < start.offset {
+            self.log.fall_behind_start(start, true, NOW).unwrap();
+        }
+
         while let PeerAnswer::Records(records) = leader.answer(self.log.log_end()) {
             let batches = valid_batch_prefix(&records.bytes).unwrap();
             self.log.note_missed(&batches, 0).unwrap();
             self.log.append_as_follower(&batches, NOW).unwrap();
             self.log.set_high_watermark(records.high_watermark);
+            self.log.follow_start(start, true, NOW).unwrap();
         }
     }
 

@@ -21,6 +21,7 @@ use crate::log::damage::{overlap, span_of};
 pub(super) struct Rules {
     /// The offsets of this replica.
     pub(super) offsets: Range<i64>,
+    pub(super) high_watermark: i64,
     pub(super) last_stable: i64,
     pub(super) segment_starts: Vec<i64>,
     pub(super) missed: Option<Range<i64>>,
@@ -276,6 +277,13 @@ impl Comparison {
 
     fn follow_keys(&mut self, stretch: &Stretch) -> io::Result<()> {
         let Some(header) = stretch.any_header() else { return Ok(()) };
+
+        // A batch that neither replica has committed may still be truncated, so it supersedes no value.
+        let is_committed_here = header.last_offset() < self.rules.high_watermark;
+        if !is_committed_here && matches!(stretch.content.peer, Content::Unwritten) {
+            return Ok(());
+        }
+
         if header.is_control() {
             let batches = Side::BOTH.into_iter().filter_map(|side| stretch.content[side].batch());
             let marker = batches.filter_map(|batch| marker_of(&batch.as_batch()).ok()?).next();

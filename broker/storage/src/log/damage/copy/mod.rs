@@ -218,6 +218,7 @@ impl LogCopy {
 
         let rules = Rules {
             offsets: log.first_offset()..log.log_end,
+            high_watermark: log.high_watermark,
             last_stable: log.last_stable(),
             segment_starts: places.iter().map(|place| place.offsets.start).collect(),
             missed: log.damage.missed.offsets(),

@@ -373,6 +373,31 @@ fn short_absence_drops_no_record_that_the_leader_has_lost_in_silence() {
 }
 
 #[test]
+fn uncommitted_record_supersedes_no_value_that_the_leader_has_lost_in_silence() {
+    let mut history = History::default();
+    history.add_keys(0..60);
+    let [mut replica, mut leader] = compacted_pair(&history);
+    history.pad(60);
+    leader.catch_up(&history);
+    leader.compact();
+    let expected = leader.table();
+    leader.restart(|leader| {
+        leader.lose_attributes();
+        leader.remove_segment(2);
+    });
+
+    replica.follow(&mut leader);
+    let committed_end = history.end;
+    history.add_keys(0..60);
+    replica.catch_up(&history);
+    replica.log.set_high_watermark(committed_end);
+    replica.heal(&mut [&mut leader]);
+
+    replica.log.truncate_to(committed_end, NOW).unwrap();
+    assert!(replica.table() == expected);
+}
+
+#[test]
 fn value_behind_an_open_transaction_hides_no_missed_tombstone() {
     let mut history = History::default();
     history.add_keys(0..30);

@@ -248,6 +248,15 @@ impl Log {
             return false;
         }
 
+        // The first batch after a truncation into a gap begins an epoch, which Apache's broker stores before it appends.
+        let begun = EpochEntry {
+            epoch: LeaderEpoch(judged.header.leader_epoch),
+            start_offset: judged.header.offset,
+        };
+        if recovery.stored_epochs.contains(&begun) {
+            return false;
+        }
+
         // Compaction explains a gap, but not that the log once ended where this batch would end without the gap.
         let gap = first_offset(&judged.header) - end.offset;
         let is_contradicted = recovery.stored_batch_ends.contains(&(next_offset - gap));

@@ -57,6 +57,41 @@ fn start_keeps_a_last_batch_after_a_gap_of_compaction() {
     }
 }
 
+/// Apache's broker leaves these files if it truncates into a gap, leads, appends one batch and is killed.
+#[test]
+fn start_keeps_a_last_batch_whose_offset_begins_its_stored_epoch() {
+    let mut history = History::plain(3);
+    history.batches.pop();
+    history.begin_epoch();
+    history.add_records(None);
+    let mut replica = Replica::new(&history, LogConfig { compact: true, ..config() });
+    replica.log.close(NOW).unwrap();
+
+    // The batch would end at 6 without the gap.
+    start(&mut replica, false, 6, 6);
+    assert_eq!(replica.log.log_end(), 8);
+}
+
+#[test]
+fn follower_heals_a_damaged_offset_that_it_has_taken_for_a_missed_gap() {
+    let mut history = History::default();
+    history.pad(5);
+    history.add_keys(0..2);
+    history.batches.remove(1);
+    let mut leader = Replica::new(&history, LogConfig { compact: true, ..config() });
+    for bit in [0, 3, 17, 30] {
+        let mut replica = with_flipped_offset(&history, true, bit);
+        replica.log.damage.missed.add(&(1..2), replica.dir.path()).unwrap();
+        start(&mut replica, true, history.end, history.end);
+
+        replica.log.truncate_to(history.end, NOW).unwrap();
+        replica.catch_up(&history);
+        replica.heal(&mut [&mut leader]);
+        assert!(!replica.log.has_damage(), "bit {bit}");
+        assert!(replica.table() == leader.table(), "bit {bit}");
+    }
+}
+
 #[test]
 fn truncation_at_a_damaged_offset_leaves_no_gap() {
     let history = History::plain(4);

@@ -148,11 +148,15 @@ impl NodeConfig {
     }
 }
 
+/// Waits until each role of a node serves. A node starts as soon as any quorum answers, and its own voter may join later.
 #[track_caller]
 pub fn await_started(node: &mut Process) {
     wait_until("the node to serve", || {
         node.assert_running();
-        node.log().contains(STARTED)
+        let log = node.log();
+        let is_voter_joining =
+            log.contains("Starting quorum peer") && !log.contains("Serving clients in epoch");
+        log.contains(STARTED) && !is_voter_joining
     });
 }
 

@@ -158,7 +158,10 @@ def choose_jobs(jobs, options):
 
 
 class IdleCores:
-    """Measures how many cores were idle lately. Work at a lower priority gives way, so it counts as idle."""
+    """Measures how many cores were idle lately.
+
+    Work at a lower priority does not count as idle, because Linux lets it give way only within its own scheduling group.
+    """
 
     def __init__(self):
         self.time, self.ticks = time.monotonic(), self.read()
@@ -167,7 +170,7 @@ class IdleCores:
     def read():
         cores = {f"cpu{number}" for number in os.sched_getaffinity(0)}
         rows = (line.split() for line in pathlib.Path("/proc/stat").read_text().splitlines())
-        return sum(int(row[2]) + int(row[4]) for row in rows if row[0] in cores)
+        return sum(int(row[4]) for row in rows if row[0] in cores)
 
     def sample(self):
         """Returns the idle cores since the previous sample, or 0 if that was too recent."""

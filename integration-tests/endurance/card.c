@@ -14,12 +14,14 @@
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
 #define POLL_MS 20
 #define SECTOR_BYTES 4096
+#define SMALL_CARD_BYTES 1000000000
 
 struct state {
     int32_t sync_ms;
@@ -27,6 +29,8 @@ struct state {
     // The file with an unreadable sector, or 0, and the position of that sector.
     uint64_t bad_inode;
     int64_t bad_position;
+    // Unless it is 0, the card seems to be a small one of which this share is in use.
+    int32_t used_percent;
 };
 
 static const volatile struct state *state;
@@ -66,6 +70,16 @@ static int sync_card(void) {
 int fsync(int fd) { return sync_card(); }
 int fdatasync(int fd) { return sync_card(); }
 int msync(void *address, size_t length, int flags) { return flags & MS_SYNC ? sync_card() : 0; }
+
+int statvfs(const char *path, struct statvfs *volume) {
+    int (*real)(const char *, struct statvfs *) = dlsym(RTLD_NEXT, "statvfs");
+    int result = real(path, volume);
+    if (result == 0 && state->used_percent > 0) {
+        volume->f_blocks = SMALL_CARD_BYTES / volume->f_frsize;
+        volume->f_bfree = volume->f_bavail = volume->f_blocks * (100 - state->used_percent) / 100;
+    }
+    return result;
+}
 
 #define STALLING(name, parameters, ...)                                   \
     ssize_t name parameters {                                             \

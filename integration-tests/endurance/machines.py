@@ -19,8 +19,8 @@ SPARED_MACHINE = 2
 PRIVATE_FOLDERS = ["/run", "/tmp/hsperfdata_root"]
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x1, 0x1000
 # The offsets in `struct state` of card.c.
-CARD_FIELDS = {"sync_ms": 0, "is_stalled": 4}
-BAD_SECTOR_FIELD, CARD_STATE_BYTES = 8, 24
+CARD_FIELDS = {"sync_ms": 0, "is_stalled": 4, "used_percent": 24}
+BAD_SECTOR_FIELD, CARD_STATE_BYTES = 8, 32
 
 
 def address_of(host):

@@ -108,6 +108,10 @@ pub enum Mutant {
     ServeUnchecked,
     /// a log whose oldest segments are gone starts with the first one that is left
     OverlookLostStart,
+    /// replicas purge tombstones while another one is outside the ISR
+    PurgeDuringAbsence,
+    /// a follower purges the tombstones that its leader holds
+    FollowerIgnoresHold,
 }
 
 #[cfg(debug_assertions)]

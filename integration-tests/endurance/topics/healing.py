@@ -2,6 +2,7 @@
 
 import pathlib
 import random
+import re
 import signal
 import time
 from typing import Any
@@ -15,6 +16,28 @@ from .writers import draw_configs
 
 # With the longest pause, a broker does not compact until its next start.
 CLEANER_PAUSES_MS = [300, 2000, 3_600_000]
+# Under this quota, a consumer would get less than one segment.
+CONSUMER_QUOTA = "consumer_byte_rate=100"
+# The lines of a broker that compares, copies or repairs a log.
+REPAIR_LINE = re.compile(r".*(This replica (of|was compared)|No running replica).*")
+
+
+def run_absences(site: Site, rng: random.Random) -> list[str]:
+    """Keeps a broker away for longer than tombstones stay, and restarts another one meanwhile. Returns the lines of any repair."""
+    absent, restarted = rng.sample(NUMBERS, 2)
+    site.stop(absent, rng.choice([signal.SIGTERM, signal.SIGKILL]))
+    site.write(10)
+    site.stop(restarted)
+    site.start(restarted)
+    site.start(absent)
+    site.await_sync()
+
+    logs = "".join(site.servers["broker", machine].log.read_text(errors="replace") for machine in NUMBERS)
+    return [f"nothing is damaged, but a broker logs: {line}" for line in logs.splitlines() if REPAIR_LINE.match(line)][:5]
+
+
+def set_quota(site: Site, *change: str) -> None:
+    site.replicas.run_tool("configs", "--alter", "--entity-type", "clients", "--entity-default", *change).check_returncode()
 
 
 def run_round(site: Site, rng: random.Random, absent: int) -> int:
@@ -41,10 +64,16 @@ def run_round(site: Site, rng: random.Random, absent: int) -> int:
 
 def run_plan(folder: pathlib.Path, order: dict[str, Any]) -> dict[str, Any]:
     rng = random.Random(order["seed"])
-    site = Site(folder, order, draw_configs(rng, order["topics"]), [])
+    # Any four consecutive seeds have all combinations.
+    has_quota, has_full_disks = order["seed"] % 2 == 0, order["seed"] % 4 < 2
+    print(f"quota: {has_quota}, nearly full disks: {has_full_disks}", flush=True)
+
+    site = Site(folder, order, draw_configs(rng, order["topics"]), [], has_full_disks=has_full_disks)
+    if has_quota:
+        set_quota(site, "--add-config", CONSUMER_QUOTA)
     site.write(10)
 
-    damages, complaints = 0, []
+    damages, complaints = 0, run_absences(site, rng)
     for absent in rng.sample(NUMBERS, len(NUMBERS)):
         damages += run_round(site, rng, absent)
         scrub = site.replicas.run_tool("log-dirs", "--scrub")
@@ -56,6 +85,8 @@ def run_plan(folder: pathlib.Path, order: dict[str, Any]) -> dict[str, Any]:
         site.await_sync()
 
     site.workload.finish()
+    if has_quota:
+        set_quota(site, "--delete-config", "consumer_byte_rate")
     topics, model = site.workload.topics, site.workload.model
     broken = site.replicas.judge(model)
     whole = [topic for topic in topics if topic not in broken]

@@ -8,7 +8,7 @@ from typing import Any
 
 import cluster
 import ledger
-from machines import BridgedMachines
+from machines import NUMBERS, BridgedMachines
 from workload import Journal
 
 from .replicas import Replicas
@@ -26,9 +26,13 @@ MIN_STEP_S = 0.4
 
 
 class Site:
-    def __init__(self, folder: pathlib.Path, order: dict[str, Any], configs: Configs, settings: list[str], has_odd_times: bool = False) -> None:
+    def __init__(
+        self, folder: pathlib.Path, order: dict[str, Any], configs: Configs, settings: list[str], has_odd_times: bool = False, has_full_disks: bool = False
+    ) -> None:
         self.journal = Journal(folder / "events.jsonl")
         self.machines = BridgedMachines(folder, order["card"], cores=2)
+        for machine in NUMBERS if has_full_disks else []:
+            self.machines.set_card(machine, "used_percent", 92)
         self.servers = cluster.start_servers(self.machines, order["servers"], 2000, {"broker": BROKER_SETTINGS + settings}, self.journal)
         self.workload = Workload(random.Random(order["seed"]), configs, has_odd_times)
         self.replicas = Replicas(folder, order["tools"], list(configs))

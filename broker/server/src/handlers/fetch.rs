@@ -56,7 +56,8 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     call.account.follower = follower.is_some() && !is_foreign;
 
     // A broker's user may replicate a topic without the right to read it.
-    let is_repair = is_repair(&call, &request);
+    let is_repair = request.replica_id == REPAIR_REPLICA_ID && call.is_from_broker();
+    call.is_repair = is_repair;
     let denied = match follower {
         Some(_) => DeniedNames::default(),
         None if is_repair => DeniedNames::default(),
@@ -118,10 +119,6 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     if is_direct { Handled::Direct(answer) } else { Handled::Pending(answer) }
 }
 
-fn is_repair(call: &Call, request: &FetchRequest) -> bool {
-    request.replica_id == REPAIR_REPLICA_ID && call.is_from_broker()
-}
-
 /// Byte limits and wait time of a fetch.
 #[derive(Debug, Clone, Copy)]
 struct Limits {
@@ -146,7 +143,7 @@ impl Limits {
             isolation: match (of_follower, request.isolation_level) {
                 (true, _) => Isolation::LogEnd,
                 (false, 1) => Isolation::TxnCommitted,
-                (false, _) if is_repair(call, request) => Isolation::Repair,
+                (false, _) if call.is_repair => Isolation::Repair,
                 (false, _) => Isolation::HighWatermark,
             },
         }

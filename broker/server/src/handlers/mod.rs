@@ -172,6 +172,8 @@ pub struct Call {
     needs: Needs,
     /// the client may not send such a request at all
     is_refused: bool,
+    /// another broker fetches for a repair
+    is_repair: bool,
 }
 
 impl Call {
@@ -437,6 +439,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
         account: Account::default(),
         needs: api.needs,
         is_refused: false,
+        is_repair: false,
     };
 
     call.note_client();

@@ -22,6 +22,7 @@ impl Call {
     /// the cluster.
     fn is_exempt(&self) -> bool {
         self.account.follower
+            || self.is_repair
             || !self.is_refused
                 && matches!(
                     self.api_key,

@@ -4,7 +4,9 @@
 use std::os::unix::fs::FileExt;
 
 use broker_common::ids::LeaderEpoch;
-use broker_storage::log::{Disk, EpochEntry, Isolation, LeadersStart, Log, LogError};
+use broker_storage::log::{
+    DeletionNotes, Disk, EpochEntry, Isolation, LeadersStart, Log, LogError,
+};
 use broker_storage::partition::follower::{
     EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds, later_epoch,
 };
@@ -30,8 +32,7 @@ pub(super) enum Work {
         log_start: i64,
         /// users have asked to delete the records below this offset
         requested_start: i64,
-        /// the leader may have missed deletions at these offsets
-        missed: Option<std::ops::Range<i64>>,
+        deletions: DeletionNotes,
     },
     /// changes no record: users have asked to delete those below this offset
     NoteRequested(i64),
@@ -66,8 +67,6 @@ pub(super) struct Done {
     pub(super) has_room: bool,
     /// The next fetch would acknowledge records that have to be on the disk first.
     pub(super) needs_sync: bool,
-    /// the log may have missed deletions, and must not join the ISR before it is compared with another replica
-    pub(super) waits_for_comparison: bool,
     /// epoch of the last record, if it is later than that of the role: the log was not changed
     pub(super) later_epoch: Option<LeaderEpoch>,
 }
@@ -122,11 +121,16 @@ pub(super) fn apply(
         Work::NoteRequested(offset) => log.note_requested(offset),
         Work::Skip { offsets, .. } if log.log_end() != offsets.start => {}
         Work::Skip { offsets, epochs } => log.skip_missing(offsets.end, &epochs, now_ms)?,
-        Work::Append { from: _, records, high_watermark, log_start, requested_start, missed } => {
-            if let (Some(missed), true) = (missed, has_room) {
-                log.note_missed_by_leader(&missed)?;
-            }
+        Work::Append {
+            from: _,
+            records,
+            high_watermark,
+            log_start,
+            requested_start,
+            deletions,
+        } => {
             log.note_requested(requested_start);
+            partition.note_deletions(&deletions, high_watermark)?;
             partition.append_as_follower(
                 &records,
                 leader_epoch,
@@ -174,7 +178,6 @@ pub(super) fn apply(
         comparison,
         has_room: partition.has_room(),
         needs_sync: partition.needs_sync(),
-        waits_for_comparison: log.waits_for_comparison(),
         later_epoch,
     })
 }

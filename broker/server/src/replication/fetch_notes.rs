@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use broker_common::extensions::Extension;
 use broker_common::ids::LeaderEpoch;
-use broker_storage::log::{EpochEntry, LogError, ReadPlan};
+use broker_storage::log::{DeletionNotes, EpochEntry, LogError, ReadPlan};
 use proto::kafka::types::Tags;
 
 /// The first version of Fetch with tagged fields.
@@ -19,8 +19,7 @@ pub struct FetchNotes {
     pub missing_until: Option<i64>,
     /// Set if a follower may continue at `missing_until`. It has the leader epochs of the offsets that the follower skips.
     pub epochs_to_skip: Option<Vec<EpochEntry>>,
-    /// The replica may have missed deletions at these offsets.
-    pub missed: Option<Range<i64>>,
+    pub deletions: DeletionNotes,
 }
 
 impl FetchNotes {
@@ -29,7 +28,7 @@ impl FetchNotes {
         let must_delete = followers_start < plan.offsets.log_start;
         Self {
             requested_start: must_delete.then_some(plan.requested_start),
-            missed: plan.missed.clone(),
+            deletions: plan.deletions.clone(),
             ..Self::default()
         }
     }
@@ -60,8 +59,11 @@ impl FetchNotes {
         let mut lines = Vec::new();
         lines.extend(self.requested_start.map(|offset| format!("requested.start={offset}")));
         lines.extend(self.missing_until.map(|offset| format!("missing.until={offset}")));
-        lines
-            .extend(self.missed.iter().map(|Range { start, end }| format!("missed={start}-{end}")));
+
+        let DeletionNotes { are_held, purged_end, missed } = &self.deletions;
+        lines.extend(are_held.then(|| "deletions=held".to_owned()));
+        lines.extend(purged_end.map(|offset| format!("purged.below={offset}")));
+        lines.extend(missed.iter().map(|Range { start, end }| format!("missed={start}-{end}")));
         if let Some(epochs) = &self.epochs_to_skip {
             let entries =
                 epochs.iter().map(|entry| format!("{}:{}", entry.epoch, entry.start_offset));
@@ -78,7 +80,11 @@ impl FetchNotes {
             requested_start: value("requested.start=").and_then(|text| text.parse().ok()),
             missing_until: value("missing.until=").and_then(|text| text.parse().ok()),
             epochs_to_skip: value("skip=").and_then(parse_epochs),
-            missed: value("missed=").and_then(parse_range),
+            deletions: DeletionNotes {
+                are_held: value("deletions=") == Some("held"),
+                purged_end: value("purged.below=").and_then(|text| text.parse().ok()),
+                missed: value("missed=").and_then(parse_range),
+            },
         }
     }
 }
@@ -111,7 +117,11 @@ mod tests {
                 requested_start: Some(0),
                 missing_until: Some(50),
                 epochs_to_skip,
-                missed: Some(3..9),
+                deletions: DeletionNotes {
+                    are_held: true,
+                    purged_end: Some(7),
+                    missed: Some(3..9),
+                },
             };
             assert_eq!(FetchNotes::from_tags(&notes.to_tags()), notes);
         }

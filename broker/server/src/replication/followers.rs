@@ -29,9 +29,6 @@ use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 use partition::{FollowedPartition, LeaderOffsets};
 
-/// Interval at which a follower asks whether the comparison of its log has ended.
-const COMPARISON_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
 /// After the first failure; each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
@@ -476,7 +473,7 @@ impl Followers {
             high_watermark: data.high_watermark,
             log_start: data.log_start_offset,
             requested_start,
-            missed: notes.missed,
+            deletions: notes.deletions,
         })
     }
 
@@ -547,10 +544,6 @@ impl Followers {
         }
 
         followed.record_step(step, &done);
-        if done.waits_for_comparison {
-            followed.follower = None;
-            return self.delay_until(&partition, now + COMPARISON_POLL_INTERVAL);
-        }
         if matches!(step, Step::Append) && followed.must_wait_for_room() {
             return self.delay_for_room(&partition, now);
         }

@@ -1,7 +1,7 @@
 //! Fetches records for a repair from any other replica, Apache's included.
 //!
 //! The request is that of Kafka's debugging consumer. Followers serve it too, it gets only committed records, and it does not
-//! change what a leader knows about its followers.
+//! change what a leader knows about its followers. Our brokers apply no quota to it. Apache's apply that of a consumer.
 #![allow(clippy::disallowed_methods, reason = "a driver: waits between tries")]
 
 use std::collections::BTreeMap;
@@ -13,11 +13,14 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{PeerAnswer, PeerRecords};
 use proto::kafka::ErrorCode;
-use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use proto::kafka::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
+};
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use proto_client::kafka_client::{CallError, Connection, Options};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
 use super::fetch_notes::FetchNotes;
@@ -36,9 +39,17 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_TRIES: u32 = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
+/// A long repair waits this long for the broker from which it has been fetching. That covers a restart.
+const MAX_INTERRUPTION: Duration = Duration::from_secs(60);
+
+/// A quota of the other broker withholds the records for this time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Throttled(Duration);
+
 /// Interprets the answer of a replica to a repair's fetch. `None`: the offset is out of its range, and it has not said more.
 pub fn read_answer(data: &PartitionData, offset: i64) -> Option<PeerAnswer> {
-    let FetchNotes { missing_until, missed, .. } = FetchNotes::from_tags(&data.unknown_tags);
+    let FetchNotes { missing_until, deletions, .. } = FetchNotes::from_tags(&data.unknown_tags);
+    let missed = deletions.missed;
     let high_watermark = data.high_watermark;
     if let Some(until) = missing_until {
         return Some(PeerAnswer::Lacks { until });
@@ -65,11 +76,13 @@ pub(crate) struct RepairSources {
     peers: Arc<dyn Peers>,
     /// `None`: the broker has not answered in this round.
     connections: BTreeMap<BrokerId, Option<Connection>>,
+    /// The broker that has answered the last question of a long repair with records.
+    source: Option<BrokerId>,
 }
 
 impl RepairSources {
     pub(crate) fn new(own_id: BrokerId, peers: Arc<dyn Peers>) -> Self {
-        Self { own_id, peers, connections: BTreeMap::new() }
+        Self { own_id, peers, connections: BTreeMap::new(), source: None }
     }
 
     /// Asks a replica for the records at the start of a range.
@@ -78,15 +91,20 @@ impl RepairSources {
         broker: BrokerId,
         partition: &TopicPartition,
         wanted: &Range<i64>,
-    ) -> PeerAnswer {
+    ) -> Result<PeerAnswer, Throttled> {
         let Some(connection) = self.connection_to(broker).await else {
-            return PeerAnswer::Unavailable;
+            return Ok(PeerAnswer::Unavailable);
         };
 
         for _ in 0..MAX_TRIES {
             match ask_once(&connection, broker, partition, wanted).await {
-                Ok(PeerAnswer::Unavailable) => tokio::time::sleep(RETRY_PAUSE).await,
-                Ok(answer) => return answer,
+                Ok(Ok(PeerAnswer::Unavailable)) => sleep(RETRY_PAUSE).await,
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(throttled)) => {
+                    // The broker does not read this connection meanwhile, so a further request would time out.
+                    self.connections.remove(&broker);
+                    return Err(throttled);
+                }
                 Err(error) => {
                     debug!("Broker {broker} does not answer a repair of {partition}: {error}");
                     self.connections.insert(broker, None);
@@ -94,7 +112,34 @@ impl RepairSources {
                 }
             }
         }
-        PeerAnswer::Unavailable
+        Ok(PeerAnswer::Unavailable)
+    }
+
+    /// Asks for a repair that has a task of its own. It waits for a quota, and for a source that is interrupted.
+    pub(crate) async fn ask_and_wait(
+        &mut self,
+        broker: BrokerId,
+        partition: &TopicPartition,
+        wanted: &Range<i64>,
+    ) -> PeerAnswer {
+        let mut answered_at = Instant::now();
+        loop {
+            let may_wait = self.source == Some(broker) && answered_at.elapsed() < MAX_INTERRUPTION;
+            match self.ask(broker, partition, wanted).await {
+                Err(Throttled(pause)) => {
+                    sleep(pause.max(RETRY_PAUSE)).await;
+                    answered_at = Instant::now();
+                }
+                Ok(PeerAnswer::Unavailable) if may_wait => {
+                    self.connections.remove(&broker);
+                    sleep(RETRY_PAUSE).await;
+                }
+                Ok(answer) => {
+                    self.source = matches!(answer, PeerAnswer::Records(_)).then_some(broker);
+                    return answer;
+                }
+            }
+        }
     }
 
     async fn connection_to(&mut self, broker: BrokerId) -> Option<Connection> {
@@ -123,23 +168,31 @@ async fn ask_once(
     broker: BrokerId,
     partition: &TopicPartition,
     wanted: &Range<i64>,
-) -> Result<PeerAnswer, CallError> {
-    let data = fetch(connection, partition, wanted.start).await?;
+) -> Result<Result<PeerAnswer, Throttled>, CallError> {
+    let response = fetch(connection, partition, wanted.start).await?;
+    let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next()
+    else {
+        return Ok(match u64::try_from(response.throttle_time_ms.0) {
+            Ok(ms @ 1..) => Err(Throttled(Duration::from_millis(ms))),
+            _ => Ok(PeerAnswer::Unavailable),
+        });
+    };
+
     if data.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
         warn!(
             "Broker {broker} refuses the records of {partition} to a repair: give the brokers' user the right to read that topic"
         );
     }
     if let Some(answer) = read_answer(&data, wanted.start) {
-        return Ok(answer);
+        return Ok(Ok(answer));
     }
 
     // The offset lies before the replica's start, or after its end. Apache's broker does not say which.
-    Ok(match log_start(connection, partition).await? {
+    Ok(Ok(match log_start(connection, partition).await? {
         Some(start) if start > wanted.start => PeerAnswer::Lacks { until: start },
         Some(_) => PeerAnswer::Lacks { until: wanted.end },
         None => PeerAnswer::Unavailable,
-    })
+    }))
 }
 
 /// Returns the start of a replica's log, if its broker names it.
@@ -174,7 +227,7 @@ async fn fetch(
     connection: &Connection,
     partition: &TopicPartition,
     offset: i64,
-) -> Result<PartitionData, CallError> {
+) -> Result<FetchResponse, CallError> {
     let wanted = FetchPartition {
         partition: partition.partition,
         fetch_offset: offset,
@@ -194,8 +247,5 @@ async fn fetch(
     };
 
     let version = connection.version_of::<FetchRequest>()?.min(MAX_FETCH_VERSION);
-    let response = connection.call_with_version(version, &request).await?;
-    let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-    // A throttled answer has no partitions.
-    Ok(data.unwrap_or_else(|| PartitionData { high_watermark: -1, ..PartitionData::default() }))
+    connection.call_with_version(version, &request).await
 }

@@ -1,6 +1,6 @@
 //! Inspects and repairs the damaged partitions of this broker. The logs decide; this task reads, fetches and waits.
 //!
-//! It takes one partition at a time. A long repair gets a task of its own, so that it delays no other inspection or handover.
+//! It takes one partition at a time. A long or throttled repair gets a task of its own, so that it delays no other inspection or handover.
 #![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{LogError, Repair, RepairOutcome};
+use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, Room};
 use broker_storage::shard::{Partition, ShardGone};
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::Semaphore;
@@ -36,11 +36,18 @@ const MAX_STEPS_PER_ROUND: usize = 64;
 const MAX_QUICK_REPAIR_BYTES: u64 = 16 << 20;
 const MAX_LONG_REPAIRS: usize = 2;
 
+/// If a repair has fetched more bytes than this without a result, its partition rests.
+const MAX_CHEAP_ATTEMPT_BYTES: u64 = 1 << 20;
+const FIRST_REST: Duration = Duration::from_secs(60);
+const MAX_REST: Duration = Duration::from_secs(24 * 3600);
+
 /// The end of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Round {
     Whole,
     Damaged,
+    /// The log is still damaged, and the round has fetched much to find that out.
+    Exhausted,
     NeedsLongRepair,
 }
 
@@ -72,7 +79,50 @@ impl Retry {
 
         let pause = MAX_RETRY_PAUSE.min(last.pause * 2);
         let min_idle_time = begun.elapsed() * RETRY_TIME_PARTS;
-        Self { due: Instant::now() + pause.max(min_idle_time), pause }
+        Self { due: Instant::now() + pause.max(min_idle_time.min(FIRST_REST)), pause }
+    }
+}
+
+/// The pause of a partition whose next attempt would read the same bytes, with the same result. Its leader can still hand over.
+#[derive(Debug)]
+struct Rest {
+    since: Instant,
+    length: Duration,
+    /// The state of the other replicas when the attempt began.
+    peers: Vec<PeerState>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct PeerState {
+    id: i32,
+    is_alive: bool,
+    is_in_sync: bool,
+}
+
+fn peer_states(broker: &Broker, partition: &TopicPartition) -> Vec<PeerState> {
+    let image = broker.metadata.load();
+    let Some(state) = image.partition(&partition.topic, partition.partition) else {
+        return Vec::new();
+    };
+    let describe = |id: &i32| PeerState {
+        id: *id,
+        is_alive: image.nodes.contains_key(id),
+        is_in_sync: state.isr.contains(id),
+    };
+    state.replicas.iter().map(describe).collect()
+}
+
+impl Rest {
+    /// The first attempt may have met a replica that was just starting, so it is repeated without a rest.
+    fn after(last: Option<Self>, peers: Vec<PeerState>) -> Self {
+        let repeated = last.filter(|last| last.peers == peers);
+        let length =
+            repeated.map_or(Duration::ZERO, |last| (4 * last.length).clamp(FIRST_REST, MAX_REST));
+        Self { since: Instant::now(), length, peers }
+    }
+
+    fn continues(&self, peers: &[PeerState]) -> bool {
+        self.since.elapsed() < self.length && self.peers == peers
     }
 }
 
@@ -81,11 +131,18 @@ pub(crate) fn start(broker: &Arc<Broker>) {
     tokio::spawn(run(broker.clone()));
 }
 
+/// The result of a long repair's task.
+struct LongRound {
+    partition: TopicPartition,
+    begun: Instant,
+    peers: Vec<PeerState>,
+    round: Round,
+}
+
 /// The partitions whose repairs have a task of their own.
 struct LongRepairs {
     partitions: BTreeSet<TopicPartition>,
-    /// Each task returns its partition, and the time at which its round began.
-    tasks: JoinSet<(TopicPartition, Instant)>,
+    tasks: JoinSet<LongRound>,
     turns: Arc<Semaphore>,
 }
 
@@ -96,13 +153,20 @@ impl LongRepairs {
         self.tasks.spawn(async move {
             let _turn = turns.acquire().await;
             let begun = Instant::now();
+            let peers = peer_states(&broker, &partition);
+
             let mut sources = RepairSources::new(BrokerId(broker.id), broker.clone());
-            let mut healer =
-                Healer { broker: &broker, partition: &partition, sources: &mut sources };
-            if let Err(error) = healer.run_round(u64::MAX).await {
+            let mut healer = Healer {
+                broker: &broker,
+                partition: &partition,
+                sources: &mut sources,
+                is_long: true,
+            };
+            let round = healer.run_round().await.unwrap_or_else(|error| {
                 debug!("[{partition}] The repair is retried: {error}");
-            }
-            (partition, begun)
+                Round::Damaged
+            });
+            LongRound { partition, begun, peers, round }
         });
     }
 }
@@ -110,6 +174,7 @@ impl LongRepairs {
 async fn run(broker: Arc<Broker>) {
     let board = broker.shards().damage();
     let mut retries: BTreeMap<TopicPartition, Retry> = BTreeMap::new();
+    let mut rests: BTreeMap<TopicPartition, Rest> = BTreeMap::new();
     let turns = Arc::new(Semaphore::new(MAX_LONG_REPAIRS));
     let mut long = LongRepairs { partitions: BTreeSet::new(), tasks: JoinSet::new(), turns };
     loop {
@@ -122,17 +187,31 @@ async fn run(broker: Arc<Broker>) {
                 continue;
             }
 
+            if has_new_work {
+                rests.remove(&partition);
+            }
+            let peers = peer_states(&broker, &partition);
+            let is_resting = rests.get(&partition).is_some_and(|rest| rest.continues(&peers));
+
             let begun = Instant::now();
-            let mut healer =
-                Healer { broker: &broker, partition: &partition, sources: &mut sources };
-            let round = if long.partitions.contains(&partition) {
+            let mut healer = Healer {
+                broker: &broker,
+                partition: &partition,
+                sources: &mut sources,
+                is_long: false,
+            };
+            let round = if is_resting || long.partitions.contains(&partition) {
                 healer.inspect_and_hand_over().await.map(|()| Round::Damaged)
             } else {
-                healer.run_round(MAX_QUICK_REPAIR_BYTES).await
+                healer.run_round().await
             };
             match round {
                 Ok(Round::Whole) => continue,
                 Ok(Round::Damaged) => {}
+                Ok(Round::Exhausted) => {
+                    let rest = Rest::after(rests.remove(&partition), peers);
+                    rests.insert(partition.clone(), rest);
+                }
                 Ok(Round::NeedsLongRepair) => long.start(broker.clone(), partition.clone()),
                 Err(RoundError::Gone(_) | RoundError::Cancelled(_)) => return,
                 Err(error) => debug!("[{partition}] The repair is retried: {error}"),
@@ -141,6 +220,7 @@ async fn run(broker: Arc<Broker>) {
             retries.insert(partition, Retry::after(last, begun));
         }
         drop(sources);
+        rests.retain(|partition, _| retries.contains_key(partition));
 
         // Each round visits all damaged partitions. With thousands of them, it has to serve more than one.
         let waiting = u32::try_from(retries.len()).unwrap_or(u32::MAX);
@@ -150,8 +230,12 @@ async fn run(broker: Arc<Broker>) {
         tokio::select! {
             () = board.wait_for_change() => {}
             () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-            Some(Ok((partition, begun))) = long.tasks.join_next() => {
+            Some(Ok(LongRound { partition, begun, peers, round })) = long.tasks.join_next() => {
                 long.partitions.remove(&partition);
+                if round == Round::Exhausted {
+                    let rest = Rest::after(rests.remove(&partition), peers);
+                    rests.insert(partition.clone(), rest);
+                }
                 retries.entry(partition).and_modify(|last| *last = Retry::after(Some(*last), begun));
             }
         }
@@ -163,6 +247,8 @@ struct Healer<'a> {
     broker: &'a Broker,
     partition: &'a TopicPartition,
     sources: &'a mut RepairSources,
+    /// The round has a task of its own, so it may take any time.
+    is_long: bool,
 }
 
 impl Healer<'_> {
@@ -173,24 +259,28 @@ impl Healer<'_> {
         Ok(self.broker.shards().run_on(self.partition.clone(), work).await??)
     }
 
-    /// Inspects the suspect segments, and tries each repair of up to `max_bytes` once.
-    async fn run_round(&mut self, max_bytes: u64) -> Result<Round, RoundError> {
+    /// Inspects the suspect segments, and tries each repair once.
+    async fn run_round(&mut self) -> Result<Round, RoundError> {
         let mut offset = 0;
+        let mut wasted_bytes = 0;
         for _ in 0..MAX_STEPS_PER_ROUND {
             self.inspect_and_hand_over().await?;
             let Some(repair) = self.plan_repair(offset).await? else {
                 break;
             };
-            if repair.bytes() > max_bytes {
+            let Some((outcome, fetched_bytes)) = self.run_repair(repair).await? else {
                 return Ok(Round::NeedsLongRepair);
-            }
-            if let RepairOutcome::Stalled { next_offset } = self.run_repair(repair).await? {
+            };
+            if let RepairOutcome::Stalled { next_offset } = outcome {
                 offset = next_offset;
+                wasted_bytes = fetched_bytes.max(wasted_bytes);
             }
         }
 
-        let is_whole = self.on_shard(|hosted| Ok(hosted.settle_damage())).await?;
-        Ok(if is_whole { Round::Whole } else { Round::Damaged })
+        if self.on_shard(|hosted| Ok(hosted.settle_damage())).await? {
+            return Ok(Round::Whole);
+        }
+        Ok(if wasted_bytes > MAX_CHEAP_ATTEMPT_BYTES { Round::Exhausted } else { Round::Damaged })
     }
 
     /// Inspects the suspect segments. A leader that still cannot serve then hands over, also if an inspection has failed.
@@ -223,7 +313,8 @@ impl Healer<'_> {
         let mut intact = Vec::new();
         for &offset in offsets {
             for &peer in &peers {
-                if self.sources.ask(peer, self.partition, &(offset..offset + 1)).await.can_serve() {
+                let answer = self.sources.ask(peer, self.partition, &(offset..offset + 1)).await;
+                if answer.is_ok_and(|answer| answer.can_serve()) {
                     intact.push(peer);
                 }
             }
@@ -254,7 +345,8 @@ impl Healer<'_> {
         let Some(peers) = self.other_replicas() else {
             return Ok(None);
         };
-        self.on_shard(move |hosted| hosted.plan_repair(offset, &peers, now_ms())).await
+        let room = Room::AboveMinimum(self.broker.config().log_dir_min_free_bytes);
+        self.on_shard(move |hosted| hosted.plan_repair(offset, &peers, room, now_ms())).await
     }
 
     /// Returns the other replicas, the leader and those in sync first. `None`: they are not known yet, which must not count as none.
@@ -271,9 +363,28 @@ impl Healer<'_> {
         Some(BrokerId::list(&others))
     }
 
-    async fn run_repair(&mut self, mut repair: Repair) -> Result<RepairOutcome, RoundError> {
+    /// Returns the outcome and the number of fetched bytes, or `None` if the repair needs a task of its own.
+    async fn run_repair(
+        &mut self,
+        mut repair: Repair,
+    ) -> Result<Option<(RepairOutcome, u64)>, RoundError> {
+        if !self.is_long && repair.bytes() > MAX_QUICK_REPAIR_BYTES {
+            return Ok(None);
+        }
+
+        let mut fetched_bytes = 0;
         while let Some((peer, wanted)) = repair.question() {
-            let answer = self.sources.ask(peer, self.partition, &wanted).await;
+            let answer = if self.is_long {
+                self.sources.ask_and_wait(peer, self.partition, &wanted).await
+            } else if let Ok(answer) = self.sources.ask(peer, self.partition, &wanted).await {
+                answer
+            } else {
+                return Ok(None);
+            };
+            if let PeerAnswer::Records(records) = &answer {
+                fetched_bytes += records.bytes.len() as u64;
+            }
+
             repair = spawn_blocking(move || {
                 repair.on_answer(answer);
                 repair
@@ -282,6 +393,7 @@ impl Healer<'_> {
         }
 
         let repaired = spawn_blocking(move || repair.finish()).await?;
-        self.on_shard(move |hosted| hosted.finish_repair(repaired, now_ms())).await
+        let outcome = self.on_shard(move |hosted| hosted.finish_repair(repaired, now_ms())).await?;
+        Ok(Some((outcome, fetched_bytes)))
     }
 }

@@ -11,6 +11,7 @@ use broker_common::log_files::Continuity;
 
 use super::config::LogConfig;
 use super::damage::LogDamage;
+use super::deletions::Purged;
 use super::epoch::{EpochFile, LeaderEpochs};
 use super::error::LogError;
 use super::file::{self, Disk};
@@ -107,6 +108,7 @@ impl Log {
             dir_sync_end: 0,
             lineage: Lineage::default(),
             cleaned_to,
+            purged: Purged::new(&markers),
             sole_isr: SoleIsr::default(),
             start: LogStart::new(log_start, &markers),
             damage: LogDamage::new(&markers),

@@ -7,6 +7,7 @@
 //! | `damaged-segment-N` | by the next flush | The next read or scrub finds the damage again. |
 //! | `unread-offsets-N-M` | at each change, and before the removal | The log warns. |
 //! | `missed-from-N` | when the file is created | The follower does not append the batches. |
+//! | `purged-below-N` | by the next flush or compaction | After a restart, an older copy of a follower may stay unnoticed. |
 
 use std::io;
 use std::ops::Range;
@@ -26,8 +27,10 @@ pub(super) enum Marker {
     Unread(Range<i64>),
     /// Version 1.1.0 has written this marker, which counts as [`Self::Unread`].
     Unindexed(Range<i64>),
-    /// From this offset on, compaction had removed records before the follower fetched them.
+    /// From this offset on, the replica has missed deletions.
     MissedFrom(i64),
+    /// Compaction has purged deletions below this offset.
+    PurgedBelow(i64),
 }
 
 impl Marker {
@@ -51,6 +54,7 @@ impl Marker {
             "unread-offsets-" => offsets().map(Self::Unread),
             "unindexed-offsets-" => offsets().map(Self::Unindexed),
             "missed-from-" => offset().map(Self::MissedFrom),
+            "purged-below-" => offset().map(Self::PurgedBelow),
             _ => None,
         }
     }
@@ -61,6 +65,7 @@ impl Marker {
             Self::SharedStart(offset) => format!("shared-start-{offset}"),
             Self::DamagedSegment(base) => format!("damaged-segment-{base}"),
             Self::MissedFrom(offset) => format!("missed-from-{offset}"),
+            Self::PurgedBelow(offset) => format!("purged-below-{offset}"),
             Self::Unread(Range { start, end }) => format!("unread-offsets-{start}-{end}"),
             Self::Unindexed(Range { start, end }) => format!("unindexed-offsets-{start}-{end}"),
         })
@@ -82,7 +87,7 @@ pub(super) fn replace(dir: &Path, former: Option<Marker>, new: Option<Marker>) -
     }
 
     let needs_sync = match new {
-        Marker::LogStart(_) | Marker::DamagedSegment(_) => false,
+        Marker::LogStart(_) | Marker::DamagedSegment(_) | Marker::PurgedBelow(_) => false,
         Marker::SharedStart(_) => !is_renamed,
         Marker::Unread(_) | Marker::Unindexed(_) | Marker::MissedFrom(_) => true,
     };
@@ -110,6 +115,7 @@ mod tests {
             ("shared-start-12", Marker::SharedStart(12)),
             ("damaged-segment-40", Marker::DamagedSegment(40)),
             ("missed-from-8", Marker::MissedFrom(8)),
+            ("purged-below-5", Marker::PurgedBelow(5)),
             ("unread-offsets-3-9", Marker::Unread(3..9)),
             ("unindexed-offsets-0-7", Marker::Unindexed(0..7)),
         ] {

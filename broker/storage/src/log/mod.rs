@@ -16,9 +16,10 @@
 //!   recovery reads the later ones from the batches.
 //! - The log has every record between its start and its end, or it knows which it is missing (`damage/`).
 //! - Only batches are evidence. Every other file is a hint, which the log checks or derives again (`hints.rs`, `aborts.rs`).
+//! - Compaction purges a tombstone only when every assigned replica has it (`deletions.rs`).
 //! - A truncation sets its records aside before it removes them (`set_aside.rs`).
 //! - After a failed write or fsync the log takes no append until it is opened again: the content of the disk is unknown.
-//!   A write that only finds the disk full is cut off, and appends resume when there is room (`room.rs`).
+//!   A write that only finds the disk full is cut off, and appends resume when there is room (`full_disk.rs`).
 //!
 //! # Design
 //!
@@ -48,6 +49,7 @@ mod config;
 mod damage;
 mod decompression_cost;
 mod decompression_memory;
+mod deletions;
 mod epoch;
 mod error;
 pub mod file;
@@ -87,7 +89,7 @@ pub use broker_common::log_files::{AbortedTxn, EpochEntry};
 
 pub use append::{AppendInfo, valid_batch_prefix};
 pub use cleaner::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LastOf,
     LogSummary, Stats, remove_unfinished,
 };
 pub(crate) use commit_note::CheckpointStamp;
@@ -95,11 +97,12 @@ pub use config::LogConfig;
 pub(crate) use damage::ReadLimits;
 pub use damage::{
     DamageReport, DamagedRange, Findings, Inspection, MissingRecords, PeerAnswer, PeerRecords,
-    Repair, RepairOutcome, RepairState, Repaired, describe_offsets,
+    Repair, RepairOutcome, RepairState, Repaired, Room, describe_offsets,
 };
 pub use decompression_cost::{Search, is_slow_to_decompress};
 pub use decompression_memory::validate_within_memory;
 pub(crate) use decompression_memory::{cleaner_limit, read_within_memory};
+pub use deletions::DeletionNotes;
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;

@@ -18,6 +18,7 @@ use proto_runtime::metrics::Latency;
 use super::EpochEntry;
 use super::config::LogConfig;
 use super::damage::LogDamage;
+use super::deletions::Purged;
 use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
 use super::error::LogError;
 use super::file::{self, WriteBack};
@@ -90,6 +91,7 @@ pub struct Log {
     pub(super) lineage: Lineage,
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
+    pub(super) purged: Purged,
     pub(super) sole_isr: SoleIsr,
     pub(super) start: LogStart,
     /// The load has cut or hidden more than an interrupted write.
@@ -638,6 +640,7 @@ impl Log {
             }
         }
 
+        self.purged.raise(other.purged.end(), &self.dir);
         if let Some(missed) = other.damage.missed.offsets() {
             self.damage.missed.add(&missed, &self.dir)?;
         }

@@ -16,10 +16,15 @@ use super::AbortedTxn;
 use super::aborts::Served;
 use super::damage::{ReadLimits, Span};
 use super::decompression_cost::{Search, first_at, is_slow_to_decompress};
+use super::deletions::DeletionNotes;
 use super::error::LogError;
 use super::file::Disk;
 use super::partition_log::{Log, Offsets};
 use super::scan::ScanError;
+
+/// Empty batches that one read skips, apart from those that end a segment. Each of the others is the last batch of a producer, which
+/// Apache's broker serves too.
+const MAX_SKIPPED_BATCHES: usize = 256;
 
 /// Isolation level of a read (Java: `FetchIsolation`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,8 +70,7 @@ pub struct ReadPlan {
     pub nearest: Option<BrokerId>,
     /// Users have asked to delete the records below this offset.
     pub requested_start: i64,
-    /// The replica may have missed deletions at these offsets.
-    pub missed: Option<Range<i64>>,
+    pub deletions: DeletionNotes,
     pub offsets: Offsets,
 }
 
@@ -147,7 +151,11 @@ impl Log {
             diverging: None,
             nearest: None,
             requested_start: self.start.requested(),
-            missed: self.damage.missed.offsets(),
+            deletions: DeletionNotes {
+                are_held: false,
+                purged_end: Some(self.purged.end().min(self.log_end)),
+                missed: self.damage.missed.offsets(),
+            },
             offsets: self.offsets(),
         }
     }
@@ -196,32 +204,61 @@ impl Log {
             return Err(self.out_of_range_error(offset));
         }
 
-        let bound = self.visible_end(limits.isolation);
-        if offset >= bound {
+        let Some(mut found) = self.find_first_batch(&mut limits)? else {
             return Ok(self.empty_plan(limits.isolation));
+        };
+
+        // Many programs stop at an answer without records, and old clients repeat its offset for ever. So a consumer skips the empty
+        // batches that end compacted segments or cover accepted losses. A fetch of one byte asks for the very batch at its offset.
+        let is_consumer =
+            matches!(limits.isolation, Isolation::HighWatermark | Isolation::TxnCommitted);
+        let mut skips_left =
+            if is_consumer && limits.max_bytes > 1 { MAX_SKIPPED_BATCHES } else { 0 };
+        while found.first.is_empty && skips_left > 0 {
+            let former_offset = std::mem::replace(&mut limits.offset, found.first.last_offset + 1);
+            match self.find_first_batch(&mut limits) {
+                Ok(Some(next)) => {
+                    skips_left -= usize::from(next.segment == found.segment);
+                    found = next;
+                }
+                // The last empty batch takes the consumer to the end, or to the damage.
+                Ok(None) | Err(LogError::Missing { .. }) => {
+                    limits.offset = former_offset;
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.plan_span(found, &limits, min_one_batch)
+    }
+
+    /// Returns the intact batches from the reader's offset on, if it may see the first of them.
+    fn find_first_batch(&mut self, limits: &mut ReadLimits<'_>) -> Result<Option<Span>, LogError> {
+        let bound = self.visible_end(limits.isolation);
+        if limits.offset >= bound {
+            return Ok(None);
         }
 
-        for at in self.segment_index_of(offset).unwrap_or(0)..self.segments.len() {
+        for at in self.segment_index_of(limits.offset).unwrap_or(0)..self.segments.len() {
             if self.segments[at].base_offset >= bound {
                 break;
             }
-            if let Some(span) = self.find_intact(at, &mut limits)? {
-                return self.plan_span(at, span, &limits, min_one_batch);
+            if let Some(span) = self.find_intact(at, limits)? {
+                return Ok((span.first.last_offset < bound).then_some(span));
             }
         }
-        Ok(self.empty_plan(limits.isolation))
+        Ok(None)
     }
 
-    /// Plans to send intact batches of the segment `at`.
+    /// Plans to send intact batches.
     fn plan_span(
         &mut self,
-        at: usize,
         span: Span,
         limits: &ReadLimits<'_>,
         min_one_batch: bool,
     ) -> Result<ReadPlan, LogError> {
         let ReadLimits { offset, max_bytes, isolation, disk, .. } = *limits;
-        let first = span.first;
+        let Span { segment: at, first, .. } = span;
         let bound = self.visible_end(isolation);
 
         // The end is looked up only if the checked batches may reach it. Damage after them is then no obstacle.

@@ -60,6 +60,8 @@ pub(super) struct BatchPosition {
     pub(super) last_offset: i64,
     pub(super) position: u64,
     pub(super) size: usize,
+    /// The batch has no record.
+    pub(super) is_empty: bool,
 }
 
 impl BatchPosition {
@@ -69,6 +71,7 @@ impl BatchPosition {
             last_offset: header.last_offset(),
             position,
             size: header.size,
+            is_empty: header.magic >= 2 && header.count == 0,
         }
     }
 }

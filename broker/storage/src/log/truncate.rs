@@ -85,7 +85,7 @@ impl Log {
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.start.on_truncated(offset);
-        self.on_damage_truncated(offset);
+        self.retry_repairs();
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.epochs.truncate_from_end(offset);
 
@@ -216,6 +216,7 @@ impl Log {
         let done = self.producers.truncate_fully(offset);
         self.poison_on_error(done)?;
         self.cut_unread(0);
+        self.purged.cut(0, &self.dir);
         self.damage.missed.clear(&self.dir);
         self.finish_set_aside(aside)
     }

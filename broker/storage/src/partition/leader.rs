@@ -227,6 +227,11 @@ impl Leader {
         !self.followers.is_empty()
     }
 
+    /// Returns whether the confirmed ISR has every assigned replica.
+    pub fn is_isr_complete(&self) -> bool {
+        self.followers.iter().all(|follower| self.isr.committed().contains(&follower.id))
+    }
+
     pub fn replica_count(&self) -> usize {
         self.followers.len() + 1
     }

@@ -77,6 +77,8 @@ pub struct Partition {
     /// since its last role, the controller has assigned another topic of this name
     pub(super) is_of_former_topic: bool,
     shortage_logged_ms: Option<i64>,
+    /// as follower: the high watermark of the leader's last answer, or 0 if that one holds deletions
+    pub(super) leaders_purgeable_end: i64,
     /// from a write until the waiting followers have it
     pub(super) last_write: Option<Box<LastWrite>>,
 }
@@ -101,6 +103,7 @@ impl Partition {
             handover: None,
             is_of_former_topic: false,
             shortage_logged_ms: None,
+            leaders_purgeable_end: 0,
             last_write: None,
         }
     }
@@ -164,6 +167,7 @@ impl Partition {
         let leader = assigned.leader;
         let epoch = assigned.leader_epoch;
         self.role = Role::Follower { leader, epoch };
+        self.leaders_purgeable_end = 0;
         self.is_of_former_topic = false;
         self.room.on_new_epoch();
         self.end_handover();
@@ -412,7 +416,6 @@ impl Partition {
         self.check_epoch(leader_epoch, epoch)?;
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
-        self.log.note_leaders_end(high_watermark);
         let end = self.log.log_end();
         if first < end {
             self.log.note_stored(self.context.now_ms());
@@ -489,7 +492,9 @@ impl Partition {
         if item.follower.is_some() {
             // a follower deletes all records below the start that it is sent
             plan.offsets.log_start = self.log.shared_start();
+            plan.deletions.are_held = self.purgeable_end() < self.log.high_watermark();
         }
+        plan.deletions.purged_end.take_if(|end| *end <= item.offset);
         Ok(plan)
     }
 

@@ -253,7 +253,8 @@ impl SimShard {
             return None;
         }
 
-        let job = Job { summary, dirty, producers: hosted.log.last_of_producers(), clock };
+        let producers = hosted.log.last_of_producers();
+        let job = Job { summary, dirty, producers, clock, purgeable_end: hosted.purgeable_end() };
         let mut swaps =
             Swaps { shard: self, partition, summary: &job.summary, done: 0, limit: max_swaps };
         let result = job.run(CLEANER_BUFFERS, &mut swaps);

@@ -125,6 +125,16 @@ impl<'a> IntactReader<'a> {
             offer => offer,
         };
 
+        // Our broker skips the empty batches of an accepted loss, unless the fetch asks for one byte.
+        if matches!(of_leader, Offer::Stretch(_)) {
+            match self.ask(brokers, None, &Wanted { max_bytes: 1, ..wanted.clone() }).await {
+                Offer::Stretch(stretch) if stretch.start == offset => {
+                    return Ok(self.accept(stretch));
+                }
+                _ => {}
+            }
+        }
+
         // A replica that is out of sync may still have records that a user has deleted.
         let is_deleted = matches!(of_leader, Offer::OutOfRange);
         let followers = if is_deleted { &self.replicas.in_sync } else { &self.replicas.all };

@@ -28,6 +28,8 @@ use proto::records::{BatchBuilder, BatchOptions, Batches};
 
 use crate::full_disk::{delete_all_records, state, wait_for_isr};
 
+mod compacted;
+
 const OFFSETS: &str = "__consumer_offsets";
 const BATCHES: usize = 90;
 
@@ -108,15 +110,13 @@ impl Brokers {
 
     /// Sends one record with acks=all until it is acknowledged.
     fn write(&self, topic: &str, key: usize, options: BatchOptions) {
+        self.write_value(topic, key, Some(format!("{key:0200}").as_bytes()), options);
+    }
+
+    fn write_value(&self, topic: &str, key: usize, value: Option<&[u8]>, options: BatchOptions) {
         let mut batch = BatchBuilder::new(options);
-        let value = format!("{key:0200}");
         let now_ms = proto_runtime::process::clock::now_ms();
-        batch.append(
-            now_ms,
-            Some(key.to_string().as_bytes()),
-            Some(value.as_bytes()),
-            std::iter::empty(),
-        );
+        batch.append(now_ms, Some(key.to_string().as_bytes()), value, std::iter::empty());
         let mut request = produce(topic, -1, batch.build().unwrap());
         request.transactional_id = options.transactional.then(|| "tx".into());
         wait_until("the record to be acknowledged", || {
@@ -236,7 +236,11 @@ fn read(addr: SocketAddr, topic: &str, mut next: i64) -> Result<Content, (i64, E
             } else if aborted.iter().all(|first| *first > batch.header.offset) {
                 let mut scratch = Vec::new();
                 for record in batch.records(&mut scratch, 1 << 20).unwrap().map(Result::unwrap) {
-                    content.insert(record.key.unwrap().to_vec(), record.value.unwrap().to_vec());
+                    let key = record.key.unwrap().to_vec();
+                    match record.value {
+                        Some(value) => content.insert(key, value.to_vec()),
+                        None => content.remove(&key),
+                    };
                 }
             }
         }
@@ -374,14 +378,19 @@ fn three_replicas_with_damage_in_different_places_become_whole() {
     assert!(cuts.len() == 1 && cuts[0].cause() == Cause::Repair, "{cuts:?}");
 }
 
-#[test]
-fn repair_that_an_earlier_release_has_begun_is_completed() {
+/// Unpacks folders that a release has written.
+fn unpack_released(name: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let archive = repo_root().join("integration-tests/golden/released/repair-5edef573.tar.xz");
+    let archive = repo_root().join("integration-tests/golden/released").join(name);
     let mut tar = std::process::Command::new("tar");
     tar.current_dir(dir.path()).args(["--xattrs", "-xJf"]).arg(archive);
     run(tar, b"").success();
+    dir
+}
 
+#[test]
+fn repair_that_an_earlier_release_has_begun_is_completed() {
+    let dir = unpack_released("repair-5edef573.tar.xz");
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let configs = [1, 2].map(|id| {
         BrokerConfig::new(&dir.path().join(id.to_string()), id, &server.connect_string(), &LINES)

@@ -1,4 +1,4 @@
-//! Kafka Streams counts exactly once on three of our brokers, while each of them is restarted.
+//! Kafka Streams counts exactly once on three of our brokers, while each of them is restarted and the others compact its changelog.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use harness::broker::Cluster;
@@ -11,11 +11,19 @@ use harness::zk::Kind;
 const APPLICATIONS: [(&str, &str); 2] =
     [("kafka-streams-3.9.2", "exactly_once_v2"), ("kafka-streams-2.7.0", "exactly_once")];
 
+const EAGER_COMPACTION: [&str; 5] = [
+    "log.roll.ms=500",
+    "log.cleaner.backoff.ms=300",
+    "log.cleaner.min.cleanable.ratio=0.0001",
+    "log.cleaner.delete.retention.ms=1000",
+    "log.cleaner.dedupe.buffer.size=4000000",
+];
+
 #[test]
 fn streams_count_exactly_while_brokers_are_restarted() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::local(dir.path(), &[]);
+    let mut cluster = Cluster::local(dir.path(), &EAGER_COMPACTION);
     cluster.start_all([Kind::Ours; 3]);
     let brokers: Vec<String> = cluster.addrs().values().map(ToString::to_string).collect();
     let source = repo_root().join("integration-tests/scenarios/kafka/Counts.java");
@@ -59,4 +67,12 @@ fn streams_count_exactly_while_brokers_are_restarted() {
         assert!(application.wait().success());
         assert!(application.log().ends_with("exact\n"));
     }
+
+    let logs = [1, 2, 3].map(|id| cluster.log(id)).concat();
+    assert!(logs.lines().any(|line| line.contains("cleaned log") && line.contains("-changelog-")));
+    assert_eq!(
+        logs.lines().find(|line| line.contains("This replica")),
+        None,
+        "no log is compared or copied"
+    );
 }

@@ -35,6 +35,15 @@ impl Plan {
         self
     }
 
+    /// Stops a second machine just before the absent one returns. That one may then fetch from a former follower.
+    pub fn with_stop_before_return(mut self) -> Self {
+        let first = self.absences[0];
+        let node = (first.node + 1 + (self.seed % 2) as usize) % self.brokers;
+        let until = self.heal_at.min(first.until + 2 * SECOND);
+        self.absences.push(Absence { node, from: first.until - 500 * MS, until, is_clean: true });
+        self
+    }
+
     /// Stops all brokers in a random order, and starts them in another. In most runs, one stays away until the others are judged.
     ///
     /// A commit needs two replicas, and a clean stop loses nothing. So any two brokers have all committed records, and can know that.

@@ -6,7 +6,7 @@ use super::hints::Hint;
 use super::invariants::INVARIANTS;
 use super::rot::{RULE, RotKind};
 use super::scenarios::SCENARIOS;
-use super::{absences, views};
+use super::{absences, repairs, views};
 use crate::Coverage;
 
 /// Without these a run of many seeds says little.
@@ -45,6 +45,7 @@ const REQUIRED_EVENTS: &[&str] = &[
     "power cut took records",
     "queue continued at another coordinator",
     "record outside a transaction refused",
+    "repair throttled",
     "repair waited",
     "repair was sent a damaged batch",
     "replaced broker registered again",
@@ -78,6 +79,7 @@ pub fn all() -> Coverage {
             RULE,
             views::RULE,
             absences::RULE,
+            repairs::RULE,
         ])),
         happened: Coverage::names(REQUIRED_EVENTS.iter().copied()),
         scenarios: Coverage::names(SCENARIOS.iter().map(|scenario| scenario.name)),

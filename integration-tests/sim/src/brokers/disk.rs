@@ -443,6 +443,7 @@ impl World {
             let synced = self.nodes[index].volume.synced.get(&partition).copied();
             let lost = self.tear(&dir, offsets.recovery_point.max(synced.unwrap_or(0)));
             if lost {
+                self.torn.push(partition.clone());
                 self.nodes[index].damaged.insert(partition, false);
                 self.coverage.happened("power cut took records");
             }

@@ -59,7 +59,7 @@ mod operator;
 mod packets;
 pub mod plan;
 mod remedies;
-mod repairs;
+pub mod repairs;
 mod replication;
 mod requests;
 mod restores;

@@ -5,13 +5,19 @@ use std::collections::BTreeMap;
 use broker::replication::repair_source::read_answer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{Inspection, Isolation, PeerAnswer, PeerRecords, Repair, RepairOutcome};
+use broker_storage::log::{
+    Inspection, Isolation, PeerAnswer, PeerRecords, Repair, RepairOutcome, Room,
+};
 use broker_storage::shard::ReadItem;
+use harness::rng::Rng;
 
-use super::plan::MS;
+use super::plan::{MS, Plan, SECOND};
 use super::replication::data_of;
 use super::rot::batches_before_damage;
 use super::world::{Event, World, id_of, node_of};
+
+/// The name of the rule that a log is compared or copied only for a reason, as a failure has it.
+pub const RULE: &str = "WholeLogIsNotCopied";
 
 /// The time between two steps of a broker.
 const STEP_INTERVAL: u64 = 40 * MS;
@@ -28,6 +34,8 @@ const FETCHES_PER_STEP: usize = 16;
 #[derive(Default)]
 pub(super) struct Healer {
     steps: u64,
+    /// The end of the pause that a quota of the repair's source has imposed.
+    throttled_until: u64,
     repair: Option<(TopicPartition, Box<Repair>)>,
     /// For each damaged partition, the offset at which its next repair begins.
     offsets: BTreeMap<TopicPartition, i64>,
@@ -43,6 +51,18 @@ impl Healer {
     }
 }
 
+impl Plan {
+    /// Returns the bytes that each disk has for a repair while the faults last. A nearly full one has room for one segment or two.
+    fn spare_bytes(&self) -> u64 {
+        *Rng::new(self.seed ^ 0x92F).pick(&[u64::MAX, u64::MAX, 2500, 5000])
+    }
+
+    /// Returns whether a default quota for consumers slows the repairs, as Apache's brokers would apply it.
+    fn throttles_repairs(&self) -> bool {
+        Rng::new(self.seed ^ 0x907A).chance(25)
+    }
+}
+
 impl World {
     pub(super) fn plan_repair_step(&mut self, node: usize, life: u64) {
         if self.plan.needs_repairs() {
@@ -54,7 +74,11 @@ impl World {
     pub(super) fn run_repair_step(&mut self, node: usize, life: u64) {
         self.plan_repair_step(node, life);
         let is_healing = self.is_healing;
+        let now = self.now;
         let Some(process) = self.at(node) else { return };
+        if now < process.healer.throttled_until {
+            return;
+        }
         process.healer.steps += 1;
         let steps = process.healer.steps;
 
@@ -121,14 +145,32 @@ impl World {
         }
 
         self.find_successors(node, &partition, &peers);
+        let room =
+            Room::Simulated(if self.is_healing { u64::MAX } else { self.plan.spare_bytes() });
         let Some(process) = self.at(node) else { return };
         let offset = process.healer.offsets.remove(&partition).unwrap_or(0);
         let planned = process.shard.run_on(&partition, move |hosted| {
             hosted.settle_damage();
-            hosted.plan_repair(offset, &peers, now_ms)
+            hosted.plan_repair(offset, &peers, room, now_ms)
         });
-        if let Ok(Some(repair)) = planned {
-            process.healer.repair = Some((partition, Box::new(repair)));
+        let Ok(Some(repair)) = planned else { return };
+        let is_copy = repair.is_copy();
+        process.healer.repair = Some((partition.clone(), Box::new(repair)));
+        if is_copy {
+            self.judge_copy(node, &partition);
+        }
+    }
+
+    /// Requires that a log is compared only if a disk has damage, or is older than its broker has reported.
+    fn judge_copy(&mut self, node: usize, partition: &TopicPartition) {
+        self.coverage.check(RULE);
+        let has_damage = self.rotten.contains_key(partition) || !self.plan.wrong_hints.is_empty();
+        let has_older_disk = self.plan.has_accidents() || self.torn.contains(partition);
+        if !has_damage && !has_older_disk {
+            self.fail(
+                RULE,
+                format!("broker {} compares {partition} with another replica", node + 1),
+            );
         }
     }
 
@@ -143,7 +185,14 @@ impl World {
             repair.on_answer(answer);
         }
 
+        let mut throttled_until = 0;
+        if self.plan.throttles_repairs() && !self.is_healing {
+            self.coverage.happened("repair throttled");
+            throttled_until = self.now + self.rng.next_u64() % SECOND;
+        }
+
         let Some(process) = self.at(node) else { return };
+        process.healer.throttled_until = throttled_until;
         process.healer.repair = Some((partition, repair));
     }
 

@@ -290,7 +290,8 @@ impl World {
     /// Answers a fetch, or parks it. Returns whether it is answered.
     fn answer_fetch(&mut self, node: usize, parked: Parked) -> bool {
         let now = self.now;
-        let has_notes = !self.plan.asks_epochs;
+        // Without notes, followers purge tombstones as Apache's do. The model does not allow that.
+        let has_notes = !self.plan.asks_epochs || self.plan.has_compaction();
         let Some(process) = self.at(node) else {
             return true;
         };

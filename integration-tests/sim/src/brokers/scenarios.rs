@@ -68,6 +68,13 @@ pub const SCENARIOS: &[Scenario] = &[
         prepare: |plan, _| *plan = plan.clone().with_compaction().with_long_absence(),
     },
     Scenario {
+        name: "a second broker stops just before an absent one returns",
+        issues: &["absence-and-election"],
+        prepare: |plan, _| {
+            *plan = plan.clone().with_compaction().with_long_absence().with_stop_before_return();
+        },
+    },
+    Scenario {
         name: "the cleaner meets damaged indexes of aborted transactions",
         issues: &["wrong-aborts"],
         prepare: |plan, _| {

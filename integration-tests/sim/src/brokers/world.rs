@@ -284,6 +284,8 @@ pub struct World {
     pub(super) next_leader_dies: Option<u64>,
     pub(super) accidents: ClusterAccidents,
     pub(super) rotten: RottenSegments,
+    /// the partitions from which a power cut has taken records on any disk
+    pub(super) torn: Vec<TopicPartition>,
     pub(super) facts: Facts,
     pub(super) model: Model,
     pub coverage: Coverage,
@@ -358,6 +360,7 @@ impl World {
             next_leader_dies: None,
             accidents: ClusterAccidents::default(),
             rotten: RottenSegments::new(),
+            torn: Vec::new(),
             facts: Facts::default(),
             model: Model::default(),
             coverage: Coverage::default(),

@@ -41,6 +41,17 @@ fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), pro
 }
 
 #[test]
+fn replicas_that_purge_tombstones_during_an_absence() {
+    is_found(Mutant::PurgeDuringAbsence, "long-absence", &[sim::brokers::repairs::RULE]);
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn follower_that_purges_the_tombstones_that_its_leader_holds() {
+    is_found(Mutant::FollowerIgnoresHold, "absence-and-election", &[sim::brokers::repairs::RULE]);
+}
+
+#[test]
 fn broker_that_serves_batches_unchecked() {
     is_found(
         Mutant::ServeUnchecked,

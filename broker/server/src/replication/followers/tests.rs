@@ -19,7 +19,6 @@ fn ends_at(end: i64) -> Result<Done, LogError> {
         comparison: None,
         has_room: true,
         needs_sync: false,
-        waits_for_comparison: false,
         later_epoch: None,
     })
 }

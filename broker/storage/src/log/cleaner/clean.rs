@@ -43,6 +43,8 @@ pub struct Job {
     pub dirty: DirtyRange,
     pub producers: HashMap<i64, LastOf>,
     pub clock: AgeClock,
+    /// Every assigned replica has the tombstones and markers below this offset.
+    pub purgeable_end: i64,
 }
 
 /// Buffers of a compaction.
@@ -108,6 +110,8 @@ pub struct CleanedSegment {
     pub(super) segments: Vec<Segment>,
     /// where what it replaces ended
     pub end: i64,
+    /// The offset after the last tombstone or marker that this compaction has purged so far.
+    pub(super) purged_end: i64,
 }
 
 /// The log's owner and the clock, as a compaction needs them.
@@ -168,6 +172,7 @@ impl Job {
             legacy_horizon: self.legacy_horizon()?,
             must_decode_all: false,
             first_unmapped: None,
+            purged_end: 0,
         };
 
         let aborted = find_aborted(&self.summary, self.dirty.end)?;
@@ -257,14 +262,10 @@ impl NewestRecords {
         }
     }
 
-    fn should_keep(&mut self, record: &Record<'_>, keeps_tombstones: bool) -> bool {
-        if record.offset >= self.part.end {
-            return true;
-        }
-        let Some(key) = record.key else {
-            return false;
-        };
-        self.is_newest(key, record.offset) && (record.value.is_some() || keeps_tombstones)
+    /// Returns whether a record has a key that no later one supersedes, or lies after the mapped part.
+    fn is_current(&mut self, record: &Record<'_>) -> bool {
+        record.offset >= self.part.end
+            || record.key.is_some_and(|key| self.is_newest(key, record.offset))
     }
 
     fn is_newest(&mut self, key: &[u8], offset: i64) -> bool {
@@ -290,6 +291,7 @@ struct Round<'a, A> {
     must_decode_all: bool,
     /// The first tombstone before the dirty part that no compaction has passed. Older values of its key may still exist.
     first_unmapped: Option<i64>,
+    purged_end: i64,
 }
 
 impl<A: CleanerHost> Round<'_, A> {
@@ -447,7 +449,12 @@ impl<A: CleanerHost> Round<'_, A> {
         // An old format has no batch without records, so such a segment may end early.
         let has_no_lawful_gap = output.next_offset() == Some(end);
         segments.push(output.finish(modified, has_no_lawful_gap)?);
-        Ok(CleanedSegment { replaces: replaces.to_vec(), segments, end })
+        Ok(CleanedSegment {
+            replaces: replaces.to_vec(),
+            segments,
+            end,
+            purged_end: self.purged_end,
+        })
     }
 
     fn create_output(&self, base_offset: i64) -> io::Result<Output> {
@@ -480,6 +487,12 @@ impl<A: CleanerHost> Round<'_, A> {
         let is_horizon_past = horizon.is_some_and(|at| {
             clock.age_ms(at.saturating_sub(delete_retention_ms)) >= delete_retention_ms
         });
+        let is_expired = if header.magic >= 2 { is_horizon_past } else { !place.keeps_tombstones };
+
+        // Premise: all replicas have the batch, and an earlier compaction of this one has removed the records that it deletes.
+        let purgeable_end = self.job.purgeable_end.min(newest.part.start);
+        let may_purge = is_expired && header.last_offset() < purgeable_end;
+
         let mut marker_may_go = false;
         let drops_all_records = if header.is_control() {
             let marker = marker_of(batch)?.map(|(marker, _)| marker);
@@ -490,7 +503,10 @@ impl<A: CleanerHost> Round<'_, A> {
                 }
                 Marker::MayGo => {
                     marker_may_go = true;
-                    is_horizon_past
+                    if may_purge {
+                        self.purged_end = header.next_offset();
+                    }
+                    may_purge
                 }
             }
         } else {
@@ -513,10 +529,6 @@ impl<A: CleanerHost> Round<'_, A> {
             limit: self.buffers.decompressed,
         };
 
-        let keeps_tombstones = match header.magic {
-            2.. => !is_horizon_past,
-            _ => place.keeps_tombstones,
-        };
         let mut without_key = 0;
         let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
             if drops_all_records || header.is_control() {
@@ -530,7 +542,15 @@ impl<A: CleanerHost> Round<'_, A> {
             }
 
             without_key += usize::from(record.key.is_none() && record.offset < newest.part.end);
-            newest.should_keep(record, keeps_tombstones)
+            if !newest.is_current(record) {
+                return false;
+            }
+
+            let is_purged = may_purge && record.value.is_none();
+            if is_purged {
+                self.purged_end = header.next_offset();
+            }
+            !is_purged
         })?;
 
         self.stats.without_key += without_key;

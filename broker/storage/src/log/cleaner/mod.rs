@@ -14,6 +14,6 @@ mod transactions;
 pub(super) use candidate::SealedSegment;
 pub use candidate::{DirtyRange, LogSummary};
 pub use clean::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, FromFiles, Job, Stats,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, FromFiles, Job, LastOf, Stats,
     remove_unfinished,
 };

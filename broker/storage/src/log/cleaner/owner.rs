@@ -110,6 +110,7 @@ impl Log {
             }
         }
 
+        self.purged.raise(cleaned.purged_end, &self.dir);
         let done = self.swap_segments(replaced, cleaned.segments, None);
         self.poison_on_error(done)?;
         self.assert_layout();

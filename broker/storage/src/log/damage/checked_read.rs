@@ -56,9 +56,9 @@ impl CheckedRange {
         self.latest.into_iter().find(|one| (one.first_offset..=one.last_offset).contains(&offset))
     }
 
-    fn span_from(&self, first: BatchPosition) -> Span {
+    fn span_from(&self, segment: usize, first: BatchPosition) -> Span {
         let end = CheckedEnd { position: self.end_position, next_offset: self.offsets.end };
-        Span { first, checked: Some(end), may_have_transactions: self.has_transactions }
+        Span { segment, first, checked: Some(end), may_have_transactions: self.has_transactions }
     }
 }
 
@@ -83,6 +83,7 @@ pub(in crate::log) struct CheckedEnd {
 /// The bytes of a segment that a read may serve.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::log) struct Span {
+    pub(in crate::log) segment: usize,
     pub(in crate::log) first: BatchPosition,
     /// `None`: all further batches were appended a moment ago.
     pub(in crate::log) checked: Option<CheckedEnd>,
@@ -218,7 +219,7 @@ impl Log {
             let first = self.segments[index].locate(offset, limits.disk)?;
             let first = first.ok_or(NoSpan::EndsAt(offset))?;
             let may_have_transactions = self.segments[index].has_new_transactions;
-            return Ok(Span { first, checked: None, may_have_transactions });
+            return Ok(Span { segment: index, first, checked: None, may_have_transactions });
         }
 
         let tick = self.damage.ticks;
@@ -247,7 +248,7 @@ impl Log {
             };
         range.add(walked);
 
-        let span = range.span_from(walked.first);
+        let span = range.span_from(index, walked.first);
         if ranges.len() == MAX_CHECKED_RANGES {
             ranges.remove(0);
         }
@@ -283,7 +284,7 @@ impl Log {
         let is_at_end = range.end_position == segment.size() || range.offsets.end >= bound;
         let is_at_hole = self.check_not_missing(range.offsets.end).is_err();
         if lacking == 0 || is_at_end || is_at_hole || *limits.budget == 0 {
-            return Ok(range.span_from(first));
+            return Ok(range.span_from(index, first));
         }
 
         match self.walk(index, range.offsets.end, lacking, limits) {
@@ -294,7 +295,7 @@ impl Log {
             // The reader gets the batches so far. Its next read begins at the obstacle.
             _ => {}
         }
-        Ok(self.segments[index].checked[at].span_from(first))
+        Ok(self.segments[index].checked[at].span_from(index, first))
     }
 
     /// Judges the batches that `max_bytes` from an offset on touch, up to the first flaw.

@@ -98,9 +98,11 @@ impl Log {
     }
 
     /// Has the gaps that the scrub has found compared with another replica. One comparison serves all of them.
+    /// A copy that waits begins again, because its source may have become smaller.
     pub fn on_scrubbed(&mut self) {
         self.damage.are_gaps_due = !self.damage.unconfirmed_gaps.is_empty();
-        self.damage.has_new_work |= self.damage.are_gaps_due;
+        self.damage.pending_copy = None;
+        self.damage.has_new_work |= self.has_damage();
     }
 
     /// Takes the gap at this offset for damage, because another replica has records there that compaction would have kept.

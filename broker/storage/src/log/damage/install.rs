@@ -41,6 +41,8 @@ pub(super) struct Replacement {
     pub(super) accepted: Vec<Range<i64>>,
     /// The leader epochs that begin earlier than the log has recorded, as a splice has found.
     pub(super) earlier_epochs: Vec<EpochEntry>,
+    /// The next repair would need the space of the replaced files.
+    pub(super) is_room_short: bool,
 }
 
 impl Drop for Replacement {
@@ -164,12 +166,27 @@ impl Log {
 
         // After a crash, the files of an unfinished compaction would make the start discard the new segments.
         crate::log::remove_unfinished(&self.dir);
+
+        // Files with records that remain missing are kept as committed ones are. Any others give way on a short disk.
+        let Range { start, end } = repaired.target.offsets;
+        let note = Note {
+            first_offset: start,
+            end_offset: end,
+            high_watermark: if is_complete { start } else { end },
+            time_ms: now_ms,
+            cause: Cause::Repair,
+        };
+        let frees_files = is_complete && repaired.is_room_short;
         let aside =
-            self.set_damaged_aside(replaced.clone(), &repaired.target.offsets, is_complete, now_ms);
+            if frees_files { None } else { self.prepare_whole_segments(replaced.clone(), note) };
+
         let swapped = self.swap_segments(replaced, segments, aside.as_ref());
         self.poison_on_error(swapped)?;
         let synced = file::sync_dir(&self.dir);
         self.poison_on_error(synced)?;
+        if frees_files {
+            self.files_to_delete.drain(..).for_each(|old| old.remove());
+        }
 
         self.close_gap_before(installed.start, base);
         installed.for_each(|index| self.update_marker(index));
@@ -183,25 +200,6 @@ impl Log {
 
         let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
         Ok(if has_healed { RepairOutcome::Healed } else { RepairOutcome::Changed })
-    }
-
-    /// Prepares to keep the replaced files. The repair continues without that if the disk refuses.
-    fn set_damaged_aside(
-        &mut self,
-        replaced: Range<usize>,
-        offsets: &Range<i64>,
-        is_complete: bool,
-        now_ms: i64,
-    ) -> Option<Prepared> {
-        // The files have nothing that the log lacks, unless records remain missing. They are then kept as committed ones are.
-        let note = Note {
-            first_offset: offsets.start,
-            end_offset: offsets.end,
-            high_watermark: if is_complete { offsets.start } else { offsets.end },
-            time_ms: now_ms,
-            cause: Cause::Repair,
-        };
-        self.prepare_whole_segments(replaced, note)
     }
 
     /// Shortens the hole that has reached into the segment at `index`, which begins at `base`.

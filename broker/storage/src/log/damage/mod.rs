@@ -11,7 +11,7 @@
 //! 5. The log swaps the new segments in as it does after a compaction, and sets the damaged files aside (`install.rs`).
 //! 6. Wrong indexes, and state that damage has misled (`stale.rs`), are derived from the batches again (`derivation.rs`).
 //!
-//! A follower that may have missed a deletion (`missed.rs`) has no damage, but takes the same remedy.
+//! An older copy of a compacted log may have missed deletions (`missed.rs`), and is copied again too.
 //!
 //! Holes are not stored, because the files themselves show them. An empty file names each segment that has some, so that the
 //! next start inspects it again.
@@ -49,7 +49,7 @@ pub(crate) use checked_read::ReadLimits;
 pub(super) use checked_read::{CheckedRange, Span};
 pub use inspection::{Findings, Inspection};
 pub(super) use inspection::{is_thinned, shows_compaction};
-pub use repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired};
+pub use repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired, Room};
 pub(super) use writer::is_filler;
 
 /// The progress of the repair of a range.
@@ -170,6 +170,8 @@ pub(super) struct LogDamage {
     unread: StaleDerivedState,
     pub(super) missed: Missed,
     pub(super) copy_count: u32,
+    /// A copy that waits for room, or replaces one segment at a time.
+    pending_copy: Option<Box<copy::PendingCopy>>,
     /// Gaps between segments that the scrub has found. Only another replica can show whether compaction has left them.
     unconfirmed_gaps: Vec<Range<i64>>,
     /// The scrub has reached the end of the log, and has found such gaps.
@@ -238,7 +240,7 @@ impl Log {
     /// Returns whether state has to be derived again, or the log can be compared with another replica.
     pub(crate) fn waits_for_check(&self) -> bool {
         self.damage.unread.offsets().is_some()
-            || (self.damage.missed.offsets().is_some() && !self.damage.missed.is_stalled)
+            || (self.damage.missed.offsets().is_some() && self.damage.missed.obstacle.is_none())
             || self.damage.are_gaps_due
             || self.segments.iter().any(|segment| segment.damage().needs_aborts)
     }
@@ -266,15 +268,13 @@ impl Log {
         offsets
     }
 
-    /// Has the repairs look at this log at once, because its role has changed.
+    /// Has the repairs look at this log at once, because its role has changed or its end was cut off.
     pub(crate) fn retry_repairs(&mut self) {
-        self.damage.missed.on_new_role();
-        self.damage.has_new_work |= self.has_damage();
-    }
-
-    pub(super) fn on_damage_truncated(&mut self, log_end: i64) {
-        self.damage.ends_at_ticks = self.damage.ends_at_ticks.map(|end| end.min(log_end));
+        let log_end = self.log_end;
+        self.purged.cut(log_end, &self.dir);
         self.damage.missed.cut(log_end, &self.dir);
+        self.damage.missed.obstacle = None;
+        self.damage.ends_at_ticks = self.damage.ends_at_ticks.map(|end| end.min(log_end));
         self.damage.has_new_work |= self.has_damage();
     }
 
@@ -417,8 +417,7 @@ impl Log {
             }
         }
 
-        self.damage.missed.cut(self.log_end, &self.dir);
-        self.damage.has_new_work |= self.has_damage();
+        self.retry_repairs();
         self.damage.ends_at_ticks = [self.log_end; 2];
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use broker_common::ids::BrokerId;
 use bytes::Bytes;
+use proto_runtime::process::disk_space::Volume;
 
 use super::copy::{Copied, LogCopy};
 use super::derivation::{Derivation, Derived};
@@ -14,12 +15,7 @@ use super::splice::{Splice, is_settled};
 use super::{SegmentDamage, describe_offsets};
 use crate::log::append::valid_batch_prefix;
 use crate::log::error::LogError;
-use crate::log::file;
 use crate::log::partition_log::Log;
-
-/// A repair leaves one part in this many of its disk free, or [`MAX_RESERVE_BYTES`].
-const RESERVE_DISK_PARTS: u64 = 10;
-const MAX_RESERVE_BYTES: u64 = 1 << 30;
 
 /// The shard replays an active segment of up to this size itself. It closes a larger one, which another thread then reads.
 const MAX_REPLAYED_BYTES: u64 = 1 << 20;
@@ -93,14 +89,30 @@ enum Finished {
 #[derive(Debug)]
 pub struct Repaired(Finished);
 
-/// Returns the bytes that a repair may write into the folder of a log.
-pub(super) fn room_for_repair(dir: &Path) -> io::Result<u64> {
-    let (total, free) = file::volume_space(dir)?;
-    // Some file systems report no size.
-    if total == 0 {
-        return Ok(u64::MAX);
+/// The space that a repair may use.
+#[derive(Debug, Clone, Copy)]
+pub enum Room {
+    /// All that is free above this value of `log.dir.min.free.bytes`.
+    AboveMinimum(Option<u64>),
+    /// The spare bytes of a simulated disk.
+    Simulated(u64),
+}
+
+impl Room {
+    /// Returns the bytes that a repair may write into the folder of a log now.
+    pub(super) fn measure(self, dir: &Path) -> io::Result<u64> {
+        let configured = match self {
+            Self::AboveMinimum(configured) => configured,
+            Self::Simulated(bytes) => return Ok(bytes),
+        };
+
+        // Some file systems report no size.
+        let volume = Volume::read(dir)?;
+        if volume.total_bytes == 0 {
+            return Ok(u64::MAX);
+        }
+        Ok(volume.free_bytes.saturating_sub(volume.min_free_bytes(configured)))
     }
-    Ok(free.saturating_sub((total / RESERVE_DISK_PARTS).min(MAX_RESERVE_BYTES)))
 }
 
 impl Repair {
@@ -111,6 +123,11 @@ impl Repair {
             Remedy::Copy(copy) => copy.bytes(),
             Remedy::Derivation(derivation) => derivation.bytes(),
         }
+    }
+
+    /// Returns whether the repair compares or copies a compacted log.
+    pub fn is_copy(&self) -> bool {
+        matches!(self.0, Remedy::Copy(_))
     }
 
     /// Returns the replica to fetch from next, and the offsets that are wanted. `None`: the repair can be finished.
@@ -167,12 +184,16 @@ impl Log {
         &mut self,
         offset: i64,
         peers: &[BrokerId],
+        room: Room,
         now_ms: i64,
     ) -> Result<Option<Repair>, LogError> {
         self.check_usable()?;
         if offset == i64::MAX {
             return Ok(None);
         }
+
+        let pending = self.damage.pending_copy.take();
+        self.damage.pending_copy = pending.filter(|pending| pending.can_continue(self, peers));
         if let Some(derivation) = self.plan_derivation(offset, now_ms)? {
             return Ok(Some(Repair(Remedy::Derivation(Box::new(derivation)))));
         }
@@ -180,16 +201,20 @@ impl Log {
         // Compacted replicas differ by right, so a part of one does not fit into another.
         let is_compacted = self.may_be_compacted(self.first_offset())
             || self.segments.iter().any(|segment| segment.damage().shows_compaction);
-        if let Some(splice) = self.plan_splice(offset, (!is_compacted).then_some(peers), now_ms)? {
+        if let Some(splice) =
+            self.plan_splice(offset, (!is_compacted).then_some(peers), room, now_ms)?
+        {
             return Ok(Some(Repair(Remedy::Splice(Box::new(splice)))));
         }
 
         let has_holes = is_compacted && !self.damage_report().ranges.is_empty();
-        let is_due = has_holes || self.damage.missed.is_due() || self.damage.are_gaps_due;
+        let has_passed_missed =
+            self.damage.missed.offsets().is_some_and(|missed| missed.end <= self.log_end);
+        let is_due = has_holes || has_passed_missed || self.damage.are_gaps_due;
         if !is_due || self.next_inspection().is_some() {
             return Ok(None);
         }
-        Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(self, peers, now_ms))))))
+        Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(self, peers, room, now_ms))))))
     }
 
     fn plan_derivation(
@@ -202,7 +227,7 @@ impl Log {
         }
 
         // The rest builds on earlier batches, and damage among those would mislead it again.
-        if self.has_damaged_files() || self.is_disk_full() {
+        if self.has_damaged_files() || self.is_disk_full() || self.damage.pending_copy.is_some() {
             return Ok(None);
         }
         if let Some(unread) = self.damage.unread.offsets() {
@@ -225,6 +250,7 @@ impl Log {
         &mut self,
         offset: i64,
         peers: Option<&[BrokerId]>,
+        room: Room,
         now_ms: i64,
     ) -> Result<Option<Splice>, LogError> {
         let first_offset = self.first_offset();
@@ -234,14 +260,14 @@ impl Log {
             self.start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
         {
             let gaps = vec![lost.clone()];
-            return Ok(Some(Splice::new(self, gaps, 0..0, peers)?));
+            return Ok(Some(Splice::new(self, gaps, 0..0, peers, room)?));
         }
 
         let is_due = |damage: &SegmentDamage| {
             damage.needs_rewrite || damage.holes.iter().any(|hole| can_end(&hole.range))
         };
         let index = self.close_first_due(offset, now_ms, is_due)?;
-        Ok(index.map(|index| Splice::of_segment(self, index, peers)).transpose()?)
+        Ok(index.map(|index| Splice::of_segment(self, index, peers, room)).transpose()?)
     }
 
     /// Returns the index of the first inspected segment from `offset` on that is due. Only a closed one can be repaired.

@@ -10,7 +10,7 @@ use proto::records::{Batch, BatchHeader, Batches, NO_LEADER_EPOCH};
 use super::install::{Replacement, Target};
 use super::pieces::{Pieces, RebuildError};
 use super::rebuild::{Blueprint, Rebuild};
-use super::repair::{PeerAnswer, room_for_repair};
+use super::repair::{PeerAnswer, Room};
 use super::search::Search;
 use super::writer::{KnownTxns, is_filler};
 use super::{DamagedRange, RepairState};
@@ -96,6 +96,7 @@ impl Splice {
         log: &mut Log,
         index: usize,
         peers: Option<&[BrokerId]>,
+        room: Room,
     ) -> io::Result<Self> {
         debug_assert!(
             index + 1 < log.segments.len(),
@@ -107,11 +108,11 @@ impl Splice {
             && log.segments[index].size() > 0
             && damage.holes.iter().all(|hole| hole.bytes.is_empty());
         if !is_only_a_gap {
-            return Self::new(log, Vec::new(), index..index + 1, peers);
+            return Self::new(log, Vec::new(), index..index + 1, peers, room);
         }
 
         let gaps = damage.holes.iter().map(|hole| hole.range.clone()).collect();
-        Self::new(log, gaps, index + 1..index + 1, peers)
+        Self::new(log, gaps, index + 1..index + 1, peers, room)
     }
 
     /// Plans to fill the `gaps` before a segment, or to replace the segment with the index in `replaced`.
@@ -120,6 +121,7 @@ impl Splice {
         gaps: Vec<DamagedRange>,
         replaced: Range<usize>,
         peers: Option<&[BrokerId]>,
+        room: Room,
     ) -> io::Result<Self> {
         let first_offset = log.first_offset();
         let pieces = Pieces::new(log, gaps, replaced.clone());
@@ -170,7 +172,7 @@ impl Splice {
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
             gap_start: last_hole.map_or(end_offset, |hole| hole.offsets.start),
             max_segment_bytes: log.config.segment_bytes,
-            room_bytes: room_for_repair(&log.dir)?,
+            room_bytes: room.measure(&log.dir)?,
             local_bytes: old.map_or(0, Segment::size),
             modified_ms: modified_ms.unwrap_or_else(|| log.segments[replaced.end].modified_ms()),
             stop: None,
@@ -346,6 +348,7 @@ impl Splice {
             unsupplied: self.search.unsupplied,
             accepted: std::mem::take(&mut self.rebuild.accepted),
             earlier_epochs: self.earlier_epochs,
+            is_room_short: self.room_bytes / 2 < self.local_bytes,
         }
     }
 }

@@ -77,6 +77,7 @@ impl Segment {
             last_offset: hole.range.offsets.end - 1,
             position: hole.bytes.start,
             size: (hole.bytes.end - hole.bytes.start) as usize,
+            is_empty: false,
         })
     }
 

@@ -59,6 +59,7 @@ fn job(log: &Log, now_ms: i64) -> Job {
         summary,
         producers: log.last_of_producers(),
         clock,
+        purgeable_end: log.high_watermark(),
     }
 }
 
@@ -67,7 +68,15 @@ pub(super) fn compact(
     buffers: CleanerBuffers,
     now_ms: i64,
 ) -> Result<Stats, CleanError> {
-    let job = job(log, now_ms);
+    run(job(log, now_ms), log, buffers)
+}
+
+/// Compacts while another replica is outside the ISR.
+pub(super) fn compact_held(log: &mut Log, now_ms: i64) -> Stats {
+    run(Job { purgeable_end: 0, ..job(log, now_ms) }, log, buffers(1000)).unwrap()
+}
+
+fn run(job: Job, log: &mut Log, buffers: CleanerBuffers) -> Result<Stats, CleanError> {
     let summary = job.summary.clone();
     let (end, stats) = job.run(buffers, &mut Here { log, summary })?;
     log.record_cleaned(&job.summary, end);
@@ -518,8 +527,7 @@ fn tombstones_go_when_their_time_is_over() {
         rows.map(|row| row.2.is_some()).collect::<Vec<_>>()
     };
     for (now, left) in [(0, 1), (RETENTION - 1, 1), (RETENTION, 0)] {
-        // dirty again
-        log.set_cleaned_to(None);
+        (0..20).for_each(|_| put(&mut log, 200, Some(&[0; 100]), NOW));
         compact(&mut log, buffers(100), NOW + now).unwrap();
         assert_eq!(has(&mut log, 3), vec![false; left], "{now}");
         assert_eq!(has(&mut log, 4), [true]);
@@ -535,7 +543,7 @@ fn jump_of_the_clock_expires_no_tombstone_and_no_compaction_lag() {
         put(&mut log, 200, Some(&[0; 100]), NOW);
     }
     compact(&mut log, buffers(100), NOW).unwrap();
-    log.set_cleaned_to(None);
+    (0..20).for_each(|_| put(&mut log, 200, Some(&[0; 100]), NOW));
     let mut guard = broker_common::clock::ClockGuard::default();
     guard.observe(0, NOW);
     guard.observe(0, 2 * NOW);

@@ -12,6 +12,7 @@ use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_ep
 
 use super::*;
 
+mod absences;
 mod copies;
 mod derived;
 mod ends;
@@ -105,12 +106,14 @@ struct Replica {
     log: Log,
     /// The time of its repairs and compactions.
     now_ms: i64,
+    /// The bytes that its repairs may write.
+    spare_bytes: u64,
 }
 
 impl Replica {
     fn new(history: &History, config: LogConfig) -> Self {
         let (dir, log) = fresh(config);
-        let mut replica = Self { dir, log, now_ms: NOW };
+        let mut replica = Self { dir, log, now_ms: NOW, spare_bytes: u64::MAX };
         replica.catch_up(history);
         replica
     }
@@ -207,11 +210,11 @@ impl Replica {
 
     fn answer(&mut self, offset: i64) -> PeerAnswer {
         inspect_suspects(&mut self.log);
-        match self.log.read(offset, 1000, Isolation::HighWatermark, true, Disk::Wait) {
+        match self.log.read(offset, 1000, Isolation::Repair, true, Disk::Wait) {
             Ok(plan) if plan.len > 0 => PeerAnswer::Records(PeerRecords {
                 bytes: send(&plan).into(),
                 high_watermark: plan.offsets.high_watermark,
-                missed: plan.missed,
+                missed: plan.deletions.missed,
             }),
             Ok(_) => PeerAnswer::Uncommitted,
             Err(LogError::Missing { missing, .. }) if missing.offsets.is_empty() => {
@@ -245,7 +248,8 @@ impl Replica {
         peers: &mut [&mut Replica],
     ) -> Option<(Repaired, usize)> {
         let ids: Vec<BrokerId> = (0..peers.len() as i32).map(BrokerId).collect();
-        let mut repair = self.log.plan_repair(offset, &ids, self.now_ms).unwrap()?;
+        let room = Room::Simulated(self.spare_bytes);
+        let mut repair = self.log.plan_repair(offset, &ids, room, self.now_ms).unwrap()?;
         let mut fetched = 0;
         while let Some((peer, wanted)) = repair.question() {
             let answer = peers[peer.get() as usize].answer(wanted.start);
@@ -556,9 +560,9 @@ fn repair_that_finds_no_room_writes_nothing() {
     replica.flip(18, 100);
     replica.scrub();
 
-    file::crash::set_disk_full(true);
+    replica.spare_bytes = 0;
     replica.heal(&mut [&mut peer]);
-    file::crash::set_disk_full(false);
+    replica.spare_bytes = u64::MAX;
     assert_eq!(replica.damaged(), [(18..20, RepairState::WaitsForRoom)]);
     assert!(
         file::list(replica.dir.path(), false).unwrap().iter().all(|name| !name.ends_with(".tmp"))

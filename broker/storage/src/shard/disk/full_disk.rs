@@ -80,8 +80,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<(), LogError> {
         if self.has_room() {
-            let noted = self.log.note_missed(records, self.context.now_ms());
-            match noted.and_then(|()| self.log.append_as_follower(records, now_ms)) {
+            match self.log.append_as_follower(records, now_ms) {
                 Err(LogError::DiskFull { .. }) => {}
                 appended => {
                     self.room.behind_at_ms = None;

@@ -3,7 +3,7 @@
 //! They read and write files by themselves. A log's shard only describes it and takes new segments in, so that appends
 //! and reads go on meanwhile. A log that cannot be compacted is set aside until its repair or the next start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::memory::limit_bytes;
 
 use crate::log::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LastOf,
     LogSummary, MAX_SEGMENT_BYTES, Stats, cleaner_limit, file, remove_unfinished,
 };
 use crate::shard::command::Command;
@@ -111,6 +111,14 @@ struct DirtyLog<'a> {
     partition: &'a TopicPartition,
     summary: &'a LogSummary,
     dirty: DirtyRange,
+}
+
+/// A log as its shard describes it just before a compaction.
+struct Described {
+    summary: LogSummary,
+    producers: HashMap<i64, LastOf>,
+    purgeable_end: i64,
+    has_damage: bool,
 }
 
 /// A partition that the cleaner skips until its repair or the next start.
@@ -373,13 +381,15 @@ impl Thread {
     /// Compacts a log if that is still due and allowed. Returns false if the compaction began and did not finish.
     fn clean(&self, partition: &TopicPartition) -> bool {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
-            let log = &hosted.log;
-            Ok(hosted
-                .may_compact()
-                .then(|| (log.summary(), log.last_of_producers(), log.stops_compaction())))
+            Ok(hosted.may_compact().then(|| Described {
+                summary: hosted.log.summary(),
+                producers: hosted.log.last_of_producers(),
+                purgeable_end: hosted.purgeable_end(),
+                has_damage: hosted.log.stops_compaction(),
+            }))
         });
         // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
-        let Ok(Some((summary, producers, has_damage))) = asked else {
+        let Ok(Some(Described { summary, producers, purgeable_end, has_damage })) = asked else {
             return true;
         };
         if has_damage {
@@ -399,7 +409,7 @@ impl Thread {
                 return Ok(None);
             }
 
-            let job = Job { summary: summary.clone(), dirty, producers, clock };
+            let job = Job { summary: summary.clone(), dirty, producers, clock, purgeable_end };
             let buffers = self.cleaner().lock().settings.buffers_per_thread();
             let mut host = CompactionHost {
                 thread: self,

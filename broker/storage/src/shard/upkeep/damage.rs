@@ -8,7 +8,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use tokio::sync::Notify;
 
-use crate::log::{DamageReport, Findings, LogError, Repair, RepairOutcome, Repaired};
+use crate::log::{DamageReport, Findings, LogError, Repair, RepairOutcome, Repaired, Room};
 use crate::shard::partition::{Partition, Role};
 use crate::shard::shards::Shards;
 
@@ -114,13 +114,14 @@ impl Partition {
         &mut self,
         offset: i64,
         peers: &[BrokerId],
+        room: Room,
         now_ms: i64,
     ) -> Result<Option<Repair>, LogError> {
         // Only a role shows that the other replicas have the same topic.
         if matches!(self.role(), Role::Unknown) || self.is_of_former_topic {
             return Ok(None);
         }
-        self.log.plan_repair(offset, peers, now_ms)
+        self.log.plan_repair(offset, peers, room, now_ms)
     }
 
     pub fn finish_repair(

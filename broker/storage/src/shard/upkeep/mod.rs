@@ -5,6 +5,7 @@ pub(super) mod clock_watch;
 pub(super) mod control;
 pub(super) mod damage;
 pub(super) mod deleted_topics;
+mod deletions;
 pub(super) mod limit;
 pub(super) mod retention;
 pub(super) mod scrub;

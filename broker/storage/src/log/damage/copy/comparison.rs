@@ -37,9 +37,8 @@ pub(super) struct Rules {
 struct Blindness {
     count: i64,
     end: i64,
-    holes_end: i64,
-    /// The earliest timestamp of a batch directly before some that are not in a hole. No missed tombstone is older.
-    missed_since_ms: Option<i64>,
+    /// The end of those that are not in a hole.
+    missed_end: i64,
     /// The copy takes batches of this replica at offsets that the other one does not know.
     is_sole_source: bool,
     /// For each producer, the first batch of its open transaction that only this replica has.
@@ -101,7 +100,6 @@ pub(super) struct Comparison {
     /// The end of the last batch in each segment of this replica. Only after it can files be lost in silence.
     batch_ends: HashMap<usize, i64>,
     newest_timestamp: i64,
-    last_timestamp: i64,
     hasher: RandomState,
     orphans: Orphans,
     /// The offset from which this walk has had no memory for further candidates.
@@ -138,7 +136,6 @@ impl Comparison {
             tallied_end: rules.offsets.start,
             batch_ends: HashMap::new(),
             newest_timestamp: rules.now_ms,
-            last_timestamp: -1,
             rules,
             verdict: Verdict::default(),
             blind: Sides::default(),
@@ -205,11 +202,8 @@ impl Comparison {
 
                 blind.count += recordless;
                 blind.end = offsets.end;
-                if matches!(content[side], Content::Hole) {
-                    blind.holes_end = offsets.end;
-                } else {
-                    let since_ms = blind.missed_since_ms.get_or_insert(self.last_timestamp);
-                    *since_ms = self.last_timestamp.min(*since_ms);
+                if !matches!(content[side], Content::Hole) {
+                    blind.missed_end = offsets.end;
                 }
             }
             blind.is_sole_source |=
@@ -220,7 +214,6 @@ impl Comparison {
     fn tally_transactions(&mut self, stretch: &Stretch) {
         let Some(header) = stretch.any_header() else { return };
         self.newest_timestamp = self.newest_timestamp.max(header.max_timestamp);
-        self.last_timestamp = header.max_timestamp;
         let Some(producer) = producer_of(&header) else { return };
         self.verdict.has_transactions = true;
 
@@ -402,14 +395,9 @@ impl Comparison {
     fn may_be_deleted(&self, origin: &Origin) -> bool {
         let blind = &self.blind[origin.side];
 
-        // A tombstone stays for this time. So a short absence explains no orphan, unless the clocks disagree.
-        let retention_ms = self.rules.delete_retention_ms;
-        let age_ms = |timestamp| self.newest_timestamp.saturating_sub(timestamp);
-        let is_long_ago =
-            |since_ms| age_ms(since_ms) >= retention_ms / 2 || since_ms > self.rules.now_ms;
-        let has_long_absence = blind.missed_since_ms.is_some_and(is_long_ago);
-        let is_old_before_hole =
-            origin.last_offset < blind.holes_end && age_ms(origin.timestamp) >= retention_ms;
-        is_old_before_hole || (origin.last_offset < blind.end && has_long_absence)
+        // The other replica can have purged the tombstone in a hole only after this time.
+        let age_ms = self.newest_timestamp.saturating_sub(origin.timestamp);
+        let is_old = age_ms >= self.rules.delete_retention_ms;
+        origin.last_offset < if is_old { blind.end } else { blind.missed_end }
     }
 }

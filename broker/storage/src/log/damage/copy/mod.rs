@@ -7,7 +7,8 @@
 //!    replica is not whole, it tries the next one. If none is whole, it takes the best one, to combine it with this replica.
 //! 2. It fetches that replica again, and writes new segments for the part in which the two differ (`choice.rs`, `segments.rs`).
 //!
-//! The log serves and grows meanwhile. Its owner then swaps all new segments in at once (`result.rs`).
+//! The log serves and grows meanwhile. Its owner then swaps all new segments in at once (`result.rs`). If the disk has no room for
+//! all of them, step 2 runs for one segment at a time. Until the last one, the log counts as having missed deletions.
 
 mod choice;
 mod comparison;
@@ -20,13 +21,14 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use broker_common::ids::BrokerId;
 use proto_runtime::process::memory::limit_bytes;
 
 use super::install::{Replacement, Target};
 use super::pieces::Pieces;
-use super::repair::room_for_repair;
+use super::repair::Room;
 use super::{PeerAnswer, RepairState, overlap};
 use crate::log::config::LogConfig;
 use crate::log::epoch::LeaderEpochs;
@@ -42,6 +44,9 @@ pub(super) use result::Copied;
 const COMPARISON_MEMORY_PARTS: usize = 16;
 const MAX_COMPARISON_BYTES: usize = if cfg!(test) { 1 << 10 } else { 128 << 20 };
 const BYTES_PER_CANDIDATE: usize = 96;
+
+/// The indexes of a new segment take up to one part in this many of its size.
+const INDEX_PARTS: u64 = 64;
 
 /// The log as the copy has found it.
 #[derive(Debug)]
@@ -59,6 +64,52 @@ struct Plan {
 }
 
 impl Plan {
+    fn new(log: &Log, now_ms: i64) -> Self {
+        let mut places: VecDeque<Place> = VecDeque::new();
+        for (index, segment) in log.segments.iter().enumerate().rev() {
+            // A lost file has no time.
+            let later_ms = places.front().map_or(now_ms, |later| later.modified_ms);
+            let modified_ms = Some(segment.modified_ms()).filter(|ms| *ms > 0).unwrap_or(later_ms);
+            let offsets = segment.base_offset..log.end_of_segment(index);
+            places.push_front(Place { offsets, serial: Some(segment.serial), modified_ms });
+        }
+        if let Some(lost) = log.start.lost() {
+            places.push_front(Place {
+                offsets: lost.offsets.clone(),
+                serial: None,
+                modified_ms: places[0].modified_ms,
+            });
+        }
+
+        let rules = Rules {
+            offsets: log.first_offset()..log.log_end,
+            high_watermark: log.high_watermark,
+            last_stable: log.last_stable(),
+            segment_starts: places.iter().map(|place| place.offsets.start).collect(),
+            missed: log.damage.missed.offsets(),
+            is_compacted: log.config.compact,
+            delete_retention_ms: log.config.delete_retention_ms,
+            now_ms,
+            max_candidates: MAX_COMPARISON_BYTES.min(limit_bytes() / COMPARISON_MEMORY_PARTS)
+                / BYTES_PER_CANDIDATE,
+        };
+        Self {
+            dir: log.dir.clone(),
+            config: log.config.clone(),
+            lineage: log.lineage.clone(),
+            epochs: log.epochs.clone(),
+            pieces: Pieces::new(
+                log,
+                Vec::from_iter(log.start.lost().cloned()),
+                0..log.segments.len(),
+            ),
+            places: places.into(),
+            holes: log.damage_report().ranges.into_iter().map(|range| range.offsets).collect(),
+            bytes: log.size(),
+            rules,
+        }
+    }
+
     fn walk_from(&self, offset: i64) -> Stretches {
         let offsets = offset.max(self.rules.offsets.start)..self.rules.offsets.end;
         Stretches::new(self.pieces.clone(), self.epochs.clone(), offsets)
@@ -66,6 +117,18 @@ impl Plan {
 
     fn place_of(&self, offset: i64) -> usize {
         self.places.partition_point(|place| place.offsets.start <= offset).saturating_sub(1)
+    }
+
+    /// Describes the places with these indexes for the log's owner.
+    fn target_of(&self, indexes: Range<usize>) -> Target {
+        let places = &self.places[indexes];
+        let offsets = places[0].offsets.start..places[places.len() - 1].offsets.end;
+        Target {
+            lineage: self.lineage.clone(),
+            replaces: places.iter().filter_map(|place| place.serial).collect(),
+            damaged: self.holes.iter().filter(|hole| overlap(hole, &offsets)).cloned().collect(),
+            offsets,
+        }
     }
 }
 
@@ -127,8 +190,51 @@ impl Comparing {
     }
 }
 
+/// The segments that a copy has still to write. The log keeps this between two repairs, so that one comparison is enough.
+#[derive(Debug, Clone)]
+pub(super) struct PendingCopy {
+    plan: Arc<Plan>,
+    source: Arc<Source>,
+    /// The indexes of the places.
+    places: Range<usize>,
+    /// The offsets that the log is known to have missed, and that this copy restores.
+    missed: Option<Range<i64>>,
+}
+
+impl PendingCopy {
+    /// Returns whether the comparison still holds. A compaction replaces the oldest segments first, so it cannot stay unnoticed.
+    pub(super) fn can_continue(&self, log: &Log, peers: &[BrokerId]) -> bool {
+        let target = self.plan.target_of(self.places.clone());
+        peers.contains(&self.source.broker) && log.find_target(&target).is_some()
+    }
+
+    /// Begins to write all places if they fit, and otherwise the first one.
+    fn begin(mut self, room: Room) -> Result<Step, Ending> {
+        let plan = self.plan.clone();
+        let room_bytes = room.measure(&plan.dir).map_err(|error| Ending::Failed(error.into()))?;
+        let bytes_of = |places: &Range<usize>| {
+            let bytes: u64 = self.source.bytes[places.clone()].iter().sum();
+            bytes + bytes / INDEX_PARTS
+        };
+
+        let is_room_short = room_bytes / 2 < bytes_of(&self.places);
+        let choices = [self.places.clone(), self.places.start..self.places.start + 1];
+        let Some(written) = choices.into_iter().find(|places| bytes_of(places) < room_bytes) else {
+            return Err(Ending::AwaitsRoom(self));
+        };
+
+        self.places.start = written.end;
+        let target = plan.target_of(written.clone());
+        let walk = plan.walk_from(target.offsets.start);
+        let segments = NewSegments::new(&plan, written);
+        Ok(Step::Writing(Box::new(Writing { rest: self, is_room_short, walk, target, segments })))
+    }
+}
+
 struct Writing {
-    source: Source,
+    /// The places after those that are being written.
+    rest: PendingCopy,
+    is_room_short: bool,
     walk: Stretches,
     target: Target,
     segments: NewSegments,
@@ -136,12 +242,15 @@ struct Writing {
 
 impl Writing {
     /// Returns whether all batches are written.
-    fn advance(&mut self, answer: PeerAnswer, plan: &Plan) -> Result<bool, Interrupted> {
+    fn advance(&mut self, answer: PeerAnswer, room: Room) -> Result<bool, Interrupted> {
         // Producers may have taken the room since the copy began.
-        require_room(plan, 1)?;
+        let plan = &self.rest.plan;
+        if room.measure(&plan.dir)? == 0 {
+            return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+        }
         self.walk.on_answer(answer)?;
 
-        let verdict = &self.source.verdict;
+        let verdict = &self.rest.source.verdict;
         while self.walk.cursor < self.target.offsets.end {
             let Some(stretch) = self.walk.next()? else { return Ok(false) };
             let is_known = stretch.content.peer.is_known();
@@ -165,21 +274,15 @@ impl Writing {
         let replacement = Replacement {
             target: self.target,
             segments: Ok(self.segments.finish()?),
-            sources: [self.source.broker].into(),
+            sources: [self.rest.source.broker].into(),
             unsupplied: Vec::new(),
             state: RepairState::Pending,
             accepted: Vec::new(),
             earlier_epochs: Vec::new(),
+            is_room_short: self.is_room_short,
         };
-        Ok(NewLog { replacement, source: self.source, epochs: self.segments.epochs.clone() })
+        Ok(NewLog { replacement, rest: self.rest, epochs: self.segments.epochs.clone() })
     }
-}
-
-fn require_room(plan: &Plan, bytes: u64) -> io::Result<()> {
-    if room_for_repair(&plan.dir)? < bytes {
-        return Err(io::ErrorKind::StorageFull.into());
-    }
-    Ok(())
 }
 
 enum Step {
@@ -189,7 +292,8 @@ enum Step {
 }
 
 pub(super) struct LogCopy {
-    plan: Plan,
+    plan: Arc<Plan>,
+    room: Room,
     step: Step,
     /// The replicas that are not compared yet.
     peers: VecDeque<BrokerId>,
@@ -199,60 +303,23 @@ pub(super) struct LogCopy {
 }
 
 impl LogCopy {
-    pub(super) fn new(log: &Log, peers: &[BrokerId], now_ms: i64) -> Self {
-        let mut places: VecDeque<Place> = VecDeque::new();
-        for (index, segment) in log.segments.iter().enumerate().rev() {
-            // A lost file has no time.
-            let later_ms = places.front().map_or(now_ms, |later| later.modified_ms);
-            let modified_ms = Some(segment.modified_ms()).filter(|ms| *ms > 0).unwrap_or(later_ms);
-            let offsets = segment.base_offset..log.end_of_segment(index);
-            places.push_front(Place { offsets, serial: Some(segment.serial), modified_ms });
-        }
-        if let Some(lost) = log.start.lost() {
-            places.push_front(Place {
-                offsets: lost.offsets.clone(),
-                serial: None,
-                modified_ms: places[0].modified_ms,
-            });
-        }
-
-        let rules = Rules {
-            offsets: log.first_offset()..log.log_end,
-            high_watermark: log.high_watermark,
-            last_stable: log.last_stable(),
-            segment_starts: places.iter().map(|place| place.offsets.start).collect(),
-            missed: log.damage.missed.offsets(),
-            is_compacted: log.config.compact,
-            delete_retention_ms: log.config.delete_retention_ms,
-            now_ms,
-            max_candidates: MAX_COMPARISON_BYTES.min(limit_bytes() / COMPARISON_MEMORY_PARTS)
-                / BYTES_PER_CANDIDATE,
-        };
-        let plan = Plan {
-            dir: log.dir.clone(),
-            config: log.config.clone(),
-            lineage: log.lineage.clone(),
-            epochs: log.epochs.clone(),
-            pieces: Pieces::new(
-                log,
-                Vec::from_iter(log.start.lost().cloned()),
-                0..log.segments.len(),
-            ),
-            places: places.into(),
-            holes: log.damage_report().ranges.into_iter().map(|range| range.offsets).collect(),
-            bytes: log.size(),
-            rules,
-        };
-
-        let peers = peers.iter().copied().collect();
+    pub(super) fn new(log: &Log, peers: &[BrokerId], room: Room, now_ms: i64) -> Self {
+        let pending = log.damage.pending_copy.as_deref();
         let mut copy = Self {
-            plan,
+            plan: pending.map_or_else(|| Arc::new(Plan::new(log, now_ms)), |one| one.plan.clone()),
+            room,
             step: Step::Ended(Ending::AwaitsPeer),
-            peers,
+            peers: VecDeque::new(),
             best: None,
             is_peer_awaited: false,
         };
-        copy.step = copy.next_step();
+
+        if let Some(pending) = pending {
+            copy.step = pending.clone().begin(room).unwrap_or_else(Step::Ended);
+        } else {
+            copy.peers.extend(peers);
+            copy.step = copy.next_step();
+        }
         copy
     }
 
@@ -263,7 +330,9 @@ impl LogCopy {
     pub(super) fn question(&self) -> Option<(BrokerId, Range<i64>)> {
         match &self.step {
             Step::Comparing(step) => Some((step.broker, step.walk.fetch_offset..i64::MAX)),
-            Step::Writing(step) => Some((step.source.broker, step.walk.fetch_offset..i64::MAX)),
+            Step::Writing(step) => {
+                Some((step.rest.source.broker, step.walk.fetch_offset..i64::MAX))
+            }
             Step::Ended(_) => None,
         }
     }
@@ -271,7 +340,7 @@ impl LogCopy {
     pub(super) fn on_answer(&mut self, answer: PeerAnswer) {
         let is_complete = match &mut self.step {
             Step::Comparing(step) => step.advance(answer, &self.plan),
-            Step::Writing(step) => step.advance(answer, &self.plan),
+            Step::Writing(step) => step.advance(answer, self.room),
             Step::Ended(_) => return,
         };
 
@@ -348,25 +417,11 @@ impl LogCopy {
         if replaced.end == plan.places.len() {
             return Err(Ending::NeedsRoll);
         }
-        require_room(plan, source.bytes[replaced.clone()].iter().sum())
-            .map_err(|error| Ending::Failed(error.into()))?;
 
-        let places = &plan.places[replaced];
-        let offsets = places[0].offsets.start..places[places.len() - 1].offsets.end;
-        let target = Target {
-            lineage: plan.lineage.clone(),
-            replaces: places.iter().filter_map(|place| place.serial).collect(),
-            damaged: plan.holes.iter().filter(|hole| overlap(hole, &offsets)).cloned().collect(),
-            offsets,
-        };
-        let segments =
-            NewSegments::new(plan.dir.clone(), plan.config.clone(), plan.epochs.clone(), places);
-        Ok(Step::Writing(Box::new(Writing {
-            source,
-            walk: plan.walk_from(target.offsets.start),
-            target,
-            segments,
-        })))
+        let missed = plan.rules.missed.clone();
+        let pending =
+            PendingCopy { plan: plan.clone(), source: Arc::new(source), places: replaced, missed };
+        pending.begin(self.room)
     }
 
     pub(super) fn finish(self) -> Copied {
@@ -374,6 +429,6 @@ impl LogCopy {
             Step::Ended(ending) => ending,
             Step::Comparing(_) | Step::Writing(_) => Ending::AwaitsPeer,
         };
-        Copied::new(self.plan, ending)
+        Copied { plan: self.plan, ending }
     }
 }

@@ -1,9 +1,12 @@
 //! Takes the result of a copy into the log, on its owner's thread.
 
-use super::{Plan, Source};
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::{PendingCopy, Plan, Source};
 use crate::log::damage::install::Replacement;
 use crate::log::damage::pieces::RebuildError;
-use crate::log::damage::{RepairOutcome, RepairState, describe_offsets};
+use crate::log::damage::{RepairOutcome, RepairState, describe_offsets, span_of};
 use crate::log::epoch::LeaderEpochs;
 use crate::log::error::LogError;
 use crate::log::partition_log::Log;
@@ -11,7 +14,7 @@ use crate::log::partition_log::Log;
 #[derive(Debug)]
 pub(super) struct NewLog {
     pub(super) replacement: Replacement,
-    pub(super) source: Source,
+    pub(super) rest: PendingCopy,
     pub(super) epochs: LeaderEpochs,
 }
 
@@ -23,6 +26,7 @@ pub(super) enum Ending {
     /// The copy has to replace the active segment too.
     NeedsRoll,
     AwaitsPeer,
+    AwaitsRoom(PendingCopy),
     /// Every replica has answered, and none has any of the missing offsets.
     NoSource,
     Failed(RebuildError),
@@ -30,15 +34,11 @@ pub(super) enum Ending {
 
 #[derive(Debug)]
 pub(in crate::log::damage) struct Copied {
-    plan: Plan,
-    ending: Ending,
+    pub(super) plan: Arc<Plan>,
+    pub(super) ending: Ending,
 }
 
 impl Copied {
-    pub(super) fn new(plan: Plan, ending: Ending) -> Self {
-        Self { plan, ending }
-    }
-
     pub(in crate::log::damage) fn replacement(&self) -> Option<&Replacement> {
         if let Ending::Written(new_log) = &self.ending { Some(&new_log.replacement) } else { None }
     }
@@ -56,11 +56,10 @@ impl Copied {
         // The next scrub asks again, so a replica that is away does not stop compaction.
         let gaps = std::mem::take(&mut log.damage.unconfirmed_gaps);
         log.damage.are_gaps_due = false;
-        log.damage.missed.is_stalled = false;
-        log.damage.missed.comparisons += u32::from(plan.rules.missed.is_some());
+        let was_pending = log.damage.pending_copy.take().is_some();
 
         match ending {
-            Ending::Written(new_log) => install(log, &plan, *new_log, now_ms),
+            Ending::Written(new_log) => install(log, *new_log, now_ms),
             Ending::Unchanged(source) => {
                 let rescued = &source.verdict.rescued.peer;
                 for gap in
@@ -68,11 +67,17 @@ impl Copied {
                 {
                     log.confirm_lost_gap(gap.start);
                 }
+                tracing::info!(
+                    "[{}] This replica was compared with that of broker {}",
+                    log.name,
+                    source.broker
+                );
                 report_doubts(log, &source);
-                end_missed(log, &plan);
+                end_missed(log, plan.rules.missed.clone());
                 Ok(RepairOutcome::Changed)
             }
             Ending::NeedsRoll => {
+                log.damage.missed.obstacle = None;
                 let count = log.segments.len();
                 log.roll_for_limit(now_ms)?;
                 let is_rolled = log.segments.len() > count
@@ -84,8 +89,14 @@ impl Copied {
                 }
             }
             Ending::AwaitsPeer => stall(log, &plan, RepairState::WaitsForReplica, now_ms),
+            Ending::AwaitsRoom(pending) => {
+                log.damage.pending_copy = Some(Box::new(pending));
+                let outcome = stall(log, &plan, RepairState::WaitsForRoom, now_ms)?;
+                // The first attempt has made progress, because the next one needs no comparison.
+                Ok(if was_pending { outcome } else { RepairOutcome::Changed })
+            }
             Ending::NoSource => {
-                end_missed(log, &plan);
+                end_missed(log, plan.rules.missed.clone());
                 stall(log, &plan, RepairState::Lost, now_ms)
             }
             Ending::Failed(error) => match log.on_repair_failed(error) {
@@ -96,13 +107,12 @@ impl Copied {
     }
 }
 
-fn install(
-    log: &mut Log,
-    plan: &Plan,
-    new_log: NewLog,
-    now_ms: i64,
-) -> Result<RepairOutcome, LogError> {
-    let NewLog { replacement, source, epochs } = new_log;
+fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome, LogError> {
+    let NewLog { replacement, mut rest, epochs } = new_log;
+    let PendingCopy { plan, source, .. } = rest.clone();
+
+    // The cleaner pauses from now on, so that it cannot void the next attempt.
+    log.damage.missed.obstacle = None;
     if log.find_target(&replacement.target).is_none() {
         return Ok(RepairOutcome::Changed);
     }
@@ -121,25 +131,33 @@ fn install(
     // A copy that takes long may get a value, and find its tombstone removed. It is then compared once more.
     let is_slow = (now_ms - plan.rules.now_ms).abs() > plan.rules.delete_retention_ms / 2;
     let needs_check = is_slow && source.verdict.is_peer_whole();
-    if needs_check {
-        log.damage.missed.add(&offsets, &log.dir)?;
+    let is_last = rest.places.is_empty();
+    if needs_check || !is_last {
+        let unchecked = offsets.start..plan.places[rest.places.end].offsets.start;
+        log.damage.missed.add(&unchecked, &log.dir)?;
+        rest.missed = Some(span_of(rest.missed, &unchecked));
     }
 
-    // The other replica may have compacted less than this one had.
+    // The other replica may have compacted less than this one had, or more.
     log.cleaned_to = log.cleaned_to.map(|to| to.min(offsets.start));
+    log.purged.raise(offsets.end, &log.dir);
+    let fills_holes = source.verdict.filled > 0 && !replacement.target.damaged.is_empty();
     let outcome = log.finish_replacement(replacement, now_ms)?;
     log.damage.copy_count += 1;
-    report_copy(log, plan, &source);
-    if !needs_check {
-        end_missed(log, plan);
+
+    if is_last {
+        report_copy(log, &plan, &source);
+        end_missed(log, if needs_check { None } else { rest.missed });
+    } else {
+        log.damage.pending_copy = Some(Box::new(rest));
     }
-    Ok(if source.verdict.filled > 0 { outcome } else { RepairOutcome::Changed })
+    Ok(if fills_holes { outcome } else { RepairOutcome::Changed })
 }
 
-/// Forgets the missed offsets that the comparison has covered.
-fn end_missed(log: &mut Log, plan: &Plan) {
+/// Forgets the missed offsets, if the comparison has covered all of them.
+fn end_missed(log: &mut Log, covered: Option<Range<i64>>) {
     let Some(missed) = log.damage.missed.offsets() else { return };
-    if plan.rules.missed.as_ref() != Some(&missed) {
+    if covered.as_ref() != Some(&missed) {
         return;
     }
 
@@ -157,15 +175,15 @@ fn stall(
     now_ms: i64,
 ) -> Result<RepairOutcome, LogError> {
     if let Some(missed) = log.damage.missed.offsets() {
-        log.damage.missed.is_stalled = true;
-        if log.damage.missed.obstacle.replace(state) != Some(state) {
-            let obstacle = match state {
-                RepairState::WaitsForRoom => "Its new copy waits for free space",
-                RepairState::Failed => "The broker cannot write its new copy",
-                _ => {
-                    "No other replica can show that now, so consumers may get deleted keys while this one leads"
-                }
-            };
+        let is_new = log.damage.missed.obstacle.replace(state) != Some(state);
+        let obstacle = match state {
+            RepairState::WaitsForRoom => "Its new copy waits for free space",
+            RepairState::Failed => "The broker cannot write its new copy",
+            _ => {
+                "No other replica can show that now, so consumers may get deleted keys while this one leads"
+            }
+        };
+        if is_new {
             log.report_damage(&format!(
                 "This replica of {} may have missed deletions at the {}. {obstacle}.",
                 log.name,
@@ -184,7 +202,9 @@ fn report_copy(log: &Log, plan: &Plan, source: &Source) {
     if !source.verdict.is_peer_whole() {
         log.report_damage(&format!("No running replica of {name} is whole, so the broker has combined its own with that of broker {broker}."));
     } else if plan.holes.is_empty() {
-        log.report_progress(&format!("This replica of {name} had missed deletions while it was behind, and is copied again from broker {broker}."));
+        log.report_progress(&format!(
+            "This replica of {name} had missed deletions, and is copied again from broker {broker}."
+        ));
     }
     report_doubts(log, source);
 }

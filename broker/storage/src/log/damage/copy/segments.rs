@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::{Flaw, first_offset};
 
+use super::Plan;
 use crate::log::config::LogConfig;
 use crate::log::damage::pieces::OwnedBatch;
 use crate::log::damage::writer::{KnownTxns, Writer};
@@ -42,18 +43,13 @@ pub(super) struct NewSegments {
 }
 
 impl NewSegments {
-    pub(super) fn new(
-        dir: PathBuf,
-        config: LogConfig,
-        epochs: LeaderEpochs,
-        places: &[Place],
-    ) -> Self {
-        let places = places.iter().cloned().collect();
+    /// Prepares to replace the plan's places with these indexes.
+    pub(super) fn new(plan: &Plan, indexes: Range<usize>) -> Self {
         Self {
-            dir,
-            config,
-            epochs,
-            places,
+            dir: plan.dir.clone(),
+            config: plan.config.clone(),
+            epochs: plan.epochs.clone(),
+            places: plan.places[indexes].iter().cloned().collect(),
             writer: None,
             txns: KnownTxns::default(),
             open_hole: None,

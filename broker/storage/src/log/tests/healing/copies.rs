@@ -69,7 +69,7 @@ impl Replica {
     }
 
     /// Fetches up to the leader's end, in a new role.
-    fn follow(&mut self, leader: &mut Self) {
+    pub(super) fn follow(&mut self, leader: &mut Self) {
         self.now_ms = leader.now_ms;
         self.log.retry_repairs();
 
@@ -82,7 +82,8 @@ impl Replica {
 
         while let PeerAnswer::Records(records) = leader.answer(self.log.log_end()) {
             let batches = valid_batch_prefix(&records.bytes).unwrap();
-            self.log.note_missed(&batches, 0).unwrap();
+            let notes = leader.log.empty_plan(Isolation::LogEnd).deletions;
+            self.log.note_deletions(BrokerId(0), &notes).unwrap();
             self.log.append_as_follower(&batches, NOW).unwrap();
             self.log.set_high_watermark(records.high_watermark);
             self.log.follow_start(start, true, NOW).unwrap();
@@ -94,12 +95,12 @@ impl Replica {
     }
 }
 
-fn compacted_pair(history: &History) -> [Replica; 2] {
+pub(super) fn compacted_pair(history: &History) -> [Replica; 2] {
     [(); 2].map(|()| Replica::new(history, compacted()))
 }
 
 #[test]
-fn follower_that_has_missed_a_tombstone_or_a_marker_is_copied_again() {
+fn older_copy_that_has_missed_a_tombstone_or_a_marker_is_copied_again() {
     for producer in [None, Some(7)] {
         let mut history = History::default();
         history.put(producer, "leaver", Some("address"));
@@ -114,13 +115,11 @@ fn follower_that_has_missed_a_tombstone_or_a_marker_is_copied_again() {
         history.add_marker(7, true);
         leader.remove_tombstones(&mut history);
 
+        leader.restart(|_| {});
         replica.follow(&mut leader);
         replica.restart(|_| {});
         assert!(replica.table().contains_key(&b"leaver"[..]), "the files have the fault");
-        assert!(
-            replica.log.waits_for_comparison()
-                && replica.log.check_nothing_missed(0, true).is_err()
-        );
+        assert!(replica.log.check_nothing_missed(0, true).is_err());
 
         replica.heal(&mut [&mut leader]);
         assert_eq!(replica.table(), leader.table());
@@ -129,11 +128,12 @@ fn follower_that_has_missed_a_tombstone_or_a_marker_is_copied_again() {
 }
 
 #[test]
-fn follower_that_has_missed_only_old_values_writes_nothing() {
+fn older_copy_that_has_no_deleted_value_writes_nothing() {
     let mut history = History::default();
     history.add_keys(0..40);
     let [mut replica, mut leader] = compacted_pair(&history);
-    history.add_keys(0..40);
+    history.add_keys(0..41);
+    history.put(None, "key-40", None);
     leader.remove_tombstones(&mut history);
 
     replica.follow(&mut leader);
@@ -240,11 +240,71 @@ fn copy_that_finds_no_room_writes_nothing() {
     replica.log.take_files_to_delete().iter().for_each(FileToDelete::remove);
     let names = file::list(replica.dir.path(), false).unwrap();
 
-    file::crash::set_disk_full(true);
+    replica.spare_bytes = 0;
     replica.heal(&mut [&mut peer]);
-    file::crash::set_disk_full(false);
+    replica.spare_bytes = u64::MAX;
     assert_eq!(replica.damaged(), [(3..5, RepairState::WaitsForRoom)]);
     assert_eq!(file::list(replica.dir.path(), false).unwrap(), names);
+}
+
+#[test]
+fn copy_that_waits_for_room_compares_only_once() {
+    let [mut replica, mut peer] = damaged_and_uncompacted();
+    replica.spare_bytes = 0;
+    assert!(replica.heal(&mut [&mut peer]) > 0);
+    assert_eq!(replica.heal(&mut [&mut peer]), 0);
+
+    replica.spare_bytes = u64::MAX;
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}
+
+/// Returns a damaged replica that has purged a tombstone several segments after its value, and a replica that has both.
+fn damaged_with_room_for_one_segment() -> [Replica; 2] {
+    let mut history = History::default();
+    history.add_keys(0..60);
+    history.put(None, "key-3", None);
+    let [mut replica, mut peer] = compacted_pair(&history);
+    for first in [60, 80, 100] {
+        history.add_keys(first..first + 20);
+        replica.catch_up(&history);
+        replica.now_ms += RETENTION;
+        replica.compact();
+    }
+    peer.catch_up(&history);
+
+    replica.flip(4, 100);
+    replica.scrub();
+    replica.spare_bytes = config().segment_bytes * 3 / 2;
+    [replica, peer]
+}
+
+#[test]
+fn copy_replaces_one_segment_at_a_time_if_only_one_fits() {
+    let [mut replica, mut peer] = damaged_with_room_for_one_segment();
+    let fetched = replica.heal(&mut [&mut peer]);
+
+    assert!(replica.log.copy_count() > 2 && !replica.log.has_damage());
+    assert_eq!(replica.rows(), peer.rows());
+    assert!((fetched as u64) < 3 * peer.log.size(), "one comparison serves all segments");
+}
+
+#[test]
+fn half_copied_log_shows_no_deleted_key_and_heals_after_a_restart() {
+    for steps in 1..4 {
+        let [mut replica, mut peer] = damaged_with_room_for_one_segment();
+        for _ in 0..steps {
+            let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
+            replica.log.finish_repair(repaired, replica.now_ms).unwrap();
+        }
+        assert!(replica.table().contains_key(&b"key-3"[..]), "the files have the fault");
+        assert_eq!(replica.count_cuts(), 0, "the next segment needs that space");
+
+        replica.open_again(false, true);
+        assert!(replica.log.check_nothing_missed(0, true).is_err());
+        replica.heal(&mut [&mut peer]);
+        assert!(replica.table() == peer.table() && !replica.log.has_damage());
+    }
 }
 
 #[test]
@@ -336,14 +396,15 @@ fn follower_whose_copy_waits_is_still_compacted() {
     replica.follow(&mut leader);
     assert!(replica.log.stops_compaction());
 
-    let mut repair = replica.log.plan_repair(0, &[BrokerId(0)], NOW).unwrap().unwrap();
+    let room = Room::Simulated(u64::MAX);
+    let mut repair = replica.log.plan_repair(0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
     repair.on_answer(PeerAnswer::Unavailable);
     replica.log.finish_repair(repair.finish(), NOW).unwrap();
     assert!(!replica.log.stops_compaction() && !replica.log.damage_report().has_open_work);
 
-    file::crash::set_disk_full(true);
+    replica.spare_bytes = 0;
     replica.heal(&mut [&mut leader]);
-    file::crash::set_disk_full(false);
+    replica.spare_bytes = u64::MAX;
     assert!(replica.log.damage_report().has_open_work);
     replica.remove_tombstones(&mut history);
 
@@ -367,7 +428,6 @@ fn short_absence_drops_no_record_that_the_leader_has_lost_in_silence() {
     });
 
     replica.follow(&mut leader);
-    assert!(replica.log.waits_for_comparison());
     replica.heal(&mut [&mut leader]);
     assert_eq!(replica.table(), expected);
 }
@@ -387,6 +447,7 @@ fn uncommitted_record_supersedes_no_value_that_the_leader_has_lost_in_silence() 
     });
 
     replica.follow(&mut leader);
+    replica.log.damage.missed.add(&(60..61), replica.dir.path()).unwrap();
     let committed_end = history.end;
     history.add_keys(0..60);
     replica.catch_up(&history);
@@ -472,6 +533,9 @@ fn check_rounds(rounds: &[(Vec<u16>, [u16; 3])]) {
             }
             second.follow(leader);
             damage_randomly(second, die / 4);
+            second.spare_bytes = 6000;
+            second.heal(&mut [third, leader]);
+            second.spare_bytes = u64::MAX;
             second.heal(&mut [third, leader]);
             assert!(!second.log.has_damage(), "{:?}", second.log.damage_report());
             if die % 4 == 1 {

@@ -121,7 +121,8 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
     let history = History::plain(4);
     let mut replica = Replica::new(&history.before(4), LogConfig { compact: true, ..config() });
     let after_gap = Bytes::from(history.batches[3].clone());
-    replica.log.note_missed(&after_gap, 0).unwrap();
+    let notes = DeletionNotes { purged_end: Some(6), ..DeletionNotes::default() };
+    replica.log.note_deletions(BrokerId(0), &notes).unwrap();
     replica.log.append_as_follower(&after_gap, NOW).unwrap();
 
     // The batch would end at 6 without the gap.

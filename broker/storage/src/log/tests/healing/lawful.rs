@@ -66,7 +66,7 @@ fn formerly_compacted_log_without_checkpoints_survives_a_crash() {
 
     let after_crash = LoadOptions { clean: false, whole: false, ..options(config()) };
     let log = Log::load(dir.path(), after_crash).unwrap();
-    let mut replica = Replica { dir, log, now_ms: NOW };
+    let mut replica = Replica { dir, log, now_ms: NOW, spare_bytes: u64::MAX };
     replica.log.set_high_watermark(history.end);
     assert_eq!(replica.scrub(), 0);
     assert_eq!(replica.rows().len(), 12);

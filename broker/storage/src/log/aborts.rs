@@ -160,7 +160,7 @@ impl Served {
             return Ok(Some(indexed.aborted));
         };
 
-        let is_overdue = log.segments[doubted].damage().needs_aborts;
+        let is_overdue = log.segments[doubted].damage().needs_aborts();
         let lookahead = if is_overdue { MAX_FAR_LOOKAHEAD_BYTES } else { MAX_LOOKAHEAD_BYTES };
         if let Some(aborted) = self.search_markers(log, lookahead)? {
             return Ok(Some(aborted));

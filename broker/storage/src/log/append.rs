@@ -4,7 +4,7 @@
 use std::io;
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::log_files::{Continuity, first_offset};
+use broker_common::log_files::{Continuity, EpochEntry, first_offset};
 use bytes::Bytes;
 use proto::records::{
     Batch, BatchHeader, Batches, EndTxnMarker, NO_TIMESTAMP, Origin, RecordsError, TimestampType,
@@ -185,14 +185,14 @@ impl Log {
 
     /// Copies the staged batches, if they are few enough to be sent from memory.
     pub fn copy_staged(&mut self) -> Option<LastWrite> {
-        self.active_segment().copy_unwritten()
+        self.segments.active_mut().copy_unwritten()
     }
 
     /// Writes the staged batches with one call. After an error nothing of it is in the log.
     pub fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
-        let written = self.active_segment().write_buffered();
+        let written = self.segments.active_mut().write_buffered();
         self.check_append_result(written, now_ms)?;
         self.free_space.written_end = self.log_end;
         self.assert_offsets();
@@ -223,6 +223,41 @@ impl Log {
 
         self.write_staged(now_ms)?;
         Ok(self.log_end)
+    }
+
+    /// Continues a follower's log after offsets that its leader is missing. They become a hole of this log too.
+    pub fn skip_missing(
+        &mut self,
+        end_offset: i64,
+        epochs: &[EpochEntry],
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.check_usable()?;
+        self.check_room()?;
+        let offsets = self.log_end..end_offset;
+        if offsets.is_empty() {
+            return Ok(());
+        }
+
+        // The note shows a later start that the gap is not due to compaction.
+        let index = self.segments.active_index();
+        self.segments[index].write_end_note();
+        for entry in epochs {
+            self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
+        }
+        self.note_unread(offsets.clone());
+        let rolled = self.roll(end_offset, now_ms);
+        if self.segments.active_index() > index {
+            self.log_end = end_offset;
+            self.free_space.written_end = end_offset;
+            self.add_gap(index, offsets);
+        }
+        self.cut_unread(self.log_end);
+        self.assert_layout();
+
+        // No batch shows the epochs of the gap to the recovery after a crash.
+        let stored = rolled.and_then(|()| self.epoch_file.write(&self.epochs));
+        self.check_append_result(stored, now_ms)
     }
 
     /// Checks that the offsets of fetched batches rise from the log's end on. Their sizes have no limit, because the leader
@@ -303,11 +338,11 @@ impl Log {
         let roll_at = header.last_offset() - i64::from(i32::MAX);
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;
         let interval = self.config.index_interval_bytes;
-        self.active_segment().append(header, content, interval)?;
+        self.segments.active_mut().append(header, content, interval)?;
         self.log_end = header.next_offset();
         if let Some(aborted) = self.producers.apply(header, marker, now_ms).and_then(aborted_entry)
         {
-            self.active_segment().append_aborted(aborted)?;
+            self.segments.active_mut().append_aborted(aborted)?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The high watermark between two checkpoints, as an extended attribute of the active segment. An append changes that inode
 //! anyway, so the note costs no further write to the disk.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use super::partition_log::Log;
@@ -60,11 +60,12 @@ impl Log {
 
     fn write_commit_note(&self, stamp: CheckpointStamp) -> bool {
         let value = [stamp.0.to_be_bytes(), self.high_watermark.to_be_bytes()];
-        file::set_attribute(&self.active_path(), ATTRIBUTE, value.as_flattened()).is_ok()
+        file::set_attribute(self.segments.active().data_path(), ATTRIBUTE, value.as_flattened())
+            .is_ok()
     }
 
     pub(super) fn commit_note(&self) -> Option<CommitNote> {
-        CommitNote::read(&self.active_path())
+        CommitNote::read(self.segments.active().data_path())
     }
 
     /// Writes the note again after a roll or a truncation. The checkpoint still holds if that fails.
@@ -72,9 +73,5 @@ impl Log {
         if let Some(former) = former {
             self.write_commit_note(former.stamp);
         }
-    }
-
-    fn active_path(&self) -> PathBuf {
-        self.dir.join(file_name(self.segments.back().map_or(0, |last| last.base_offset), ".log"))
     }
 }

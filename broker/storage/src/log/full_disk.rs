@@ -75,7 +75,7 @@ impl Log {
             _ => return self.poison_on_error(result),
         };
         self.free_space.is_full = true;
-        self.active_segment().drop_unwritten();
+        self.segments.active_mut().drop_unwritten();
         // a segment may have been rolled without its flush
         self.flush_asked = self.flush_asked.min(self.recovery_point);
         self.discard_unwritten(now_ms)?;

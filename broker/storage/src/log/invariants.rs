@@ -24,11 +24,10 @@ impl Log {
 
         let name = &self.name;
         let bases: Vec<i64> = self.segments.iter().map(|segment| segment.base_offset).collect();
-        assert!(bases.is_sorted_by(|a, b| a < b), "{name}: segments {bases:?}");
         assert!(bases[0] <= self.log_start(), "{name}: segments {bases:?}, {:?}", self.start);
 
         for (index, segment) in self.segments.iter().enumerate() {
-            let holes = &segment.damage().holes;
+            let holes = segment.damage().holes();
             let mut offsets = vec![segment.base_offset];
             offsets.extend(
                 holes.iter().flat_map(|hole| [hole.range.offsets.start, hole.range.offsets.end]),

@@ -77,7 +77,7 @@ impl Log {
 
         self.poison_on_error(stored)?;
         self.start.on_shared_stored(offset);
-        self.dir_changed = true;
+        self.segments.note_dir_changed();
         Ok(true)
     }
 
@@ -114,7 +114,7 @@ impl Log {
             return;
         }
 
-        let first = self.segment_index_of(first).unwrap_or(0);
+        let first = self.segments.index_of(first).unwrap_or(0);
         for segment in self.segments.range_mut(first..) {
             if let Err(e) = backdate(segment) {
                 tracing::debug!("[{}] Copied records count as new: {e}", self.name);
@@ -132,7 +132,7 @@ impl Log {
         let last_stable = self.last_stable();
         for i in 0..self.segments.len() {
             let end_offset = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
-            if end_offset > last_stable || self.is_last_and_empty(i) {
+            if end_offset > last_stable || self.segments.is_active_and_empty(i) {
                 break;
             }
 
@@ -145,7 +145,7 @@ impl Log {
                 bytes: self.segments[i].size(),
                 newest_ms,
                 written_ms: newest_ms.max(modified_ms),
-                stored_at_ms: self.stored_at_ms(i, clock.mono_ms()),
+                stored_at_ms: self.segments[i].stored_at_ms(clock.mono_ms()),
             });
         }
         Ok(found)

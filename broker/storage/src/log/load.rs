@@ -3,7 +3,7 @@
 //!
 //! After an unclean stop only what lies past the recovery point is read and checked.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use broker_common::ids::LeaderEpoch;
@@ -17,10 +17,11 @@ use super::error::LogError;
 use super::file::{self, Disk};
 use super::full_disk::FreeSpace;
 use super::markers::Marker;
-use super::partition_log::{Lineage, Log};
+use super::partition_log::Log;
 use super::producer::ProducerState;
 use super::recover::{Recovery, Written};
 use super::segment::Segment;
+use super::segments::Segments;
 use super::set_aside::{SetAsideState, remove_unfinished_cut};
 use super::sole_isr::SoleIsr;
 use super::start::LogStart;
@@ -92,7 +93,7 @@ impl Log {
             name,
             dir: dir.to_owned(),
             config,
-            segments: VecDeque::new(),
+            segments: Segments::new(),
             epochs,
             epoch_file,
             log_end: 0,
@@ -102,11 +103,8 @@ impl Log {
             free_space: FreeSpace::default(),
             set_aside: SetAsideState::default(),
             last_flush_ms: now_ms,
-            files_to_delete: Vec::new(),
             has_rebuilt_epochs: false,
-            dir_changed: true,
             dir_sync_end: 0,
-            lineage: Lineage::default(),
             cleaned_to,
             purged: Purged::new(&markers),
             sole_isr: SoleIsr::default(),
@@ -169,7 +167,7 @@ impl Log {
         log.restore_producers(clean, has_no_producers, now_ms)?;
         log.cut_unread(log_end);
 
-        log.active_segment().create_files()?;
+        log.segments.active_mut().create_files()?;
         log.set_cleaned_to(cleaned_to);
         log.find_suspects(&markers)?;
         log.assert_layout();
@@ -231,7 +229,7 @@ impl Log {
     /// Returns whether the last batch has a format without leader epochs. Its append has cleared the earlier epochs.
     fn ends_in_old_format(&mut self) -> bool {
         let last_offset = self.log_end - 1;
-        let Some(index) = self.segment_index_of(last_offset) else {
+        let Some(index) = self.segments.index_of(last_offset) else {
             return false;
         };
 
@@ -302,7 +300,7 @@ impl Log {
                 self.recover_segment(&mut segment, Written::Flushed, next.copied(), recovery)?;
                 segment.finish_reindex()?;
             }
-            self.segments.push_back(segment);
+            self.segments.push(segment);
         }
         Ok(())
     }
@@ -313,7 +311,7 @@ impl Log {
 
         // No checksum covers an epoch, so each batch waits for the next one to confirm it.
         let mut unconfirmed = None;
-        for segment in &mut self.segments {
+        for segment in self.segments.range_mut(..) {
             let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
             let mut scanner = segment.scan(0);
             while let Some(judged) = scanner.next_past_damage(&mut continuity)? {

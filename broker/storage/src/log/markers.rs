@@ -94,6 +94,13 @@ pub(super) fn replace(dir: &Path, former: Option<Marker>, new: Option<Marker>) -
     if needs_sync { file::sync_dir(dir) } else { Ok(()) }
 }
 
+/// Removes a marker that only causes a needless check if it stays.
+pub(super) fn discard(dir: &Path, marker: Marker) {
+    if let Err(error) = remove(dir, &marker) {
+        tracing::debug!("{error}");
+    }
+}
+
 fn remove(dir: &Path, marker: &Marker) -> io::Result<()> {
     // Without the marker, a power cut must not bring back the wrong snapshots and indexes.
     if matches!(marker, Marker::Unread(_) | Marker::Unindexed(_)) {

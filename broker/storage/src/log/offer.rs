@@ -37,7 +37,7 @@ impl Log {
             return Ok(None);
         }
 
-        let index = self.segment_index_of(offset).unwrap_or(0);
+        let index = self.segments.index_of(offset).unwrap_or(0);
         let measured = self.measure(index, offset, bound, gauge);
         let (first_batch_len, available) =
             measured.unwrap_or_else(|| (1, self.estimate(index, offset, bound)));

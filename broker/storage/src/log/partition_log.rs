@@ -4,7 +4,6 @@
 //! **After a failed write or fsync the log takes no append until it is opened again**
 //! (KAFKA-10778): what is on the disk is no longer known.
 
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,6 +25,7 @@ use super::full_disk::FreeSpace;
 use super::known_producers::KnownProducers;
 use super::producer::{Producer, ProducerState};
 use super::segment::{Segment, damaged_path, file_name};
+use super::segments::{Lineage, Segments};
 use super::set_aside::SetAsideState;
 use super::sole_isr::SoleIsr;
 use super::start::LogStart;
@@ -41,33 +41,12 @@ pub struct Offsets {
     pub recovery_point: i64,
 }
 
-/// The identity of an open log and its number of truncations. The result of background work is valid only while both are unchanged.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Lineage {
-    log: Arc<()>,
-    /// how often it was truncated since it was opened
-    pub(super) truncations: u64,
-}
-
-impl Lineage {
-    fn is_same_log(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.log, &other.log)
-    }
-}
-
-impl PartialEq for Lineage {
-    fn eq(&self, other: &Self) -> bool {
-        self.is_same_log(other) && self.truncations == other.truncations
-    }
-}
-
 #[derive(Debug)]
 pub struct Log {
     pub(super) name: String,
     pub(super) dir: PathBuf,
     pub(super) config: LogConfig,
-    /// in the order of their base offsets, never empty; the last one is active
-    pub(super) segments: VecDeque<Segment>,
+    pub(super) segments: Segments,
     pub(super) producers: ProducerState,
     pub(super) epochs: LeaderEpochs,
     pub(super) epoch_file: EpochFile,
@@ -79,16 +58,10 @@ pub struct Log {
     pub(super) free_space: FreeSpace,
     pub(super) set_aside: SetAsideState,
     pub(super) last_flush_ms: i64,
-    /// renamed to `.deleted`, to be removed by others
-    pub(super) files_to_delete: Vec<FileToDelete>,
     /// The start has rebuilt the leader epochs from the batches, so they have none that lies in a hole.
     pub(super) has_rebuilt_epochs: bool,
-    /// files came or went since the directory was last synced
-    pub(super) dir_changed: bool,
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
     pub(super) dir_sync_end: i64,
-    /// Shows whether the result of a flush, a compaction or a repair still applies.
-    pub(super) lineage: Lineage,
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
     pub(super) purged: Purged,
@@ -111,33 +84,6 @@ pub enum ProducerTxnStatus {
     InTransaction,
     /// with where its last one ended
     Outside(Option<i64>),
-}
-
-/// A file without further use, to be removed away from the log's owner: giving back the blocks of a large one takes long. A
-/// file that is left over is removed when the log is opened again.
-#[derive(Debug)]
-pub struct FileToDelete {
-    path: PathBuf,
-    /// `file.delete.delay.ms`: lets a connection finish sending the file's bytes
-    pub delay_ms: i64,
-}
-
-impl FileToDelete {
-    pub(super) fn new(path: PathBuf, delay_ms: i64) -> Self {
-        Self { path, delay_ms }
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Removes the file if it is there.
-    pub fn remove(&self) {
-        match file::remove_if_exists(&self.path) {
-            Ok(_) => tracing::debug!("Removed {}", self.path.display()),
-            Err(e) => tracing::warn!("{e}; it stays until the next start"),
-        }
-    }
 }
 
 /// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
@@ -305,6 +251,15 @@ impl Log {
         Ok(())
     }
 
+    /// Adds and stores the leader epochs that a repair has found in its batches.
+    pub(super) fn adopt_epochs(&mut self, entries: &[EpochEntry]) -> Result<(), LogError> {
+        for entry in entries {
+            self.epochs.insert(entry.epoch, entry.start_offset);
+        }
+        let stored = self.epoch_file.write(&self.epochs);
+        self.poison_on_error(stored)
+    }
+
     /// Sets the high watermark, within the log; returns it.
     pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
         self.high_watermark = offset.clamp(self.log_start(), self.log_end);
@@ -320,16 +275,6 @@ impl Log {
 
     pub fn expire_producers(&mut self, now_ms: i64) {
         self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
-    }
-
-    pub(super) fn active_segment(&mut self) -> &mut Segment {
-        let last = self.segments.len() - 1;
-        &mut self.segments[last]
-    }
-
-    /// Index of the segment that an offset falls into.
-    pub(super) fn segment_index_of(&self, offset: i64) -> Option<usize> {
-        self.segments.partition_point(|s| s.base_offset <= offset).checked_sub(1)
     }
 
     /// Passes a result on; an I/O error stops all further appends.
@@ -384,9 +329,9 @@ impl Log {
         let max_bytes = self.config.segment_bytes;
         let max_index = self.config.segment_index_bytes;
         let max_ms = self.config.max_segment_ms();
-        let jitter = self.roll_jitter_ms(self.segments[self.segments.len() - 1].base_offset);
+        let jitter = self.roll_jitter_ms(self.segments.active().base_offset);
 
-        let active = self.active_segment();
+        let active = self.segments.active_mut();
         let has_batches = active.size() > 0;
         let is_full = has_batches && active.size() + size as u64 > max_bytes;
         let is_old = has_batches
@@ -401,7 +346,7 @@ impl Log {
     /// higher.
     pub(super) fn roll(&mut self, offset: i64, now_ms: i64) -> io::Result<()> {
         let base = offset.max(self.log_end);
-        let old_base = self.segments[self.segments.len() - 1].base_offset;
+        let old_base = self.segments.active().base_offset;
         if base == old_base {
             // Only an empty segment ends where it began: its indexes are too small to hold an
             // entry. It is good enough as it is.
@@ -410,7 +355,7 @@ impl Log {
 
         self.free_segment_names(base)?;
         let next = Segment::create(&self.dir, base, now_ms)?;
-        let files = match self.seal_segments() {
+        let files = match self.segments.seal(self.flush_asked) {
             Ok(files) => files,
             // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
             Err(error) => return next.remove().and(Err(error)),
@@ -419,15 +364,16 @@ impl Log {
         self.flush_asked = base;
         // A truncation in a gap of compaction leaves the log's end above its last batch.
         if self
-            .active_segment()
+            .segments
+            .active_mut()
             .find_end()
             .is_ok_and(|end| end.is_some_and(|end| end.offset == base))
         {
-            self.active_segment().write_end_note();
+            self.segments.active_mut().write_end_note();
         }
 
         let note = self.commit_note();
-        self.segments.push_back(next);
+        self.segments.push(next);
         self.renew_commit_note(note);
         self.producers.set_map_end_offset(base);
 
@@ -442,8 +388,6 @@ impl Log {
             times: self.flush_times.clone(),
         });
 
-        // A flush that overtakes this job must see to the directory as well.
-        self.dir_changed = true;
         tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
         Ok(())
     }
@@ -474,19 +418,6 @@ impl Log {
         Ok(())
     }
 
-    /// Seals the active segment. Returns the files that no flush has been asked for.
-    fn seal_segments(&mut self) -> io::Result<Vec<Arc<File>>> {
-        self.active_segment().seal()?;
-        // After a crash there are older ones that were not flushed either.
-        let first = self.segment_index_of(self.flush_asked).unwrap_or(0);
-        let mut files = Vec::new();
-        for segment in self.segments.range_mut(first..) {
-            files.extend(segment.files_to_sync()?);
-            segment.close_handles();
-        }
-        Ok(files)
-    }
-
     /// Returns the flush jobs of rolled segments.
     pub fn take_flush_jobs(&mut self) -> Vec<FlushJob> {
         std::mem::take(&mut self.flush_jobs)
@@ -494,7 +425,7 @@ impl Log {
 
     /// Returns the part of the active segment that is due to be written back.
     pub fn take_write_back(&mut self) -> Option<WriteBack> {
-        self.active_segment().take_write_back()
+        self.segments.active_mut().take_write_back()
     }
 
     /// A job for everything that is not yet on stable storage; `None` if all is.
@@ -505,8 +436,8 @@ impl Log {
         }
 
         self.flush_jobs.clear(); // this one covers them
-        let from = self.segment_index_of(self.recovery_point).unwrap_or(0);
-        let active = self.segments.len() - 1;
+        let from = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let active = self.segments.active_index();
         let mut files = Vec::new();
         for i in from..active {
             let more = self.segments[i].files_to_sync();
@@ -517,7 +448,7 @@ impl Log {
         let data = self.segments[active].handle();
         files.push(self.poison_on_error(data)?);
         let ticket = self.flush_ticket(self.log_end);
-        if std::mem::take(&mut self.dir_changed) {
+        if self.segments.take_dir_changed() {
             self.dir_sync_end = self.log_end;
         }
 
@@ -533,7 +464,7 @@ impl Log {
     }
 
     fn flush_ticket(&self, up_to: i64) -> FlushTicket {
-        FlushTicket { lineage: self.lineage.clone(), up_to }
+        FlushTicket { lineage: self.segments.lineage(), up_to }
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
@@ -543,7 +474,7 @@ impl Log {
         result: io::Result<()>,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        if !ticket.lineage.is_same_log(&self.lineage) {
+        if !ticket.lineage.is_same_log(&self.segments.lineage()) {
             // of a log that was deleted, and whose files may be gone
             return Ok(());
         }
@@ -553,7 +484,7 @@ impl Log {
 
         self.poison_on_error(result)?;
         self.check_usable()?;
-        if ticket.lineage == self.lineage {
+        if ticket.lineage == self.segments.lineage() {
             self.recovery_point = self.recovery_point.max(ticket.up_to);
             self.last_flush_ms = now_ms;
         }
@@ -610,11 +541,11 @@ impl Log {
         if let Some(path) = self.producers.take_snapshot()? {
             file::sync_path(&path)?;
         }
-        self.active_segment().seal()?;
-        for i in self.segment_index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
+        self.segments.active_mut().seal()?;
+        for i in self.segments.index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
             self.segments[i].files_to_sync()?.iter().try_for_each(|f| file::sync(f))?;
         }
-        self.segments.iter_mut().for_each(Segment::close_handles);
+        self.segments.range_mut(..).for_each(Segment::close_handles);
         self.epoch_file.write(&self.epochs)?;
         file::sync_dir(&self.dir)
     }
@@ -657,16 +588,13 @@ impl Log {
     /// Updates all paths after the log's folder was renamed to `dir`.
     pub fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
-        self.segments.iter_mut().for_each(|s| s.set_dir(dir));
+        self.segments.set_dir(dir);
         self.producers.set_dir(dir);
         self.epoch_file.set_dir(dir);
-        for old in &mut self.files_to_delete {
-            old.path = dir.join(old.path.file_name().unwrap_or_default());
-        }
 
         // Queued flushes have the former paths, so one new job replaces them.
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
-            self.dir_changed = true;
+            self.segments.note_dir_changed();
             // where that fails, the log takes nothing more and says so
             let job = self.flush_job().ok().flatten();
             self.flush_jobs.extend(job);

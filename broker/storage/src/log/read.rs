@@ -239,7 +239,7 @@ impl Log {
             return Ok(None);
         }
 
-        for at in self.segment_index_of(limits.offset).unwrap_or(0)..self.segments.len() {
+        for at in self.segments.index_of(limits.offset).unwrap_or(0)..self.segments.len() {
             if self.segments[at].base_offset >= bound {
                 break;
             }
@@ -496,7 +496,7 @@ impl Log {
             .iter()
             .map(|s| (s.base_offset.max(self.log_start()), s.modified_ms()))
             .collect();
-        if self.active_segment().size() > 0 {
+        if self.segments.active().size() > 0 {
             times.push((self.log_end, now_ms));
         }
 

@@ -20,7 +20,7 @@ use super::header_walk::Sequences;
 use super::load::Observer;
 use super::partition_log::Log;
 use super::scan::{Judged, Step};
-use super::segment::{Segment, SegmentEnd};
+use super::segment::{DamageEvent, Segment, SegmentEnd};
 
 /// Batches that are checked before they are entered into the indexes, and their bytes.
 const MAX_BATCHES_PER_CHECK: usize = 1024;
@@ -197,7 +197,7 @@ impl Log {
                 break;
             }
             position = scanner.position();
-            segment.damage_mut().mark_suspect();
+            segment.note(DamageEvent::Suspected);
         }
 
         if written != Written::Cached {
@@ -343,7 +343,7 @@ impl Log {
                 end.offset
             );
         }
-        self.segments.push_back(segment);
+        self.segments.push(segment);
         Ok(())
     }
 
@@ -358,9 +358,9 @@ impl Log {
             return Err(read_error(&last));
         }
 
-        last.damage_mut().mark_suspect();
-        self.segments.push_back(last);
-        self.segments.push_back(Segment::open(&self.dir, self.recovery_point, now_ms)?);
+        last.note(DamageEvent::Suspected);
+        self.segments.push(last);
+        self.segments.push(Segment::open(&self.dir, self.recovery_point, now_ms)?);
         Ok(self.recovery_point)
     }
 
@@ -373,7 +373,7 @@ impl Log {
     ) -> Result<(), LogError> {
         let written = if whole { Written::Cached } else { Written::Unflushed };
         let mut rest =
-            self.segments.split_off(self.segment_index_of(self.recovery_point).unwrap_or(0));
+            self.segments.take_from(self.segments.index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
             // The file of epochs may be outdated for these segments, so their epochs are read from the batches.
             self.epochs.truncate_from_end(first.base_offset);
@@ -417,9 +417,9 @@ impl Log {
                 if is_hidden && !gap.is_empty() {
                     let next_epoch = rest[0].epoch_of_batch(next_base);
                     self.pass_hidden(gap, next_epoch, recovery);
-                    segment.damage_mut().mark_suspect();
+                    segment.note(DamageEvent::Suspected);
                 }
-                self.segments.push_back(segment);
+                self.segments.push(segment);
                 continue;
             }
 
@@ -499,7 +499,7 @@ impl Log {
 
             // After a crash, recovery has just judged this segment.
             if !clean || is_as_left {
-                self.segments.push_back(last);
+                self.segments.push(last);
                 return Ok(offset);
             }
         }
@@ -527,7 +527,8 @@ impl Log {
         clean: bool,
         recovery: &Recovery<'_>,
     ) -> Result<i64, LogError> {
-        if let Some(last) = self.segments.pop_back() {
+        let last_index = self.segments.len().saturating_sub(1);
+        if let Some(last) = self.segments.take_from(last_index).pop_back() {
             let end = self.recover_last_segment(last, clean, recovery)?;
             if end >= self.log_start() {
                 return Ok(end);
@@ -551,13 +552,13 @@ impl Log {
             );
 
             // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
-            for segment in self.segments.drain(..) {
+            for segment in self.segments.take_from(0) {
                 segment.keep_as_damaged()?;
             }
             self.epochs.clear();
         }
 
-        self.segments.push_back(Segment::open(&self.dir, self.log_start(), recovery.now_ms)?);
+        self.segments.push(Segment::open(&self.dir, self.log_start(), recovery.now_ms)?);
         Ok(self.log_start())
     }
 }

@@ -53,7 +53,7 @@ impl Log {
         // the snapshot may have one that has expired since, with a transaction that has ended behind it
         let has_no_producer = was_empty && self.producers.is_empty();
         if end > self.producers.map_end_offset() && !has_no_producer {
-            let from = self.segment_index_of(self.producers.map_end_offset()).unwrap_or(0);
+            let from = self.segments.index_of(self.producers.map_end_offset()).unwrap_or(0);
             for index in from..self.segments.len() {
                 let base = self.segments[index].base_offset;
                 if base >= end {

@@ -4,14 +4,13 @@
 //! **Nothing at or above the high watermark is deleted.** Files are renamed to `.deleted` first and
 //! removed after `file.delete.delay.ms`.
 
-use std::io;
-
 use broker_common::clock::AgeClock;
 
 use super::error::LogError;
 use super::file::Disk;
-use super::partition_log::{FileToDelete, Log};
+use super::partition_log::Log;
 use super::segment::Segment;
+use super::segments::FileToDelete;
 
 /// Limit beyond which segments are deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,7 +89,7 @@ impl Log {
     /// Premise: the log starts at its end, so no reader can get any of these records.
     pub fn delete_emptied_segments(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
-        if self.log_start() == self.log_end && self.active_segment().size() > 0 {
+        if self.log_start() == self.log_end && self.segments.active().size() > 0 {
             self.delete_first(self.segments.len(), now_ms, "log start offset")?;
         }
         Ok(())
@@ -143,7 +142,7 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<bool, LogError> {
         Ok(match limit {
-            _ if self.is_last_and_empty(i) => false,
+            _ if self.segments.is_active_and_empty(i) => false,
             Limit::LogStart => {
                 let next = self.segments.get(i + 1);
                 next.is_some_and(|next| next.base_offset <= self.log_start())
@@ -151,22 +150,17 @@ impl Log {
             Limit::Bytes(max) => size - self.segments[i].size() >= max,
             Limit::Age(ms) => {
                 let newest_ms = self.newest_ms(i)?;
-                clock.stored_age_ms(newest_ms, self.stored_at_ms(i, clock.mono_ms())) > ms
+                clock.stored_age_ms(newest_ms, self.segments[i].stored_at_ms(clock.mono_ms())) > ms
             }
         })
     }
 
     /// Notes that the segments have had their latest records since this monotonic time.
     pub(crate) fn note_stored(&mut self, mono_ms: i64) {
-        let newest_first = self.segments.iter_mut().rev();
+        let newest_first = self.segments.range_mut(..).rev();
         for segment in newest_first.take_while(|segment| segment.stored_at_ms.is_none()) {
             segment.stored_at_ms = Some(mono_ms);
         }
-    }
-
-    /// Returns a monotonic time at which segment `i` had all of its records. Without an earlier one, that is `mono_ms`.
-    pub(super) fn stored_at_ms(&mut self, i: usize, mono_ms: i64) -> i64 {
-        *self.segments[i].stored_at_ms.get_or_insert(mono_ms)
     }
 
     /// Returns the timestamp from which the age of segment `i` counts.
@@ -178,7 +172,8 @@ impl Log {
         }
 
         // The missing records go with this segment, and may be as new as the next one.
-        let Some(next) = self.segments.get_mut(i + 1).filter(|next| next.size() > 0) else {
+        let Some(next) = self.segments.range_mut(i + 1..).next().filter(|next| next.size() > 0)
+        else {
             let last = self.segments.get(i + 1).unwrap_or(&self.segments[i]);
             return Ok(newest.max(last.modified_ms()));
         };
@@ -196,7 +191,7 @@ impl Log {
             }
         }
 
-        Ok(if self.is_last_and_empty(0) {
+        Ok(if self.segments.is_active_and_empty(0) {
             Kept::Empty
         } else if !self.config.delete {
             Kept::Policy
@@ -210,12 +205,7 @@ impl Log {
 
     /// Whether segment `i` lies below the high watermark as a whole.
     fn is_replicated(&self, i: usize) -> bool {
-        let end = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
-        self.high_watermark >= end
-    }
-
-    pub(super) fn is_last_and_empty(&self, i: usize) -> bool {
-        i + 1 == self.segments.len() && self.segments[i].size() == 0
+        self.high_watermark >= self.end_of_segment(i)
     }
 
     /// Deletes the oldest `count` segments, and raises the log start. Returns the number of deleted segments, which is one less
@@ -235,7 +225,7 @@ impl Log {
             self.roll_for_deletion(now_ms)?;
         }
 
-        let count = count.min(self.segments.len() - 1);
+        let count = count.min(self.segments.active_index());
         let Some(next) = self.segments.get(count) else {
             return Ok(0);
         };
@@ -246,18 +236,16 @@ impl Log {
         self.start.give_up_lost();
         self.raise_own_start(start);
 
-        let old: Vec<Segment> = self.segments.drain(..count).collect();
-        for segment in old {
+        for segment in self.segments.range(..count) {
             let base = segment.base_offset;
             tracing::info!(
                 "[{}] Deleting segment {base} of {} bytes due to {reason}",
                 self.name,
                 segment.size()
             );
-            let done =
-                self.schedule_deletion(segment).and_then(|()| self.producers.remove_snapshot(base));
-            self.poison_on_error(done)?;
         }
+        let removed = self.segments.remove_first(count, &mut self.producers);
+        self.poison_on_error(removed)?;
         Ok(count)
     }
 
@@ -272,26 +260,14 @@ impl Log {
         let created = Segment::create(&self.dir, self.log_end, now_ms);
         if !self.is_out_of_room(&created) {
             let next = self.poison_on_error(created)?;
-            self.segments.push_back(next);
+            self.segments.push(next);
             self.producers.set_map_end_offset(self.log_end);
-            self.dir_changed = true;
-        }
-        Ok(())
-    }
-
-    /// Marks a segment's files, to be removed later.
-    pub(super) fn schedule_deletion(&mut self, segment: Segment) -> io::Result<()> {
-        self.forget_damage_of(&segment);
-
-        let delay = self.config.file_delete_delay_ms;
-        for path in segment.mark_deleted()? {
-            self.files_to_delete.push(FileToDelete::new(path, delay));
         }
         Ok(())
     }
 
     /// Files to be removed when their delay is over.
     pub fn take_files_to_delete(&mut self) -> Vec<FileToDelete> {
-        std::mem::take(&mut self.files_to_delete)
+        self.segments.take_files_to_delete(self.config.file_delete_delay_ms)
     }
 }

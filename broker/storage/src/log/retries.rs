@@ -154,7 +154,7 @@ impl Log {
         offsets: Range<i64>,
         headers_left: &mut usize,
     ) -> io::Result<Option<BatchHeader>> {
-        let first = self.segment_index_of(offsets.start).unwrap_or(0);
+        let first = self.segments.index_of(offsets.start).unwrap_or(0);
         for segment in self.segments.range_mut(first..) {
             let base_offset = segment.base_offset;
             let mut scanner = segment.scan_from(offsets.start.max(base_offset), Disk::Wait)?;

@@ -17,19 +17,20 @@ use proto::records::{BatchHeader, NO_TIMESTAMP, RecordsError, V2_OVERHEAD};
 
 use super::AbortedTxn;
 use super::cleaner::SealedSegment;
-use super::damage::{CheckedRange, SegmentDamage};
+use super::damage::CheckedRange;
 use super::file::{self, DataFile, Disk, WriteBack};
 use super::index::{OffsetIndex, TimeIndex};
 use super::read::LastWrite;
 use super::scan::{ScanError, Scanner};
 use super::txn_index::TxnIndex;
 
+mod damage;
 mod end;
 mod holes;
 mod indexes;
 
+pub(super) use damage::{DamageEvent, Hole, SegmentDamage, Signs};
 pub(super) use end::SegmentEnd;
-
 pub(super) use holes::IntactPart;
 
 /// Positions of the newest batches are remembered, so that consumers at the tail cost no read.
@@ -236,6 +237,11 @@ impl Segment {
     pub(super) fn largest_timestamp(&mut self, disk: Disk) -> io::Result<i64> {
         let (timestamp, _) = self.newest_timestamp(disk)?;
         Ok(if timestamp >= 0 { timestamp } else { self.log.modified_ms() })
+    }
+
+    /// Returns a monotonic time at which the segment had all of its records. Without an earlier one, that is `mono_ms`.
+    pub(super) fn stored_at_ms(&mut self, mono_ms: i64) -> i64 {
+        *self.stored_at_ms.get_or_insert(mono_ms)
     }
 
     pub(super) fn modified_ms(&self) -> i64 {

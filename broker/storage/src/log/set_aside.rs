@@ -185,7 +185,7 @@ impl Log {
 
     /// Finds the segments and bytes that have the records from `offset` on. A full cut takes only whole segments.
     fn find_scope(&mut self, offset: i64, is_full_cut: bool) -> io::Result<Scope> {
-        let index = match self.segment_index_of(offset) {
+        let index = match self.segments.index_of(offset) {
             Some(index) if !is_full_cut => index,
             index => {
                 let whole = index.unwrap_or(0)..self.segments.len();
@@ -243,7 +243,7 @@ impl Log {
         file::write_plain(&written[0], note.to_text().as_bytes())?;
 
         // No flush of the log covers a file that has moved into the cut, so those files are synced now.
-        let first_unflushed = self.segment_index_of(self.recovery_point).unwrap_or(0);
+        let first_unflushed = self.segments.index_of(self.recovery_point).unwrap_or(0);
         let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
         for segment in self.segments.range_mut(unflushed) {
             // A failed sync has lost data even on a full disk, so the error must not keep that kind.

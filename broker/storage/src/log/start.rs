@@ -62,7 +62,7 @@ impl Log {
         }
         self.poison_on_error(stored)?;
         self.start.on_recorded(offset);
-        self.dir_changed = true;
+        self.segments.note_dir_changed();
         Ok(())
     }
 
@@ -118,7 +118,7 @@ impl Log {
             return self.advance_log_start(offset).map(drop);
         }
 
-        let dropped = self.segment_index_of(offset).unwrap_or(0);
+        let dropped = self.segments.index_of(offset).unwrap_or(0);
         let kept = self.find_unexplained(dropped, leader, now_ms)?;
         let note = self.note_for(&kept, now_ms);
         let aside = self.prepare_whole_segments(kept.clone(), note);
@@ -198,7 +198,7 @@ impl Log {
             return false;
         };
 
-        let first = self.segment_index_of(leader.offset).unwrap_or(0);
+        let first = self.segments.index_of(leader.offset).unwrap_or(0);
         let copied_bytes: u64 = self.segments.range(first..).map(|segment| segment.size()).sum();
         let copied_bytes = if leader.offset < self.log_end { copied_bytes } else { 0 };
 

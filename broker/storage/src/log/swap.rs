@@ -1,56 +1,20 @@
-//! Puts new segments in the place of others, and ends at a start what a crash has interrupted. Mirrors `replaceSegments` of
+//! Names new segments so that they can replace others, and ends at a start what a crash has interrupted. Mirrors `replaceSegments` of
 //! Java's `LocalLog`, and the handling of `.swap` files in its `LogLoader`.
 
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use broker_common::set_aside::DAMAGED;
 
 use super::file::{self, Disk};
-use super::partition_log::Log;
 use super::scan::{ScanError, Scanner};
 use super::segment::{CLEANED, SWAP, Segment, damaged_path, file_name};
-use super::set_aside::Prepared;
 
 /// The end of the name of an empty file. While it exists, a start of either broker discards the `.swap` files from its offset on.
 pub(super) const SWAP_GUARD: &str = ".guard.cleaned";
 
-impl Log {
-    /// Replaces the segments with these indexes, or moves them into a cut. A crash between two steps leaves the old segments or
-    /// the new ones, because [`finish_swaps`] continues from what it finds.
-    pub(super) fn swap_segments(
-        &mut self,
-        replaced: Range<usize>,
-        mut new: Vec<Segment>,
-        aside: Option<&Prepared>,
-    ) -> io::Result<()> {
-        self.dir_changed = true;
-        name_as_swaps(&self.dir, &mut new)?;
-        if aside.is_some() {
-            // A move into another folder may reach the disk before a rename in this one.
-            file::sync_dir(&self.dir)?;
-        }
-
-        let mut later = self.segments.split_off(replaced.end);
-        let old = self.segments.split_off(replaced.start);
-        let mut merged: Vec<i64> = old.iter().map(|segment| segment.base_offset).collect();
-        merged
-            .retain(|base| new.binary_search_by_key(base, |segment| segment.base_offset).is_err());
-
-        let removed = old.into_iter().try_for_each(|old| self.remove_segment(old, aside));
-        let done = removed.and_then(|()| new.iter_mut().try_for_each(|segment| segment.rename("")));
-        // The new segments are inserted even after an error, so that the list of segments has no gap.
-        self.segments.extend(new);
-        self.segments.append(&mut later);
-        done?;
-
-        merged.into_iter().try_for_each(|offset| self.producers.remove_snapshot(offset))
-    }
-}
-
 /// Gives new segments the suffix `.swap`. After a crash, a start takes either all of them or none.
-fn name_as_swaps(dir: &Path, segments: &mut [Segment]) -> io::Result<()> {
+pub(super) fn name_as_swaps(dir: &Path, segments: &mut [Segment]) -> io::Result<()> {
     // The files of a compacted segment guard each other, until the last one has its new name.
     if segments.len() == 1 && segments[0].has_suffix(CLEANED) {
         return segments[0].rename(SWAP);

@@ -62,23 +62,22 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), LogError> {
         tracing::info!("[{}] Truncating to offset {offset}", self.name);
-        self.lineage.truncations += 1;
-        self.dir_changed = true;
         let note = self.commit_note();
-        self.remove_segments_after(offset, aside.as_ref())?;
+        let removed = self.segments.remove_after(offset, aside.as_ref(), &mut self.producers);
+        self.poison_on_error(removed)?;
 
         // A power cut must not bring later segments back behind a shortened one.
         let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
         self.poison_on_error(synced)?;
         let head = aside.as_ref().and_then(Prepared::head);
-        let cut = self.active_segment().truncate_to(offset, head, now_ms).map_err(to_io_error);
+        let cut = self.segments.active_mut().truncate_to(offset, head, now_ms).map_err(to_io_error);
 
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
         let cut = self.poison_on_error(cut)?;
         let end = self.find_end_after_cut(cut);
         let offset = self.poison_on_error(end)?;
-        let active = self.active_segment().create_files();
+        let active = self.segments.active_mut().create_files();
         self.poison_on_error(active)?;
 
         self.log_end = offset;
@@ -107,49 +106,17 @@ impl Log {
     /// A gap before the cut is fetched again if only a removed batch has shown it. The offset of that batch may have been damaged.
     fn find_end_after_cut(&mut self, cut: i64) -> io::Result<i64> {
         let log_start = self.log_start();
-        let active = self.active_segment();
+        let active = self.segments.active_mut();
         let Some(batches) = active.find_end()? else {
             return Ok(cut);
         };
 
-        let holes_end = active.damage().holes.last().map_or(0, |hole| hole.range.offsets.end);
+        let holes_end = active.damage().holes().last().map_or(0, |hole| hole.range.offsets.end);
         let known_end = batches.offset.max(holes_end).max(log_start);
         if known_end >= cut || self.is_gap_recorded(known_end) {
             return Ok(cut);
         }
         Ok(known_end)
-    }
-
-    /// Removes the segments that begin after `offset`, newest first, with their producer snapshots. The first segment stays.
-    fn remove_segments_after(
-        &mut self,
-        offset: i64,
-        aside: Option<&Prepared>,
-    ) -> Result<(), LogError> {
-        let mut removed = Vec::new();
-        while self.segments.len() > 1 && self.segments[self.segments.len() - 1].base_offset > offset
-        {
-            removed.extend(self.segments.pop_back());
-        }
-
-        for segment in removed {
-            let base = segment.base_offset;
-            let done = self
-                .remove_segment(segment, aside)
-                .and_then(|()| self.producers.remove_snapshot(base));
-            self.poison_on_error(done)?;
-        }
-        Ok(())
-    }
-
-    /// Moves a segment's data into the cut if it belongs there, and schedules the deletion of the remaining files.
-    pub(super) fn remove_segment(
-        &mut self,
-        segment: Segment,
-        aside: Option<&Prepared>,
-    ) -> io::Result<()> {
-        aside.map_or(Ok(()), |aside| aside.take(&segment))?;
-        self.schedule_deletion(segment)
     }
 
     /// Removes everything; the log continues at `offset`. Records from there on are set aside.
@@ -170,23 +137,14 @@ impl Log {
         self.record_start(offset)?;
         self.damage.on_emptied(offset);
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
-        self.lineage.truncations += 1;
-        self.dir_changed = true;
 
-        let old: Vec<Segment> = self.segments.drain(..).collect();
-        // An old segment may have the new one's name, so that one goes first.
-        let mut result = Ok(());
-        for segment in old {
-            result = result.and_then(|()| self.remove_segment(segment, aside.as_ref()));
-        }
-
-        let opened = result.and_then(|()| {
+        let opened = self.segments.remove_all(aside.as_ref()).and_then(|()| {
             let created = Segment::create(&self.dir, offset, now_ms);
             if !self.is_out_of_room(&created) {
                 return created;
             }
             // the old files have the inodes that the new ones need
-            self.files_to_delete.drain(..).for_each(|old| old.remove());
+            self.segments.free_space();
             Segment::create(&self.dir, offset, now_ms)
         });
 
@@ -195,13 +153,14 @@ impl Log {
             Err(e) => {
                 // The log serves no further requests, but still reports its size.
                 self.poisoned = true;
-                let unopened = Segment::open(&self.dir, offset, now_ms);
-                self.segments.extend(unopened.ok());
+                if let Ok(unopened) = Segment::open(&self.dir, offset, now_ms) {
+                    self.segments.push(unopened);
+                }
                 return Err(e.into());
             }
         };
 
-        self.segments.push_back(segment);
+        self.segments.push(segment);
         self.start.reset(offset);
         self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
         self.log_end = offset;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use broker_common::clock::AgeClock;
 
 use crate::log::config::LogConfig;
-use crate::log::partition_log::Lineage;
+use crate::log::segments::Lineage;
 use crate::log::txn_index::TxnChecksum;
 
 /// Limit of the segments that are merged into one: the log's owner renames them all, and appends wait meanwhile.

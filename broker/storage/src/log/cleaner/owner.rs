@@ -13,7 +13,7 @@ use crate::log::segment::Segment;
 impl Log {
     /// Describes the log for the cleaner's choice of what to compact.
     pub fn summary(&self) -> LogSummary {
-        let sealed = self.segments.len() - 1;
+        let sealed = self.segments.active_index();
         let segments = self.segments.iter().take(sealed);
         LogSummary {
             dir: self.dir.clone(),
@@ -25,14 +25,14 @@ impl Log {
             active: self.segments[sealed].base_offset,
             segments: segments.map(|segment| segment.describe()).collect(),
             txn_checksums: self.segments.iter().map(|segment| segment.txns.checksum()).collect(),
-            lineage: self.lineage.clone(),
+            lineage: self.segments.lineage(),
             copy_count: self.copy_count(),
         }
     }
 
     /// Returns whether the log was neither truncated nor copied again since the summary.
     fn continues(&self, summary: &LogSummary) -> bool {
-        self.lineage == summary.lineage && self.copy_count() == summary.copy_count
+        self.segments.lineage() == summary.lineage && self.copy_count() == summary.copy_count
     }
 
     /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
@@ -90,6 +90,12 @@ impl Log {
         }
     }
 
+    /// Prepares for the segments of a copy. Its source may have compacted these offsets less than this replica had, or more.
+    pub(in crate::log) fn note_copied(&mut self, offsets: &Range<i64>) {
+        self.cleaned_to = self.cleaned_to.map(|to| to.min(offsets.start));
+        self.purged.raise(offsets.end, &self.dir);
+    }
+
     /// Replaces segments by their compacted version. Returns false if they have changed since the summary, or if the log was
     /// truncated, replaced or found damaged.
     ///
@@ -111,7 +117,7 @@ impl Log {
         }
 
         self.purged.raise(cleaned.purged_end, &self.dir);
-        let done = self.swap_segments(replaced, cleaned.segments, None);
+        let done = self.segments.replace(replaced, cleaned.segments, None, &mut self.producers);
         self.poison_on_error(done)?;
         self.assert_layout();
         Ok(true)

@@ -135,7 +135,7 @@ impl Log {
     /// Has reads check all present batches, as if these had left the memory.
     pub fn forget_checks(&mut self) {
         self.damage.ends_at_ticks = [self.log_end; 2];
-        self.segments.iter_mut().for_each(|segment| segment.checked = Vec::new());
+        self.segments.range_mut(..).for_each(|segment| segment.checked = Vec::new());
     }
 
     /// Returns whether a read from this offset finds its batches without a look at the files.
@@ -152,10 +152,10 @@ impl Log {
             return Err(self.missing_error(range));
         }
 
-        let Some(index) = self.segment_index_of(offset) else {
+        let Some(index) = self.segments.index_of(offset) else {
             return Ok(());
         };
-        let holes = &self.segments[index].damage().holes;
+        let holes = self.segments[index].damage().holes();
         match holes.iter().map(|hole| &hole.range).find(contains) {
             Some(range) if offset >= self.log_start() => Err(self.missing_error(range)),
             _ => Ok(()),

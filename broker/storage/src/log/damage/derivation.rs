@@ -11,11 +11,12 @@ use super::{RepairOutcome, RepairState};
 use crate::log::append::marker_of;
 use crate::log::error::LogError;
 use crate::log::file;
-use crate::log::partition_log::{Lineage, Log};
+use crate::log::partition_log::Log;
 use crate::log::producer::ProducerState;
 use crate::log::replay::aborted_entry;
 use crate::log::scan::Step;
 use crate::log::segment::{REPAIRED, Segment, file_name};
+use crate::log::segments::Lineage;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Subject {
@@ -34,6 +35,16 @@ struct Source {
     offsets: Range<i64>,
     size: u64,
 }
+
+/// The index of a source in the log, unless retention has deleted it.
+#[derive(Debug, Clone, Copy)]
+enum Place {
+    At(usize),
+    Deleted,
+}
+
+/// A truncation, a compaction or a repair has voided the derivation.
+struct LogChanged;
 
 #[derive(Debug)]
 pub(super) struct Derivation {
@@ -83,9 +94,9 @@ impl Derivation {
     pub(super) fn of_producers(log: &Log, unread: Range<i64>) -> Self {
         // Any snapshot of a compacted log may have a transaction whose marker is removed by now.
         let is_compacted = log.may_be_compacted(log.log_start());
-        let first = if is_compacted { 0 } else { log.segment_index_of(unread.start).unwrap_or(0) };
+        let first = if is_compacted { 0 } else { log.segments.index_of(unread.start).unwrap_or(0) };
         let mut derivation =
-            Self::new(log, Subject::Producers(unread), first..log.segments.len() - 1);
+            Self::new(log, Subject::Producers(unread), first..log.segments.active_index());
         if is_compacted {
             derivation.cleaned_to = i64::MAX;
         }
@@ -107,7 +118,7 @@ impl Derivation {
             subject,
             name: log.name.clone(),
             dir: log.dir.clone(),
-            lineage: log.lineage.clone(),
+            lineage: log.segments.lineage(),
             sources: sources.collect(),
             first_wanted: wanted.start,
             cleaned_to: log.cleaned_to.unwrap_or(0),
@@ -206,19 +217,20 @@ impl Derivation {
         Ok(Output::Transactions(replayed))
     }
 
-    /// Returns the index in the log of each wanted source, which retention may have deleted. `None`: the log has changed otherwise.
-    fn locate(&self, log: &Log) -> Option<Vec<Option<usize>>> {
+    /// Returns the present place of each wanted source.
+    fn locate(&self, log: &Log) -> Result<Vec<Place>, LogChanged> {
         let is_same_subject = match &self.subject {
             Subject::Producers(unread) => log.damage.unread.offsets().as_ref() == Some(unread),
             Subject::Indexes | Subject::Aborts => true,
         };
-        if self.lineage != log.lineage || !is_same_subject {
-            return None;
+        if self.lineage != log.segments.lineage() || !is_same_subject {
+            return Err(LogChanged);
         }
 
-        let locate = |source: &Source| {
-            let index = log.segment_index_of(source.offsets.start);
-            index.is_none_or(|index| log.segments[index].serial == source.serial).then_some(index)
+        let locate = |source: &Source| match log.segments.index_of(source.offsets.start) {
+            None => Ok(Place::Deleted),
+            Some(index) if log.segments[index].serial == source.serial => Ok(Place::At(index)),
+            Some(_) => Err(LogChanged),
         };
         self.wanted().iter().map(locate).collect()
     }
@@ -227,12 +239,12 @@ impl Derivation {
     fn store(
         &self,
         log: &mut Log,
-        indexes: &[Option<usize>],
+        places: &[Place],
         replayed: &[Replayed],
         now_ms: i64,
     ) -> Result<bool, LogError> {
-        for (index, replayed) in indexes.iter().zip(replayed) {
-            let Some(index) = *index else { continue };
+        for (place, replayed) in places.iter().zip(replayed) {
+            let Place::At(index) = *place else { continue };
             if !log.store_aborted(index, &replayed.aborted)? {
                 return Ok(false);
             }
@@ -252,7 +264,7 @@ impl Derivation {
 
         // The rest was appended since the plan, or is small.
         let end = self.sources.last().map_or(0, |source| source.offsets.end);
-        let first = log.segment_index_of(end).unwrap_or(0);
+        let first = log.segments.index_of(end).unwrap_or(0);
         let is_stored = match log.replay_transactions(first, now_ms) {
             Err(LogError::Io(error)) => log.poison_on_error(Err(error))?,
             replayed => replayed? && !log.has_damaged_files(),
@@ -285,26 +297,25 @@ impl Derived {
 
     /// Takes the results into the log, on its owner's thread.
     pub(super) fn apply_to(self, log: &mut Log, now_ms: i64) -> Result<RepairOutcome, LogError> {
-        let Some(indexes) = self.plan.locate(log) else {
+        let Ok(places) = self.plan.locate(log) else {
             return Ok(RepairOutcome::Changed);
         };
-        let was_wrong = indexes.iter().flatten().any(|index| {
+        let was_wrong = places.iter().any(|place| {
+            let Place::At(index) = place else { return false };
             let damage = log.segments[*index].damage();
-            damage.needs_indexes || damage.has_wrong_txn_index
+            damage.needs_indexes() || damage.has_wrong_txn_index()
         });
         let offsets = super::describe_offsets(&self.offsets());
 
         match self.output {
             Ok(Output::Indexes(mut rebuilt)) => {
-                for index in indexes.into_iter().flatten() {
-                    let adopted = log.segments[index].adopt_indexes(&mut rebuilt);
+                if let [Place::At(index)] = places[..] {
+                    let adopted = log.segments.adopt_indexes(index, &mut rebuilt);
                     log.poison_on_error(adopted)?;
-                    log.segments[index].damage_mut().needs_indexes = false;
-                    log.dir_changed = true;
                 }
             }
             Ok(Output::Transactions(replayed)) => {
-                if !self.plan.store(log, &indexes, &replayed, now_ms)? {
+                if !self.plan.store(log, &places, &replayed, now_ms)? {
                     return Ok(RepairOutcome::LOG_STALLED);
                 }
             }

@@ -2,7 +2,7 @@
 
 use super::{Findings, Hole, describe_offsets};
 use crate::log::partition_log::Log;
-use crate::log::segment::Segment;
+use crate::log::segment::{DamageEvent, Segment};
 
 impl Log {
     /// Records the result of an inspection, and returns the number of new findings. Findings about a segment that has changed
@@ -12,18 +12,12 @@ impl Log {
         let Some(index) = self.segments.iter().position(is_inspected) else {
             return 0;
         };
-        if findings.lineage != self.lineage {
+        if findings.lineage != self.segments.lineage() {
             return 0;
         }
 
         let former = self.segments[index].damage().clone();
-        let damage = self.segments[index].damage_mut();
-        // The inspection has not seen what was appended since it began. A reader that meets a flaw there suspects it again.
-        damage.is_suspect = false;
-        damage.needs_rewrite = findings.has_wrong_epoch;
-        damage.needs_indexes = findings.wrong_index.is_some();
-        damage.is_end_confirmed = findings.is_end_confirmed;
-        damage.shows_compaction = findings.shows_compaction;
+        self.segments[index].note(DamageEvent::Inspected(findings.signs));
 
         // Only this run knows the file's former size. The next one would take the gap for the work of a compaction.
         if findings.is_file_short && index + 1 < self.segments.len() {
@@ -39,7 +33,7 @@ impl Log {
             holes.pop();
 
             // Each start suspects some of these gaps, and must not read the whole log for that.
-            let is_scrubbed = !former.is_suspect && index + 1 < self.segments.len();
+            let is_scrubbed = !former.is_suspect() && index + 1 < self.segments.len();
             if is_scrubbed
                 && gap.end > self.log_start()
                 && !self.damage.unconfirmed_gaps.contains(&gap)
@@ -51,7 +45,7 @@ impl Log {
         let mut count = 0;
         for hole in &mut holes {
             let is_same = |known: &&Hole| known.range.offsets == hole.range.offsets;
-            if let Some(known) = former.holes.iter().find(is_same) {
+            if let Some(known) = former.holes().iter().find(is_same) {
                 hole.range.flaw = known.range.flaw;
                 hole.range.state = known.range.state;
                 continue;
@@ -60,11 +54,11 @@ impl Log {
             count += 1;
         }
 
-        if findings.has_wrong_epoch && !former.needs_rewrite {
+        if findings.signs.has_wrong_epoch && !former.needs_rewrite() {
             self.report_harmless(index, "a batch has a wrong leader epoch", "segment");
             count += 1;
         }
-        if let (Some(reason), false) = (findings.wrong_index, former.needs_indexes) {
+        if let (Some(reason), false) = (findings.signs.wrong_index, former.needs_indexes()) {
             self.report_harmless(index, reason, "index");
             count += 1;
         }
@@ -72,9 +66,9 @@ impl Log {
             count += usize::from(self.report_wrong_aborts(index));
         }
 
-        self.segments[index].damage_mut().holes = holes;
+        self.segments[index].note(DamageEvent::HolesFound(holes));
         self.segments[index].checked = Vec::new();
-        self.update_marker(index);
+        self.segments[index].update_marker();
         self.damage.has_new_work |= count > 0;
         self.assert_layout();
         count
@@ -107,19 +101,20 @@ impl Log {
 
     /// Takes the gap at this offset for damage, because another replica has records there that compaction would have kept.
     pub(super) fn confirm_lost_gap(&mut self, offset: i64) {
-        let Some(index) = self.segment_index_of(offset) else { return };
+        let Some(index) = self.segments.index_of(offset) else { return };
         self.segments[index].write_end_note();
-        self.segments[index].damage_mut().is_gap_lost = true;
+        self.segments[index].note(DamageEvent::GapLost);
         self.suspect(index);
     }
 
     /// Stops using a wrong index of aborted transactions. Returns whether that finding is new.
     pub(in crate::log) fn report_wrong_aborts(&mut self, index: usize) -> bool {
         let segment = &mut self.segments[index];
-        if std::mem::replace(&mut segment.damage_mut().has_wrong_txn_index, true) {
+        if segment.damage().has_wrong_txn_index() {
             return false;
         }
 
+        segment.note(DamageEvent::AbortsFoundWrong);
         segment.distrust_aborts();
         self.damage.has_new_work = true;
         self.report_harmless(index, "its index of aborted transactions is wrong", "index");

@@ -11,10 +11,11 @@ use super::indexes::IndexCheck;
 use super::{DamagedRange, Hole, RepairState};
 use crate::log::append::marker_of;
 use crate::log::header_walk::has_confirmed_offsets;
-use crate::log::partition_log::{Lineage, Log};
+use crate::log::partition_log::Log;
 use crate::log::scan::{Judged, Scanner, Step};
 use crate::log::sectors::{self, DirectFile};
-use crate::log::segment::file_name;
+use crate::log::segment::{Signs, file_name};
+use crate::log::segments::Lineage;
 use crate::log::txn_index::TxnChecksum;
 
 const READ_BYTES: usize = 1 << 20;
@@ -52,13 +53,8 @@ pub struct Findings {
     pub(super) holes: Vec<Hole>,
     /// The file has fewer bytes than the log has written or found.
     pub(super) is_file_short: bool,
-    /// The file ends in a damaged batch whose header reaches up to the next segment.
-    pub(super) is_end_confirmed: bool,
-    pub(super) has_wrong_epoch: bool,
-    /// The flaw of the offset index or of the time index.
-    pub(super) wrong_index: Option<&'static str>,
     pub(super) has_wrong_txn_index: bool,
-    pub(super) shows_compaction: bool,
+    pub(super) signs: Signs,
 }
 
 impl Log {
@@ -70,7 +66,7 @@ impl Log {
 
     /// Returns the inspection of the first suspect segment.
     pub fn next_inspection(&self) -> Option<Inspection> {
-        let index = self.segments.iter().position(|segment| segment.damage().is_suspect)?;
+        let index = self.segments.iter().position(|segment| segment.damage().is_suspect())?;
         Some(self.inspection_of(index))
     }
 
@@ -84,7 +80,7 @@ impl Log {
         Inspection {
             dir: self.dir.clone(),
             serial: segment.serial,
-            lineage: self.lineage.clone(),
+            lineage: self.segments.lineage(),
             epochs: self.epochs.entries_for(&offsets).to_vec(),
             offsets,
             size: segment.written_size(),
@@ -92,7 +88,7 @@ impl Log {
             is_closed,
             index_sizes: segment.index_sizes(),
             txn_checksum: segment.txns.checksum(),
-            is_suspect: segment.damage().is_suspect,
+            is_suspect: segment.damage().is_suspect(),
             may_be_compacted: self.may_be_compacted(segment.base_offset),
         }
     }
@@ -133,11 +129,8 @@ impl Inspection {
             lineage: self.lineage.clone(),
             holes: Vec::new(),
             is_file_short: len < self.size,
-            is_end_confirmed: false,
-            has_wrong_epoch: false,
-            wrong_index: None,
             has_wrong_txn_index: false,
-            shows_compaction: false,
+            signs: Signs::NONE,
         };
 
         let mut indexes = IndexCheck::open(&self.dir, self.offsets.start, self.log_start)?;
@@ -150,7 +143,7 @@ impl Inspection {
             tail = self.walk(&mut scanner, &mut continuity, &mut indexes, &mut findings, pace)?;
 
             let (position, _) = tail;
-            findings.is_end_confirmed = scanner.peek_header(position)?.is_some_and(|last| {
+            findings.signs.is_end_confirmed = scanner.peek_header(position)?.is_some_and(|last| {
                 position + last.size as u64 == self.size
                     && has_confirmed_offsets(&last)
                     && last.offset == continuity.next_offset()
@@ -169,17 +162,17 @@ impl Inspection {
         if self.is_closed && is_intact && !findings.is_file_short {
             let verdict = indexes.finish()?;
             findings.has_wrong_txn_index = verdict.is_txn_index_wrong;
-            findings.wrong_index = verdict.wrong_index;
+            findings.signs.wrong_index = verdict.wrong_index;
         } else if is_intact && self.is_suspect {
-            findings.wrong_index = indexes.finish_active(self.index_sizes[0]);
+            findings.signs.wrong_index = indexes.finish_active(self.index_sizes[0]);
         }
         if let (Some(checksum), false) = (self.txn_checksum, findings.is_file_short) {
             findings.has_wrong_txn_index = !self.has_txn_checksum(checksum)?;
         }
 
-        if !findings.holes.is_empty() && !findings.shows_compaction && self.is_closed {
+        if !findings.holes.is_empty() && !findings.signs.shows_compaction && self.is_closed {
             // Compaction begins at a log's start, so its signs in the next segment show that it has passed this one.
-            findings.shows_compaction = shows_compaction(&self.dir, self.offsets.end)?;
+            findings.signs.shows_compaction = shows_compaction(&self.dir, self.offsets.end)?;
         }
         Ok(findings)
     }
@@ -247,10 +240,10 @@ impl Inspection {
                 let offsets = next_offset..first_offset(&header);
                 findings.holes.push(new_hole(offsets, start..position, flaw));
             } else if judged.has_gap_before && first_offset(&header) > self.log_start {
-                findings.shows_compaction = true;
+                findings.signs.shows_compaction = true;
             }
-            findings.shows_compaction |= is_thinned(&header);
-            findings.has_wrong_epoch |= judged.right_epoch.is_some();
+            findings.signs.shows_compaction |= is_thinned(&header);
+            findings.signs.has_wrong_epoch |= judged.right_epoch.is_some();
 
             let batch = scanner.batch(&judged)?;
             let marker = batch.and_then(|batch| marker_of(&batch).ok()?);

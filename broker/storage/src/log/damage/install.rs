@@ -12,8 +12,9 @@ use super::repair::RepairOutcome;
 use super::{DamagedRange, RepairState, describe_offsets, describe_ranges, overlap};
 use crate::log::error::LogError;
 use crate::log::file;
-use crate::log::partition_log::{Lineage, Log};
+use crate::log::partition_log::Log;
 use crate::log::segment::Segment;
+use crate::log::segments::Lineage;
 use crate::log::set_aside::Prepared;
 
 /// The part of a log that a repair concerns, as its owner recognizes it later.
@@ -124,7 +125,7 @@ impl Log {
 
     /// Returns the indexes of the segments that a repair replaces, if the log is still as the repair has found it.
     pub(super) fn find_target(&self, target: &Target) -> Option<Range<usize>> {
-        if target.lineage != self.lineage {
+        if target.lineage != self.segments.lineage() {
             return None;
         }
 
@@ -152,16 +153,14 @@ impl Log {
         let installed = replaced.start..replaced.start + segments.len();
         debug_assert!(repaired.target.offsets.contains(&base), "{}: {repaired:?}", self.name);
 
-        let holes = segments.iter().flat_map(|segment| &segment.damage().holes);
+        let holes = segments.iter().flat_map(|segment| segment.damage().holes());
         let mut missing: Vec<_> = holes.map(|hole| hole.range.offsets.clone()).collect();
         let is_complete = repaired.accepted.is_empty() && missing.is_empty();
         missing.insert(0, repaired.target.offsets.start..base);
 
         // Without these entries, the next inspection would take the epochs of the new batches for damage.
-        for entry in &repaired.earlier_epochs {
-            self.epochs.insert(entry.epoch, entry.start_offset);
-            let stored = self.epoch_file.write(&self.epochs);
-            self.poison_on_error(stored)?;
+        if !repaired.earlier_epochs.is_empty() {
+            self.adopt_epochs(&repaired.earlier_epochs)?;
         }
 
         // After a crash, the files of an unfinished compaction would make the start discard the new segments.
@@ -180,16 +179,20 @@ impl Log {
         let aside =
             if frees_files { None } else { self.prepare_whole_segments(replaced.clone(), note) };
 
-        let swapped = self.swap_segments(replaced, segments, aside.as_ref());
+        let swapped =
+            self.segments.replace(replaced, segments, aside.as_ref(), &mut self.producers);
         self.poison_on_error(swapped)?;
         let synced = file::sync_dir(&self.dir);
         self.poison_on_error(synced)?;
         if frees_files {
-            self.files_to_delete.drain(..).for_each(|old| old.remove());
+            self.segments.free_space();
         }
 
-        self.close_gap_before(installed.start, base);
-        installed.for_each(|index| self.update_marker(index));
+        match installed.start.checked_sub(1) {
+            Some(previous) => self.segments[previous].shorten_gap(base, self.start.own()),
+            None => self.start.on_prefix_repaired(base),
+        }
+        self.segments.range_mut(installed).for_each(Segment::update_marker);
         self.assert_layout();
 
         self.report_repair(repaired, &missing, aside.as_ref());
@@ -200,23 +203,6 @@ impl Log {
 
         let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
         Ok(if has_healed { RepairOutcome::Healed } else { RepairOutcome::Changed })
-    }
-
-    /// Shortens the hole that has reached into the segment at `index`, which begins at `base`.
-    fn close_gap_before(&mut self, index: usize, base: i64) {
-        let Some(previous) = index.checked_sub(1) else {
-            return self.start.on_prefix_repaired(base);
-        };
-
-        let holes = &mut self.segments[previous].damage_mut().holes;
-        if let Some(last) = holes.last_mut().filter(|last| last.bytes.is_empty()) {
-            last.range.offsets.end = base;
-            // What is left may be deleted already.
-            if base <= last.range.offsets.start.max(self.start.own()) {
-                holes.pop();
-            }
-        }
-        self.update_marker(previous);
     }
 
     fn report_repair(
@@ -284,7 +270,7 @@ impl Log {
         // Premise: the file has no byte left, and each other replica has answered that it has none of its offsets.
         let is_gone = |index: &usize| {
             let segment = &self.segments[*index];
-            let [hole] = &segment.damage().holes[..] else { return false };
+            let [hole] = segment.damage().holes() else { return false };
             let is_whole_file = hole.range.flaw == Flaw::Missing
                 && hole.bytes == (0..segment.size())
                 && hole.range.offsets.end == self.end_of_segment(*index);
@@ -292,7 +278,7 @@ impl Log {
                 && hole.range.state == RepairState::Lost
                 && hole.range.offsets.end <= self.high_watermark
         };
-        let count = (0..self.segments.len() - 1).take_while(is_gone).count();
+        let count = (0..self.segments.active_index()).take_while(is_gone).count();
         if count > 0 {
             self.report_lost_start(&(self.log_start()..self.segments[count].base_offset));
             self.delete_first(count, now_ms, "the loss of its file")?;

@@ -57,9 +57,8 @@ impl Missed {
     }
 
     pub(in crate::log) fn clear(&mut self, dir: &Path) {
-        // A marker that stays costs one more comparison.
-        if let Err(error) = markers::replace(dir, self.marker(), None) {
-            tracing::debug!("{error}");
+        if let Some(marker) = self.marker() {
+            markers::discard(dir, marker);
         }
         self.offsets = None;
         self.obstacle = None;

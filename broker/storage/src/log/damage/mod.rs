@@ -41,7 +41,7 @@ use proto_status::history::{self, Event, Kind, Partitions};
 use super::error::LogError;
 use super::markers::{self, Marker};
 use super::partition_log::Log;
-use super::segment::Segment;
+use super::segment::{DamageEvent, Hole, Segment, SegmentDamage};
 use missed::Missed;
 use stale::StaleDerivedState;
 
@@ -93,73 +93,6 @@ pub struct MissingRecords {
     pub state: RepairState,
     /// Set if a follower may continue after the range. It has the leader epochs of the range.
     pub epochs_to_skip: Option<Vec<EpochEntry>>,
-}
-
-/// A damaged range with its place in a segment's file. A missing file has no bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Hole {
-    pub(super) range: DamagedRange,
-    pub(super) bytes: Range<u64>,
-}
-
-/// The damage of one segment, and of the offsets between it and the next one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct SegmentDamage {
-    /// In the order of their offsets.
-    pub(super) holes: Vec<Hole>,
-    is_suspect: bool,
-    /// A batch has a wrong leader epoch. The segment itself has all that its repair needs.
-    needs_rewrite: bool,
-    /// The offset index or the time index is wrong.
-    needs_indexes: bool,
-    /// The index of aborted transactions is to be derived, because it is wrong or a reader needs it verified.
-    pub(super) needs_aborts: bool,
-    has_wrong_txn_index: bool,
-    /// The last hole is one batch of this segment's file, so no segment is lost after it.
-    is_end_confirmed: bool,
-    /// The batches show that the log was compacted, whatever its settings are now.
-    shows_compaction: bool,
-    /// Another replica has shown that the gap after this segment is not due to compaction.
-    is_gap_lost: bool,
-    /// The folder has the marker of this segment.
-    is_marked: bool,
-}
-
-impl SegmentDamage {
-    pub(super) const NONE: Self = Self {
-        holes: Vec::new(),
-        is_suspect: false,
-        needs_rewrite: false,
-        needs_indexes: false,
-        needs_aborts: false,
-        has_wrong_txn_index: false,
-        is_end_confirmed: false,
-        shows_compaction: false,
-        is_gap_lost: false,
-        is_marked: false,
-    };
-
-    pub(super) fn mark_suspect(&mut self) {
-        self.is_suspect = true;
-    }
-
-    pub(super) fn on_aborts_derived(&mut self) {
-        self.needs_aborts = false;
-        self.has_wrong_txn_index = false;
-    }
-
-    /// Returns whether a hole may reach over lost segments, whose indexes are lost too. The segment ends at `end_offset`.
-    fn is_unindexed(&self, hole: &DamagedRange, end_offset: i64) -> bool {
-        (hole.offsets.end == end_offset && !self.is_end_confirmed) || hole.flaw == Flaw::Missing
-    }
-
-    fn needs_repair(&self) -> bool {
-        self.needs_rewrite || !self.holes.is_empty()
-    }
-
-    pub(super) fn is_present(&self) -> bool {
-        self.is_suspect || self.needs_indexes || self.needs_repair()
-    }
 }
 
 /// The state of a log that concerns damage, apart from that of its segments.
@@ -242,20 +175,15 @@ impl Log {
         self.damage.unread.offsets().is_some()
             || (self.damage.missed.offsets().is_some() && self.damage.missed.obstacle.is_none())
             || self.damage.are_gaps_due
-            || self.segments.iter().any(|segment| segment.damage().needs_aborts)
+            || self.segments.iter().any(|segment| segment.damage().needs_aborts())
     }
 
     /// Returns offsets at which readers may get no records, one for each piece of damage.
     pub(crate) fn unservable_offsets(&self) -> Vec<i64> {
         let mut offsets: Vec<i64> =
             self.damage_report().ranges.iter().map(|range| range.offsets.start).collect();
-        for segment in &self.segments {
-            let damage = segment.damage();
-            if damage.is_suspect
-                || damage.needs_indexes
-                || damage.needs_rewrite
-                || damage.has_wrong_txn_index
-            {
+        for segment in self.segments.iter() {
+            if segment.damage().may_fail_reads() {
                 offsets.push(segment.base_offset.max(self.log_start()));
             }
         }
@@ -289,7 +217,7 @@ impl Log {
         let is_suspect = |index: usize| {
             let segment = &self.segments[index];
             let covered = segment.base_offset..self.end_of_segment(index);
-            segment.damage().is_suspect && overlap(&covered, offsets)
+            segment.damage().is_suspect() && overlap(&covered, offsets)
         };
         (0..self.segments.len()).any(is_suspect)
             || self.damage_report().ranges.iter().any(|range| overlap(&range.offsets, offsets))
@@ -309,15 +237,15 @@ impl Log {
         let mut report = DamageReport::default();
         report.ranges.extend(self.start.lost().cloned());
 
-        for segment in &self.segments {
+        for segment in self.segments.iter() {
             let damage = segment.damage();
             let known_ranges = report.ranges.len();
-            let visible = damage.holes.iter().filter_map(|hole| self.visible_part(&hole.range));
+            let visible = damage.holes().iter().filter_map(|hole| self.visible_part(&hole.range));
             report.ranges.extend(visible);
 
             let has_only_other_work = damage.needs_repair() && report.ranges.len() == known_ranges;
             report.has_open_work |=
-                damage.is_suspect || damage.needs_indexes || has_only_other_work;
+                damage.is_suspect() || damage.needs_indexes() || has_only_other_work;
         }
 
         // A comparison that waits for a replica has found no fault, and that replica may never return.
@@ -335,15 +263,14 @@ impl Log {
 
     /// Has the segment with this offset inspected.
     pub fn suspect_offset(&mut self, offset: i64) {
-        if let Some(index) = self.segment_index_of(offset) {
+        if let Some(index) = self.segments.index_of(offset) {
             self.suspect(index);
         }
     }
 
     pub(super) fn suspect(&mut self, index: usize) {
-        let damage = self.segments[index].damage_mut();
-        self.damage.has_new_work |= !damage.is_suspect;
-        damage.is_suspect = true;
+        self.damage.has_new_work |= !self.segments[index].damage().is_suspect();
+        self.segments[index].note(DamageEvent::Suspected);
         self.segments[index].checked = Vec::new();
     }
 
@@ -389,8 +316,8 @@ impl Log {
         if gap.end <= self.log_start() {
             return true;
         }
-        let is_compacted = self.may_be_compacted(gap.start) || segment.damage().shows_compaction;
-        is_compacted && !segment.damage().is_gap_lost && !segment.has_end_note()
+        let is_compacted = self.may_be_compacted(gap.start) || segment.damage().shows_compaction();
+        is_compacted && !segment.damage().is_gap_lost() && !segment.has_end_note()
     }
 
     /// Finds the segments that have to be inspected after a start.
@@ -398,14 +325,14 @@ impl Log {
         for marker in markers {
             let Marker::DamagedSegment(base) = *marker else { continue };
             let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
-                self.remove_marker(base);
+                markers::discard(&self.dir, marker.clone());
                 continue;
             };
-            self.segments[index].damage_mut().is_marked = true;
+            self.segments[index].note(DamageEvent::MarkerStored);
             self.suspect(index);
         }
 
-        for index in 0..self.segments.len() - 1 {
+        for index in 0..self.segments.active_index() {
             let end = self.segments[index].find_end()?.map(|end| end.offset);
             self.segments[index].close_handles();
             let next_base = self.end_of_segment(index);
@@ -441,44 +368,10 @@ impl Log {
         history::record(Event::new(Kind::Damage, sentence).with_partitions(partitions));
     }
 
-    /// Creates or removes the marker of a segment. Without it the damage is found again by the next read or scrub.
-    fn update_marker(&mut self, index: usize) {
-        let is_needed = self.segments[index].damage().needs_repair();
-        let base = self.segments[index].base_offset;
-        if is_needed == self.segments[index].damage().is_marked {
-            return self.segments[index].drop_empty_damage();
-        }
-
-        if is_needed {
-            let marker = Some(Marker::DamagedSegment(base));
-            if let Err(error) = markers::replace(&self.dir, None, marker) {
-                return tracing::debug!("[{}] {error}", self.name);
-            }
-        } else {
-            self.remove_marker(base);
-        }
-        self.segments[index].damage_mut().is_marked = is_needed;
-        self.segments[index].drop_empty_damage();
-    }
-
-    /// Removes the marker of a segment that has left the log.
-    pub(super) fn forget_damage_of(&self, segment: &Segment) {
-        if segment.damage().is_marked {
-            self.remove_marker(segment.base_offset);
-        }
-    }
-
-    fn remove_marker(&self, base: i64) {
-        let marker = Some(Marker::DamagedSegment(base));
-        if let Err(error) = markers::replace(&self.dir, marker, None) {
-            tracing::debug!("[{}] {error}", self.name);
-        }
-    }
-
     /// Returns all damaged ranges, for a change of their states.
     fn ranges_mut(&mut self) -> impl Iterator<Item = &mut DamagedRange> {
-        let holes = self.segments.iter_mut().flat_map(|segment| segment.holes_mut());
-        self.start.lost_mut().into_iter().chain(holes.map(|hole| &mut hole.range))
+        let holes = self.segments.range_mut(..).flat_map(Segment::damaged_ranges_mut);
+        self.start.lost_mut().into_iter().chain(holes)
     }
 
     /// Gives up the ranges that no replica has supplied, and returns them.
@@ -516,12 +409,12 @@ impl Log {
                 || self.damage.unread.overlaps(&range.offsets);
             is_unindexed && range.offsets.start > read_offset
         };
-        if let Some(hole) = damage.holes.iter().find(|hole| hides_markers(&hole.range)) {
+        if let Some(hole) = damage.holes().iter().find(|hole| hides_markers(&hole.range)) {
             return Err(self.missing_error(&hole.range));
         }
 
         let is_index_outdated = self.damage.unread.overlaps(&(read_offset..end_offset));
-        if damage.is_suspect || is_index_outdated {
+        if damage.is_suspect() || is_index_outdated {
             return Err(self.uninspected_error(read_offset));
         }
         Ok(())
@@ -533,9 +426,8 @@ impl Log {
         index: usize,
         read_offset: i64,
     ) -> Result<(), LogError> {
-        let was_requested =
-            std::mem::replace(&mut self.segments[index].damage_mut().needs_aborts, true);
-        self.damage.has_new_work |= !was_requested;
+        self.damage.has_new_work |= !self.segments[index].damage().needs_aborts();
+        self.segments[index].note(DamageEvent::AbortsDoubted);
         if self.has_damaged_files() { Err(self.uninspected_error(read_offset)) } else { Ok(()) }
     }
 
@@ -558,42 +450,8 @@ impl Log {
         LogError::Missing { partition: self.name.clone(), missing: Box::new(missing) }
     }
 
-    /// Continues a follower's log after offsets that its leader is missing. They become a hole of this log too.
-    pub fn skip_missing(
-        &mut self,
-        end_offset: i64,
-        epochs: &[EpochEntry],
-        now_ms: i64,
-    ) -> Result<(), LogError> {
-        self.check_usable()?;
-        self.check_room()?;
-        let offsets = self.log_end..end_offset;
-        if offsets.is_empty() {
-            return Ok(());
-        }
-
-        // The note shows a later start that the gap is not due to compaction.
-        let index = self.segments.len() - 1;
-        self.segments[index].write_end_note();
-        for entry in epochs {
-            self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
-        }
-        self.note_unread(offsets.clone());
-        let rolled = self.roll(end_offset, now_ms);
-        if self.segments.len() - 1 > index {
-            self.log_end = end_offset;
-            self.free_space.written_end = end_offset;
-            self.add_gap(index, offsets);
-        }
-        self.cut_unread(self.log_end);
-        self.assert_layout();
-
-        // No batch shows the epochs of the gap to the recovery after a crash.
-        let stored = rolled.and_then(|()| self.epoch_file.write(&self.epochs));
-        self.check_append_result(stored, now_ms)
-    }
-
-    fn add_gap(&mut self, index: usize, offsets: Range<i64>) {
+    /// Records the offsets after a segment that a follower has skipped with its leader.
+    pub(super) fn add_gap(&mut self, index: usize, offsets: Range<i64>) {
         self.report_damage(&format!(
             "This replica of {} continues without the {}, which its leader is missing. The broker asks the other replicas for them.",
             self.name,
@@ -605,8 +463,10 @@ impl Log {
 
         let size = self.segments[index].size();
         let range = DamagedRange { offsets, flaw: Flaw::Missing, state: RepairState::Pending };
-        self.segments[index].damage_mut().holes.push(Hole { range, bytes: size..size });
-        self.update_marker(index);
+        let mut holes = self.segments[index].damage().holes().to_vec();
+        holes.push(Hole { range, bytes: size..size });
+        self.segments[index].note(DamageEvent::HolesFound(holes));
+        self.segments[index].update_marker();
         self.damage.has_new_work = true;
     }
 }

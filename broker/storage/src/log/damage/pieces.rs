@@ -66,7 +66,7 @@ impl Pieces {
         let mut queue: VecDeque<Queued> = first_holes.into_iter().map(queued).collect();
         for index in segments {
             let segment = &log.segments[index];
-            let holes = &segment.damage().holes;
+            let holes = segment.damage().holes();
             for number in 0..=holes.len() {
                 let part = segment.part_before_hole(number, log.end_of_segment(index));
                 if !part.bytes.is_empty() {

@@ -200,7 +200,7 @@ impl Log {
 
         // Compacted replicas differ by right, so a part of one does not fit into another.
         let is_compacted = self.may_be_compacted(self.first_offset())
-            || self.segments.iter().any(|segment| segment.damage().shows_compaction);
+            || self.segments.iter().any(|segment| segment.damage().shows_compaction());
         if let Some(splice) =
             self.plan_splice(offset, (!is_compacted).then_some(peers), room, now_ms)?
         {
@@ -222,7 +222,9 @@ impl Log {
         offset: i64,
         now_ms: i64,
     ) -> Result<Option<Derivation>, LogError> {
-        if let Some(index) = self.close_first_due(offset, now_ms, |damage| damage.needs_indexes)? {
+        if let Some(index) =
+            self.close_first_due(offset, now_ms, |damage| damage.needs_indexes())?
+        {
             return Ok(Some(Derivation::of_indexes(self, index)));
         }
 
@@ -238,10 +240,10 @@ impl Log {
         }
 
         // An empty segment cannot be closed, and has no marker.
-        if self.active_bytes() == 0 && self.active_segment().damage().needs_aborts {
-            self.store_aborted(self.segments.len() - 1, &[])?;
+        if self.active_bytes() == 0 && self.segments.active().damage().needs_aborts() {
+            self.store_aborted(self.segments.active_index(), &[])?;
         }
-        let index = self.close_first_due(offset, now_ms, |damage| damage.needs_aborts)?;
+        let index = self.close_first_due(offset, now_ms, |damage| damage.needs_aborts())?;
         Ok(index.map(|index| Derivation::of_aborts(self, index)))
     }
 
@@ -264,7 +266,7 @@ impl Log {
         }
 
         let is_due = |damage: &SegmentDamage| {
-            damage.needs_rewrite || damage.holes.iter().any(|hole| can_end(&hole.range))
+            damage.needs_rewrite() || damage.holes().iter().any(|hole| can_end(&hole.range))
         };
         let index = self.close_first_due(offset, now_ms, is_due)?;
         Ok(index.map(|index| Splice::of_segment(self, index, peers, room)).transpose()?)
@@ -279,9 +281,9 @@ impl Log {
     ) -> Result<Option<usize>, LogError> {
         let found = (0..self.segments.len()).find(|index| {
             let damage = self.segments[*index].damage();
-            is_due(damage) && !damage.is_suspect && self.end_of_segment(*index) > offset
+            is_due(damage) && !damage.is_suspect() && self.end_of_segment(*index) > offset
         });
-        if found == Some(self.segments.len() - 1) {
+        if found == Some(self.segments.active_index()) {
             self.roll_for_limit(now_ms)?;
         }
         Ok(found.filter(|index| index + 1 < self.segments.len()))

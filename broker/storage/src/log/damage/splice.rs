@@ -66,7 +66,7 @@ pub(super) fn is_settled(hole: &DamagedRange, first_offset: i64) -> bool {
 fn successors_of(log: &mut Log, holes: &[DamagedRange]) -> Vec<Successor> {
     let read_successor = |hole: &DamagedRange| {
         let offset = hole.offsets.end;
-        let index = log.segment_index_of(offset)?;
+        let index = log.segments.index_of(offset)?;
         let leader_epoch = log.segments[index].epoch_of_batch(offset)?;
         Some(Successor { offset, leader_epoch })
     };
@@ -78,10 +78,12 @@ fn known_txns_of(segment: &mut Segment, end_offset: i64) -> io::Result<KnownTxns
     let read = segment.txns.read(Disk::Wait)?;
     let damage = segment.damage();
     let is_complete = matches!(read, Aborts::Verified(_))
-        && !damage.holes.iter().any(|hole| damage.is_unindexed(&hole.range, end_offset));
+        && !damage.holes().iter().any(|hole| damage.is_unindexed(&hole.range, end_offset));
 
     let entries = match read {
-        Aborts::Verified(entries) | Aborts::Unverified(entries) if !damage.has_wrong_txn_index => {
+        Aborts::Verified(entries) | Aborts::Unverified(entries)
+            if !damage.has_wrong_txn_index() =>
+        {
             entries
         }
         _ => Vec::new(),
@@ -104,14 +106,14 @@ impl Splice {
             log.name
         );
         let damage = log.segments[index].damage();
-        let is_only_a_gap = !damage.needs_rewrite
+        let is_only_a_gap = !damage.needs_rewrite()
             && log.segments[index].size() > 0
-            && damage.holes.iter().all(|hole| hole.bytes.is_empty());
+            && damage.holes().iter().all(|hole| hole.bytes.is_empty());
         if !is_only_a_gap {
             return Self::new(log, Vec::new(), index..index + 1, peers, room);
         }
 
-        let gaps = damage.holes.iter().map(|hole| hole.range.clone()).collect();
+        let gaps = damage.holes().iter().map(|hole| hole.range.clone()).collect();
         Self::new(log, gaps, index + 1..index + 1, peers, room)
     }
 
@@ -143,7 +145,7 @@ impl Splice {
         let successors = successors_of(log, &holes);
         let old = log.segments.range(replaced.clone()).next();
         let modified_ms = old.map(Segment::modified_ms).filter(|ms| *ms > 0);
-        let has_wrong_epoch = old.is_some_and(|old| old.damage().needs_rewrite);
+        let has_wrong_epoch = old.is_some_and(|old| old.damage().needs_rewrite());
 
         let blueprint = Blueprint {
             dir: log.dir.clone(),
@@ -155,7 +157,7 @@ impl Splice {
             txns: txns.transpose()?.unwrap_or_default(),
         };
         let target = Target {
-            lineage: log.lineage.clone(),
+            lineage: log.segments.lineage(),
             replaces: Vec::from_iter(old.map(|old| old.serial)),
             offsets: start_offset..end_offset,
             damaged: holes.iter().map(visible).filter(|offsets| !offsets.is_empty()).collect(),

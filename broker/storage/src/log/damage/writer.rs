@@ -17,7 +17,7 @@ use crate::log::aborts::OpenTxns;
 use crate::log::append::marker_of;
 use crate::log::epoch::LeaderEpochs;
 use crate::log::output::Output;
-use crate::log::segment::{REPAIRED, Segment};
+use crate::log::segment::{DamageEvent, REPAIRED, Segment};
 
 /// Returns whether a repair has written this batch in the place of absent records.
 pub(in crate::log) fn is_filler(header: &BatchHeader) -> bool {
@@ -166,7 +166,7 @@ impl Writer {
         }
 
         let mut segment = self.output.finish(modified_ms, true)?;
-        segment.damage_mut().holes = self.holes;
+        segment.note(DamageEvent::HolesFound(self.holes));
         Ok(segment)
     }
 }

@@ -4,9 +4,10 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use super::{BatchPosition, Segment};
-use crate::log::damage::{Hole, SegmentDamage};
+use super::{BatchPosition, DamageEvent, Segment, SegmentDamage};
+use crate::log::DamagedRange;
 use crate::log::file::{self, Disk, END_NOTE};
+use crate::log::markers::{self, Marker};
 
 static NO_DAMAGE: SegmentDamage = SegmentDamage::NONE;
 
@@ -22,17 +23,47 @@ impl Segment {
         self.damage.as_deref().unwrap_or(&NO_DAMAGE)
     }
 
-    pub(in crate::log) fn damage_mut(&mut self) -> &mut SegmentDamage {
-        self.damage.get_or_insert_with(|| Box::new(SegmentDamage::NONE))
-    }
-
-    pub(in crate::log) fn holes_mut(&mut self) -> &mut [Hole] {
-        self.damage.as_mut().map_or(&mut [], |damage| &mut damage.holes)
-    }
-
-    /// Gives back the memory of a record of damage that says nothing.
-    pub(in crate::log) fn drop_empty_damage(&mut self) {
+    /// Changes what is known about the segment's damage. A segment without any needs no memory for that.
+    pub(in crate::log) fn note(&mut self, event: DamageEvent) {
+        self.damage.get_or_insert_with(|| Box::new(SegmentDamage::NONE)).apply(event);
         self.damage.take_if(|damage| **damage == SegmentDamage::NONE);
+    }
+
+    pub(in crate::log) fn damaged_ranges_mut(&mut self) -> impl Iterator<Item = &mut DamagedRange> {
+        self.damage.iter_mut().flat_map(|damage| damage.ranges_mut())
+    }
+
+    /// Creates or removes the segment's marker. Without it, the next read or scrub finds the damage again.
+    pub(in crate::log) fn update_marker(&mut self) {
+        let damage = self.damage();
+        if damage.needs_repair() && !damage.is_marked() {
+            match markers::replace(self.dir(), None, Some(Marker::DamagedSegment(self.base_offset)))
+            {
+                Ok(()) => self.note(DamageEvent::MarkerStored),
+                Err(error) => tracing::debug!("{error}"),
+            }
+        } else if damage.is_marked() && !damage.needs_repair() {
+            self.remove_marker();
+            self.note(DamageEvent::MarkerRemoved);
+        }
+    }
+
+    pub(in crate::log) fn remove_marker(&self) {
+        markers::discard(self.dir(), Marker::DamagedSegment(self.base_offset));
+    }
+
+    /// Ends the gap after this segment at `base`, where a repair has put a segment. The rest may lie below the log's start.
+    pub(in crate::log) fn shorten_gap(&mut self, base: i64, log_start: i64) {
+        let mut holes = self.damage().holes().to_vec();
+        if let Some(gap) = holes.last_mut().filter(|last| last.bytes.is_empty()) {
+            gap.range.offsets.end = base;
+            if base <= gap.range.offsets.start.max(log_start) {
+                holes.pop();
+            }
+        }
+
+        self.note(DamageEvent::HolesFound(holes));
+        self.update_marker();
     }
 
     /// Forgets what is known about the batches that a truncation at this offset has removed.
@@ -41,15 +72,14 @@ impl Segment {
         // The file may have no such attribute.
         let _ = file::remove_attribute(self.log.path(), END_NOTE);
 
-        let size = self.size();
-        if let Some(damage) = &mut self.damage {
-            damage.holes.retain(|hole| hole.range.offsets.end <= offset && hole.bytes.end <= size);
-        }
+        let mut holes = self.damage().holes().to_vec();
+        holes.retain(|hole| hole.range.offsets.end <= offset && hole.bytes.end <= self.size());
+        self.note(DamageEvent::HolesFound(holes));
     }
 
     /// Returns the part before the hole with this number, or after the last hole. The segment reaches up to `end_offset`.
     pub(in crate::log) fn part_before_hole(&self, number: usize, end_offset: i64) -> IntactPart {
-        let holes = &self.damage().holes;
+        let holes = self.damage().holes();
         let mut part = IntactPart { offsets: self.base_offset..end_offset, bytes: 0..self.size() };
         if let Some(previous) = holes[..number].last() {
             part.offsets.start = previous.range.offsets.end;
@@ -64,13 +94,13 @@ impl Segment {
 
     /// Returns the part that has an offset, or that precedes its hole.
     pub(in crate::log) fn intact_part(&self, offset: i64, end_offset: i64) -> IntactPart {
-        let passed = self.damage().holes.partition_point(|hole| hole.range.offsets.end <= offset);
+        let passed = self.damage().holes().partition_point(|hole| hole.range.offsets.end <= offset);
         self.part_before_hole(passed, end_offset)
     }
 
     /// Returns the hole with this offset as if it were a batch.
     pub(super) fn locate_hole(&self, offset: i64) -> Option<BatchPosition> {
-        let holes = &self.damage().holes;
+        let holes = self.damage().holes();
         let hole = holes.iter().find(|hole| hole.range.offsets.contains(&offset))?;
         Some(BatchPosition {
             first_offset: hole.range.offsets.start,
@@ -94,6 +124,10 @@ impl Segment {
 
     pub(in crate::log) fn data_path(&self) -> &Path {
         self.log.path()
+    }
+
+    pub(in crate::log) fn dir(&self) -> &Path {
+        self.data_path().parent().unwrap_or(Path::new("."))
     }
 
     pub(in crate::log) fn written_size(&self) -> u64 {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use broker_common::log_files::Continuity;
 
-use super::{NEXT_SERIAL, Segment};
+use super::{DamageEvent, NEXT_SERIAL, Segment};
 use crate::log::AbortedTxn;
 use crate::log::file::Disk;
 use crate::log::scan::{ScanError, Scanner, Step};
@@ -105,6 +105,7 @@ impl Segment {
         std::mem::swap(&mut self.times, &mut rebuilt.times);
 
         self.max_timestamp = rebuilt.max_timestamp;
+        self.note(DamageEvent::IndexesDerived);
         self.renew_serial();
         Ok(())
     }
@@ -113,7 +114,7 @@ impl Segment {
     pub(in crate::log) fn distrust_aborts(&mut self) {
         self.txns.distrust();
         self.txns.store_checksum(&self.log);
-        self.damage_mut().needs_aborts = true;
+        self.note(DamageEvent::AbortsDoubted);
     }
 
     /// Takes the aborted transactions that were derived from the batches.
@@ -123,8 +124,7 @@ impl Segment {
         }
         self.txns.store_checksum(&self.log);
 
-        self.damage_mut().on_aborts_derived();
-        self.drop_empty_damage();
+        self.note(DamageEvent::AbortsDerived);
         Ok(())
     }
 

@@ -191,7 +191,7 @@ fn wrong_index_misplaces_no_truncation() {
 
     // A follower's truncation waits for the new index. The removal of a failed append cannot wait.
     assert!(matches!(log.truncate_to(5, NOW), Err(LogError::Missing { .. })));
-    log.active_segment().truncate_to(5, None, NOW).unwrap();
+    log.segments.active_mut().truncate_to(5, None, NOW).unwrap();
     assert_eq!(std::fs::read(path(dir.path(), ".log")).unwrap().len(), 5 * size);
 }
 

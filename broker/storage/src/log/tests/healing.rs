@@ -166,7 +166,7 @@ impl Replica {
 
     /// Flips a bit in the batch with this offset.
     fn flip(&mut self, offset: i64, byte: u64) {
-        let index = self.log.segment_index_of(offset).unwrap();
+        let index = self.log.segments.index_of(offset).unwrap();
         let batch = self.log.segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
         flip_bit(&self.path(index, ".log"), batch.position + byte, 0);
         self.log.forget_checks();
@@ -341,7 +341,7 @@ fn flipped_bit_in_any_field_is_not_served_and_is_repaired() {
 fn unreadable_end_of_a_log_gives_out_no_offset_again() {
     let history = History::plain(19);
     let [mut replica, mut peer] = pair(&history);
-    let last = replica.path(replica.log.segments.len() - 1, ".log");
+    let last = replica.path(replica.log.segments.active_index(), ".log");
     simulated_sectors::set_unreadable(&last, 0).unwrap();
 
     // After a crash, nothing shows where the log has ended.
@@ -416,7 +416,7 @@ fn aborted_records_stay_hidden_while_their_marker_is_missing() {
     (0..12).for_each(|_| history.add_records(None));
     let [mut replica, mut peer] = pair(&history);
     let expected = peer.rows();
-    assert_eq!(replica.log.segment_index_of(18), Some(1));
+    assert_eq!(replica.log.segments.index_of(18), Some(1));
 
     replica.restart(|replica| replica.remove_segment(1));
     inspect_suspects(&mut replica.log);

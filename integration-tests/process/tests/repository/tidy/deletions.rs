@@ -37,6 +37,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     // layers of file access, and callers of a truncation that sets its records aside
     "broker/storage/src/log/append.rs",
     "broker/storage/src/log/file.rs",
+    "broker/storage/src/log/segments.rs",
     "proto/runtime/src/process/files.rs",
     "zk-server/src/store/real.rs",
     // state that the logs determine

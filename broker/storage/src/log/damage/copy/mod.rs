@@ -32,7 +32,8 @@ use super::repair::Room;
 use super::{PeerAnswer, RepairState, overlap};
 use crate::log::config::LogConfig;
 use crate::log::epoch::LeaderEpochs;
-use crate::log::partition_log::{Lineage, Log};
+use crate::log::partition_log::Log;
+use crate::log::segments::Lineage;
 use comparison::{Comparison, Rules, Verdict};
 use result::{Ending, NewLog};
 use segments::{NewSegments, Place};
@@ -96,7 +97,7 @@ impl Plan {
         Self {
             dir: log.dir.clone(),
             config: log.config.clone(),
-            lineage: log.lineage.clone(),
+            lineage: log.segments.lineage(),
             epochs: log.epochs.clone(),
             pieces: Pieces::new(
                 log,

@@ -49,7 +49,7 @@ impl Copied {
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
         let Self { plan, ending } = self;
-        if plan.lineage != log.lineage {
+        if plan.lineage != log.segments.lineage() {
             return Ok(RepairOutcome::Changed);
         }
 
@@ -119,11 +119,8 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let offsets = replacement.target.offsets.clone();
 
     // All that the new segments need after a crash is stored before the swap.
-    for entry in epochs.entries().iter().filter(|entry| entry.start_offset >= log.start.first()) {
-        log.epochs.insert(entry.epoch, entry.start_offset);
-    }
-    let stored = log.epoch_file.write(&log.epochs);
-    log.poison_on_error(stored)?;
+    let deleted = epochs.entries().partition_point(|entry| entry.start_offset < log.first_offset());
+    log.adopt_epochs(&epochs.entries()[deleted..])?;
     if source.verdict.has_transactions {
         log.note_unread(offsets.clone());
     }
@@ -138,9 +135,7 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
         rest.missed = Some(span_of(rest.missed, &unchecked));
     }
 
-    // The other replica may have compacted less than this one had, or more.
-    log.cleaned_to = log.cleaned_to.map(|to| to.min(offsets.start));
-    log.purged.raise(offsets.end, &log.dir);
+    log.note_copied(&offsets);
     let fills_holes = source.verdict.filled > 0 && !replacement.target.damaged.is_empty();
     let outcome = log.finish_replacement(replacement, now_ms)?;
     log.damage.copy_count += 1;

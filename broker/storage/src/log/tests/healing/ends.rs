@@ -7,7 +7,7 @@ fn with_flipped_offset(history: &History, compact: bool, bit: u8) -> Replica {
     let mut replica = Replica::new(history, LogConfig { compact, ..config() });
     replica.log.close(NOW).unwrap();
 
-    let last = replica.log.segments.len() - 1;
+    let last = replica.log.segments.active_index();
     let position = replica.log.segments[last].size() - history.batches.last().unwrap().len() as u64;
     flip_bit(&replica.path(last, ".log"), position + 7 - u64::from(bit / 8), bit % 8);
     replica

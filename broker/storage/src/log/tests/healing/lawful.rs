@@ -11,7 +11,7 @@ fn batch_with_value(value: &[u8]) -> Vec<u8> {
 }
 
 fn append_to_last_segment(replica: &Replica, bytes: &[u8]) {
-    let path = replica.path(replica.log.segments.len() - 1, ".log");
+    let path = replica.path(replica.log.segments.active_index(), ".log");
     OpenOptions::new().append(true).open(path).unwrap().write_all(bytes).unwrap();
 }
 

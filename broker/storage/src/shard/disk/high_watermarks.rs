@@ -12,8 +12,8 @@ use crate::shard::shards::Shards;
 
 /// Longest time for which the checkpoint is behind the notes.
 const MAX_FILE_AGE: Duration = Duration::from_secs(600);
-/// More logs than this write far more than the checkpoint does.
-const MAX_NOTES: usize = 64;
+/// More logs than this write far more than the checkpoint does, and each note is a command for a shard.
+const MAX_NOTES: usize = 1200;
 
 /// The stored high watermarks of one log directory.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(count_notes(&[5, 5], &[7], &[4, 5], 5), None, "cut below it");
         assert_eq!(count_notes(&[5, 5], &[], &[5, 5, 0], 5), None, "a new partition");
         assert_eq!(count_notes(&[5, 5], &[], &[5], 5), None, "a deleted one");
-        assert_eq!(count_notes(&[5; 64], &[], &[6; 64], 5), Some(64));
-        assert_eq!(count_notes(&[5; 65], &[], &[6; 65], 5), None);
+        assert_eq!(count_notes(&[5; 1200], &[], &[6; 1200], 5), Some(1200));
+        assert_eq!(count_notes(&[5; 1201], &[], &[6; 1201], 5), None);
     }
 }

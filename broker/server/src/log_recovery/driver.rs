@@ -37,8 +37,9 @@ const PAUSE_PER_ITEM: Duration = Duration::from_micros(50);
 pub(super) const SHORT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const LONG_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The time for which an eligible replica waits for the ISR, whose members may have further records of `acks=1`.
-const ELIGIBLE_WAIT_MS: u64 = 10_000;
+/// The time for which an eligible replica on a node waits for the ISR, whose members may have further records of `acks=1`.
+/// Kafka 4 does not wait at all. Kafka 3.9 waits without a limit, so other brokers wait for `unclean.recovery.timeout.ms`.
+const NODE_ELIGIBLE_WAIT_MS: u64 = 10_000;
 
 /// The shortest time between two run numbers. Each costs a write in ZooKeeper and two on each disk.
 const RUN_INTERVAL_MS: u64 = 10_000;
@@ -52,6 +53,8 @@ pub struct Settings {
     pub timeout_ms: Option<u64>,
     /// `lost.partitions.start.empty`
     pub accepts_loss: bool,
+    /// The broker has `process.roles`.
+    pub is_node: bool,
 }
 
 /// The findings of a start about a log that is not whole.
@@ -231,15 +234,18 @@ impl LogElections {
     fn waited_after(&self, elapsed_ms: u64) -> Waited {
         let timeout = self.settings.timeout_ms.is_some_and(|timeout_ms| elapsed_ms >= timeout_ms);
         let grace = timeout || elapsed_ms >= self.settings.session_timeout_ms;
-        let has_limit = self.settings.timeout_ms.is_some();
-        let for_isr = has_limit && (grace || elapsed_ms >= ELIGIBLE_WAIT_MS);
+        let is_hasty = self.settings.is_node && self.settings.timeout_ms.is_some();
+        let for_isr = timeout || is_hasty && (grace || elapsed_ms >= NODE_ELIGIBLE_WAIT_MS);
         Waited { for_isr, grace, timeout }
     }
 
     /// Whether an election is open after this step, and time alone may decide it.
     fn awaits_timer(&self, step: &Step, waited: Waited) -> bool {
-        let can_time_out = matches!(step.outcome, Outcome::Waits { is_limited: true, .. })
-            && self.settings.timeout_ms.is_some();
+        let is_limited = matches!(
+            step.outcome,
+            Outcome::Waits { is_limited: true, .. } | Outcome::WaitsAsEligible { .. }
+        );
+        let can_time_out = is_limited && self.settings.timeout_ms.is_some();
         !step.state.reports.is_empty() && (can_time_out || !waited.grace)
     }
 
@@ -401,7 +407,7 @@ impl LogElections {
         }
 
         let non_reporting = Vec::from_iter(brokers.non_reporting.iter().copied());
-        self.notices.publish(&outcomes, &non_reporting, self.settings.timeout_ms, now_ms);
+        self.notices.publish(&outcomes, &non_reporting, self.settings, now_ms);
         if !to_announce.is_empty() {
             request_assignments(client, &to_announce).await?;
         }

@@ -86,7 +86,7 @@ pub(super) struct Brokers {
 /// Which of the waits for absent replicas have passed.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Waited {
-    /// The short wait of an eligible replica for the members of the ISR.
+    /// The wait of an eligible replica for the members of the ISR.
     pub(super) for_isr: bool,
     /// One session timeout: machines that boot together have all reported by then.
     pub(super) grace: bool,
@@ -138,7 +138,7 @@ pub(super) enum Outcome {
         brokers: Vec<BrokerId>,
         is_limited: bool,
     },
-    /// The broker has all committed records. It waits a moment for these brokers, which may have further ones.
+    /// The broker has all committed records. It waits a while for these brokers, which may have further ones.
     WaitsAsEligible {
         brokers: Vec<BrokerId>,
     },

@@ -9,6 +9,7 @@ use proto_runtime::format::text::format_list;
 use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::{info, warn};
 
+use super::driver::Settings;
 use super::elect::Outcome;
 
 /// Interval at which an unchanged wait is logged again.
@@ -25,12 +26,12 @@ pub(super) struct Notices {
 }
 
 impl Notices {
-    /// `non_reporting` are the running brokers that never report. `timeout_ms` is `unclean.recovery.timeout.ms`.
+    /// `non_reporting` are the running brokers that never report.
     pub(super) fn publish(
         &mut self,
         all: &ByOutcome,
         non_reporting: &[BrokerId],
-        timeout_ms: Option<u64>,
+        Settings { timeout_ms, is_node, .. }: Settings,
         now_ms: u64,
     ) {
         if self.non_reporting != non_reporting {
@@ -71,8 +72,9 @@ impl Notices {
                 Outcome::WaitsAsEligible { brokers } if !self.logged_ms.contains_key(outcome) => {
                     self.logged_ms.insert(outcome.clone(), now_ms);
                     let limit = match timeout_ms {
-                        Some(_) => "for a few seconds",
-                        None => "without a limit (unclean.recovery.timeout.ms=-1)",
+                        Some(_) if is_node => "for a few seconds".to_owned(),
+                        Some(ms) => format!("up to {} s (unclean.recovery.timeout.ms)", ms / 1000),
+                        None => "without a limit (unclean.recovery.timeout.ms=-1)".to_owned(),
                     };
                     info!(
                         "This broker has all committed records of {names}. Before it leads, it waits {limit} for {}, which may \

@@ -462,8 +462,13 @@ mod tests {
     #[test]
     fn later_survey_raises_the_mark_and_keeps_the_witnessed_isr() {
         let id = BrokerId(1);
-        let settings =
-            Settings { id, session_timeout_ms: 0, timeout_ms: None, accepts_loss: false };
+        let settings = Settings {
+            id,
+            session_timeout_ms: 0,
+            timeout_ms: None,
+            is_node: false,
+            accepts_loss: false,
+        };
         let mut elections = LogElections::new(settings);
         let partition = TopicPartition::new("t", 0);
         let surveys = [(Mark::Unsynced, vec![id]), (Mark::Older, vec![]), (Mark::Unsynced, vec![])];

@@ -120,6 +120,7 @@ impl BrokerLogs {
                 .unwrap_or(u64::MAX),
             timeout_ms: config.unclean_recovery_timeout_ms.try_into().ok(),
             accepts_loss: config.lost_partitions_start_empty,
+            is_node: config.node.is_some(),
         })
     }
 

@@ -199,6 +199,7 @@ impl World {
             dirs,
             ids: OnceCell::new(),
             recovery_timeout_ms: self.plan.recovery_timeout_ms,
+            is_node: self.plan.elects_as_nodes,
             accepts_loss: node.accidents.accepts_loss,
             stored_topic: self.plan.has_accidents().then_some(self.plan.topic),
             logs: logs.clone(),

@@ -82,6 +82,8 @@ pub struct Plan {
     pub lease_ms: u64,
     /// `unclean.recovery.timeout.ms`
     pub recovery_timeout_ms: u64,
+    /// an eligible replica waits only for seconds, as with `process.roles`
+    pub elects_as_nodes: bool,
     /// `retention.ms` of the clients' topic
     pub retention_ms: Option<u64>,
     /// a message between two machines takes up to this
@@ -141,6 +143,7 @@ impl Plan {
             default_session_ms: *DEFAULT_SESSION_MS,
             lease_ms: *Rng::new(seed ^ 0x1EA5E).pick(&[0, 0, 0, 3000]),
             recovery_timeout_ms: 300_000,
+            elects_as_nodes: true,
             retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             hardware: None,

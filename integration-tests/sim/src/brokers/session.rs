@@ -295,6 +295,7 @@ pub(super) struct Member {
     pub(super) ids: OnceCell<IdNotes>,
     /// `unclean.recovery.timeout.ms`
     pub(super) recovery_timeout_ms: u64,
+    pub(super) is_node: bool,
     /// `lost.partitions.start.empty`
     pub(super) accepts_loss: bool,
     /// the topic whose settings are in ZooKeeper
@@ -312,6 +313,7 @@ impl Member {
             session_timeout_ms: self.session_ms,
             timeout_ms: Some(self.recovery_timeout_ms),
             accepts_loss: self.accepts_loss,
+            is_node: self.is_node,
         });
         tokio::select! {
             biased;

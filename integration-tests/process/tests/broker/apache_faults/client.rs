@@ -30,6 +30,9 @@ pub(super) const COMPACTED: &[&str] = &[
     "log.roll.ms=500",
 ];
 
+/// An eligible replica leads soon.
+pub(super) const SHORT_WAIT: &[&str] = &["unclean.recovery.timeout.ms=2000"];
+
 pub(super) struct Site {
     pub(super) cluster: Cluster,
     kind: Kind,

@@ -11,14 +11,14 @@ use proto::kafka::messages::alter_partition_reassignments::{
 };
 use proto::records::{BatchOptions, Batches};
 
-use super::client::{Site, TOPIC};
+use super::client::{SHORT_WAIT, Site, TOPIC};
 
 /// Checks that brokers 1 and 2 wait for a record that broker 3 commits alone.
 fn assert_wait_for_last_broker(mut site: Site) {
     site.write("alone");
     site.cluster.kill(3);
     site.start(&[1, 2]);
-    assert!(!site.gets_leader_within(Duration::from_secs(18)));
+    assert!(!site.gets_leader_within(Duration::from_secs(12)));
 
     site.start(&[3]);
     assert_eq!(site.read_keys(), ["alone"]);
@@ -26,7 +26,7 @@ fn assert_wait_for_last_broker(mut site: Site) {
 
 #[test]
 fn lowered_minimum_of_the_topic_ends_eligibility() {
-    let mut site = Site::new(None, &[]);
+    let mut site = Site::new(None, SHORT_WAIT);
     site.stop(&[1, 2]);
     alter_topic(&site, "--add-config", "min.insync.replicas=1");
     assert_wait_for_last_broker(site);
@@ -34,7 +34,7 @@ fn lowered_minimum_of_the_topic_ends_eligibility() {
 
 #[test]
 fn lower_minimum_in_the_last_brokers_file_ends_eligibility() {
-    let mut site = Site::new(None, &[]);
+    let mut site = Site::new(None, SHORT_WAIT);
     alter_topic(&site, "--delete-config", "min.insync.replicas");
     site.stop(&[1, 2, 3]);
 
@@ -53,7 +53,7 @@ fn alter_topic(site: &Site, option: &str, value: &str) {
 
 #[test]
 fn last_broker_sets_its_uncommitted_records_aside() {
-    let mut site = Site::new(None, &[]);
+    let mut site = Site::new(None, SHORT_WAIT);
     site.write("first");
     site.stop(&[1, 2]);
     wait_until("an answer with acks=1", || {

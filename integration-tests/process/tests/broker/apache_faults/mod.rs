@@ -3,6 +3,7 @@
 
 mod client;
 mod limits;
+mod ordinary;
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 use proto::kafka::{ErrorCode, Request};
 use proto::records::BatchOptions;
 
-use client::{COMPACTED, Producer, Site, TOPIC};
+use client::{COMPACTED, Producer, SHORT_WAIT, Site, TOPIC};
 
 /// Defines the two tests of a story, from the right result and from Apache's.
 macro_rules! compare {
@@ -53,7 +54,7 @@ compare!(deleted_key_stays_deleted, ["other"], ["leaver", "other"]);
 compare!(aborted_record_stays_aborted, ["committed", "other"], ["aborted", "committed", "other"]);
 
 fn two_of_three_serve_after_a_clean_stop(java: Option<Java>) -> Option<Vec<String>> {
-    let mut site = Site::new(java, &[]);
+    let mut site = Site::new(java, SHORT_WAIT);
     site.write("first");
     site.stop(&[1, 2, 3]);
 

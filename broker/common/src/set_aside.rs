@@ -57,7 +57,7 @@ pub struct Note {
     /// the files may also have earlier records, which were not cut
     pub first_offset: i64,
     pub end_offset: i64,
-    /// as this replica knew it; it may have been higher
+    /// as this replica knew it; it may have been higher. It includes the records that the replica has acknowledged alone
     pub high_watermark: i64,
     pub time_ms: i64,
     pub cause: Cause,

@@ -19,6 +19,8 @@ use crate::mutants::{self, Mutant};
 
 /// Name of the folder of a cut that is not complete.
 const UNFINISHED: &str = "unfinished";
+/// Name of the file with the last high watermark at which this log acknowledged records that it could not commit.
+const ACKNOWLEDGED_ALONE: &str = "acknowledged-alone";
 /// A tail of up to this size is copied even if the part before it is smaller.
 const SMALL_TAIL_BYTES: u64 = 64 << 10;
 /// Space for the folders and the note of a cut.
@@ -29,6 +31,8 @@ pub(super) struct SetAsideState {
     is_off: bool,
     /// the log has the error line about a truncation that waits for room
     is_wait_logged: bool,
+    /// the content of [`ACKNOWLEDGED_ALONE`], if this run has written it
+    alone_at: Option<i64>,
 }
 
 /// The parts of a log that a truncation removes.
@@ -86,6 +90,31 @@ impl Log {
         self.set_aside.is_off = !keeps;
     }
 
+    /// Notes that this leader acknowledges records while its ISR is too small to commit them. Until the high watermark rises
+    /// again, a cut treats them as committed. The file is as durable as those records: neither is synced.
+    pub(crate) fn note_acknowledged_alone(&mut self) {
+        if self.set_aside.alone_at == Some(self.high_watermark) {
+            return;
+        }
+
+        // After an error, the next append tries again.
+        let text = self.high_watermark.to_string();
+        if file::write_plain(&self.dir.join(ACKNOWLEDGED_ALONE), text.as_bytes()).is_ok() {
+            self.set_aside.alone_at = Some(self.high_watermark);
+        }
+    }
+
+    /// Returns the offset below which clients rely on the records.
+    fn read_acknowledged_end(&self) -> i64 {
+        let alone_at = match file::read_if_exists(&self.dir.join(ACKNOWLEDGED_ALONE)) {
+            Ok(None) => return self.high_watermark,
+            Ok(Some(bytes)) => String::from_utf8_lossy(&bytes).parse::<i64>().ok(),
+            Err(_) => None,
+        };
+        let has_committed_since = alone_at.is_some_and(|offset| offset < self.high_watermark);
+        if has_committed_since { self.high_watermark } else { self.log_end }
+    }
+
     /// Prepares to keep the records from `offset` on. `is_full_cut`: all segments are removed. Returns `None` if the log may
     /// be cut without a copy. After [`LogError::DiskFull`] the log is unchanged.
     pub(super) fn prepare_set_aside(
@@ -110,7 +139,7 @@ impl Log {
         let note = Note {
             first_offset: scope.first_offset.max(self.log_start()),
             end_offset: self.log_end,
-            high_watermark: self.high_watermark,
+            high_watermark: self.read_acknowledged_end(),
             time_ms: now_ms,
             cause,
         };

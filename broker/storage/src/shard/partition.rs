@@ -277,6 +277,10 @@ impl Partition {
         }
         if needs_all {
             self.check_in_sync()?;
+        } else if origin == Origin::Client
+            && self.isr_status().is_some_and(|isr| isr.in_sync < isr.least)
+        {
+            self.log.note_acknowledged_alone();
         }
         self.check_order(&item.records)?;
 

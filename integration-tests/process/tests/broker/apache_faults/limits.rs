@@ -70,6 +70,7 @@ fn last_broker_sets_its_uncommitted_records_aside() {
     let mut search = Command::new("grep");
     search.args(["-rqa", "only-on-three"]).arg(site.cluster.folder(3).join("logs"));
     run(search, b"").success();
+    wait_until("the warning", || site.cluster.log(3).contains("does not have committed records"));
 }
 
 /// Flips a bit in the batch with the key `second` on broker 1.

@@ -70,7 +70,7 @@ pub(super) fn handle(call: Call, request: DeleteRecordsRequest) -> Handled {
 /// Followers send with each fetch where their logs start, and fetch every 500 ms where nothing else happens.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Waits until the logs of all replicas that live start there: where they do.
+/// Waits until the logs of all replicas that live start there, and no other replica can lead. Returns their start.
 async fn wait_for_low_watermark(
     call: &Call,
     topic: &str,
@@ -79,11 +79,13 @@ async fn wait_for_low_watermark(
     deadline: Instant,
 ) -> (ErrorCode, i64) {
     loop {
-        let look = call.broker.shards().run_on(partition(topic, index), |p| p.low_watermark());
-        let Ok(Ok(low)) = look.await else {
+        let look = call.broker.shards().run_on(partition(topic, index), |hosted| {
+            Ok((hosted.low_watermark()?, hosted.end_eligibility()))
+        });
+        let Ok(Ok((low, is_final))) = look.await else {
             return (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1);
         };
-        if low >= start {
+        if low >= start && is_final {
             return (ErrorCode::NONE, low);
         }
         if Instant::now() >= deadline {

@@ -308,10 +308,12 @@ impl Leader {
         self.replicated_end
     }
 
-    /// Returns the lowest log start of all live replicas. DeleteRecords waits for this offset.
+    /// Returns the lowest log start of the live replicas and the ISR. DeleteRecords waits for this offset.
     pub fn low_watermark(&self, log_start: i64, live: &[BrokerId]) -> i64 {
-        let alive = |f: &&Follower| live.binary_search(&f.id).is_ok();
-        let starts = self.followers.iter().filter(alive).map(|f| f.log_start);
+        // A member of the ISR that has stopped may be eligible before this leader learns of that.
+        let counts =
+            |f: &&Follower| live.binary_search(&f.id).is_ok() || self.isr.maximal_contains(f.id);
+        let starts = self.followers.iter().filter(counts).map(|f| f.log_start);
         starts.fold(log_start, i64::min)
     }
 
@@ -423,7 +425,7 @@ impl Leader {
             .then(|| self.isr.propose(ChangeKind::Leave(lagging), self.id, self.epoch))
     }
 
-    /// Proposes to remove the eligible replicas, because the ISR is large enough to commit without them.
+    /// Proposes to remove the eligible replicas, so that the ISR can commit or delete without them.
     pub fn propose_drop_eligible(&mut self, now_ms: i64) -> Option<IsrChange> {
         let is_due = self.isr.has_eligible() && self.isr.may_shrink(now_ms);
         is_due.then(|| self.isr.propose(ChangeKind::DropEligible, self.id, self.epoch))

@@ -247,6 +247,15 @@ impl Partition {
         replicated.max(self.log.high_watermark())
     }
 
+    /// Returns whether only members of the ISR can succeed this leader, and otherwise asks the controller for that. A deletion
+    /// waits for it, because an eligible replica would bring the deleted data back.
+    pub fn end_eligibility(&mut self) -> bool {
+        let Role::Leader(leader) = &mut self.role else { return false };
+        let change = leader.propose_drop_eligible(self.context.now_ms());
+        self.context.send_isr_change(&self.name, change);
+        !leader.isr().has_eligible()
+    }
+
     /// Checks and numbers records; they are in the log and readers see them after [`Self::write_staged`].
     /// `needs_all`: the producer waits for all that are in sync, so there have to be enough.
     pub(super) fn stage_append(

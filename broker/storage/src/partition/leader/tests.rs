@@ -169,6 +169,8 @@ fn consumers_are_sent_to_a_replica_that_has_what_they_want() {
     assert_eq!(leader.preferred_read_replica(&[2, 3].map(BrokerId), 9), None);
     assert_eq!(leader.preferred_read_replica(&[3].map(BrokerId), 5), None);
     assert_eq!(leader.low_watermark(7, &[1, 2].map(BrokerId)), 0);
+    assert_eq!(leader.low_watermark(7, &[1].map(BrokerId)), 0, "2 is in the ISR");
+    leader.update_assignment(&assigned(2, &[1]), 10, 1);
     assert_eq!(leader.low_watermark(7, &[1].map(BrokerId)), 7);
 }
 

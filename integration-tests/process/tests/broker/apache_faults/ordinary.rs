@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use harness::proc::wait_until;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
 use proto::records::BatchOptions;
 
-use super::client::Site;
+use super::client::{SHORT_WAIT, Site, TOPIC};
 
 #[test]
 fn eligible_replica_waits_for_a_broker_that_starts_late() {
@@ -21,4 +24,22 @@ fn eligible_replica_waits_for_a_broker_that_starts_late() {
     assert!(!site.gets_leader_within(Duration::from_secs(9)));
     site.start(&[3]);
     assert_eq!(site.read_keys(), ["alone"]);
+}
+
+#[test]
+fn deletion_of_records_ends_eligibility() {
+    let mut site = Site::new(None, SHORT_WAIT);
+    site.write("deleted");
+    site.write("kept");
+    site.stop(&[2, 3]);
+
+    let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions, ..Default::default() }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: 30_000, ..Default::default() };
+    let answer = site.connect(1).unwrap().call(1, &request).unwrap();
+    assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    site.stop(&[1]);
+
+    site.start(&[2, 3]);
+    assert!(!site.gets_leader_within(Duration::from_secs(5)));
 }

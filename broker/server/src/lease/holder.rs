@@ -6,6 +6,7 @@ use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::PartitionImage;
 use broker_storage::mutants::{self, Mutant};
+use broker_storage::partition::isr::ChangeKind;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 
 use super::{SHORT_LEASE_MS, SHORT_PHASE_MS};
@@ -161,6 +162,14 @@ impl Lease {
         members.extend(isr);
         members.sort_unstable();
         members.dedup();
+    }
+
+    /// The controller has written nothing for this proposal, so a replica that was to join cannot succeed this broker.
+    pub fn on_isr_refused(&mut self, tp: &TopicPartition, change: &ChangeKind) {
+        if let (ChangeKind::Join(replica), Some((_, members))) = (change, self.proposed.get_mut(tp))
+        {
+            members.retain(|member| member != replica);
+        }
     }
 
     /// Forgets the proposals that the metadata has overtaken. `epoch_of` gives a partition's epoch there.
@@ -362,6 +371,19 @@ mod tests {
         lease.forget_proposals(|_| Some(PartitionEpoch(4)));
         assert!(!may_lead(&lease, &[1], 9000));
         lease.forget_proposals(|_| Some(PartitionEpoch(5)));
+        assert!(may_lead(&lease, &[1], 9000));
+    }
+
+    #[test]
+    fn refused_isr_member_is_no_possible_successor() {
+        let mut lease = renewed_at_zero(3000);
+        let tp = TopicPartition::new("t", 0);
+        lease.on_isr_proposed(&tp, PartitionEpoch(4), &[1, 2].map(BrokerId));
+        lease.on_isr_proposed(&tp, PartitionEpoch(5), &[1, 2, 3].map(BrokerId));
+        lease.on_isr_refused(&tp, &ChangeKind::Join(BrokerId(3)));
+        assert!(!may_lead(&lease, &[1], 9000), "broker 2 has joined");
+
+        lease.on_vouch(BrokerId(2), 8000);
         assert!(may_lead(&lease, &[1], 9000));
     }
 

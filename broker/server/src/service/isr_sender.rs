@@ -213,7 +213,13 @@ impl IsrSender {
                     debug!(target: LOGGER, "[{partition}] ISR updated to {:?}", proposal.isr);
                 }
                 IsrChangeResult::Late => {}
-                IsrChangeResult::Refused | IsrChangeResult::Unknown => meters.failed_updates.add(1),
+                IsrChangeResult::Refused => {
+                    meters.failed_updates.add(1);
+                    self.broker
+                        .lease
+                        .with(|lease, _| lease.on_isr_refused(&partition, &proposal.change));
+                }
+                IsrChangeResult::Unknown => meters.failed_updates.add(1),
                 IsrChangeResult::Again(proposal) => {
                     meters.failed_updates.add(1);
                     again.push(RequestedIsrChange { partition, proposal });

@@ -486,9 +486,13 @@ impl World {
                 isr: state.isr,
                 has_eligible: state.eligible.is_some(),
             });
+            let change = proposal.change.clone();
             let outcome = process
                 .shard
                 .run_on(&partition, move |hosted| Ok(hosted.on_isr_answer(&proposal, answer)));
+            if let Ok(IsrChangeResult::Refused) = outcome {
+                process.lease.machine.borrow_mut().on_isr_refused(&partition, &change);
+            }
             if let Ok(IsrChangeResult::Again(proposal)) = outcome {
                 again.push(RequestedIsrChange { partition, proposal });
             }

@@ -32,6 +32,9 @@ pub enum Extension {
     AssignedEligible = tags::ASSIGNED_ELIGIBLE,
     /// In a partition of the response to AlterPartition, as a flag: the state has eligible replicas.
     ConfirmedEligible = tags::CONFIRMED_ELIGIBLE,
+    /// In the response to an UpdateMetadata that deletes topics: a line for each partition of `__consumer_offsets` that is rid of
+    /// their offsets.
+    ClearedOffsets = tags::CLEARED_OFFSETS,
 }
 
 impl Extension {

@@ -2,16 +2,19 @@
 //! leaders may need the controller meanwhile. Mirrors kafka.controller.ControllerChannelManager.
 #![allow(clippy::disallowed_methods, reason = "a driver: it starts the channel's task")]
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
+use broker_common::extensions::Extension;
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
+use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 use proto_client::kafka_client::Security;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -129,6 +132,30 @@ pub(crate) fn deletion_results(
     all.filter(|(tp, _)| asked.contains(tp)).collect()
 }
 
+/// Returns the topics that a request of our controller deletes.
+pub(crate) fn deleted_topics(request: &UpdateMetadataRequest) -> BTreeSet<String> {
+    let deleted = request.topic_states.iter().filter(|topic| {
+        let first = topic.partition_states.first();
+        first.is_some_and(|state| LeaderEpoch(state.leader_epoch) == LeaderEpoch::DURING_DELETE)
+    });
+    deleted.map(|topic| topic.topic_name.to_string()).collect()
+}
+
+/// Returns the event for an answer to UpdateMetadata, if the request deletes topics.
+pub(crate) fn cleared_offsets(
+    broker: BrokerId,
+    request: &UpdateMetadataRequest,
+    answer: &UpdateMetadataResponse,
+) -> Option<Event> {
+    let topics = deleted_topics(request);
+    let lines = match answer.error_code {
+        ErrorCode::NONE => Extension::ClearedOffsets.read(&answer.unknown_tags),
+        _ => Some(""),
+    };
+    let partitions = lines.map(|text| text.lines().flat_map(str::parse).collect());
+    (!topics.is_empty()).then_some(Event::OffsetsCleared { broker, topics, partitions })
+}
+
 /// The partitions of an answer. From version 5 on it has the ids of topics in place of their names.
 pub(crate) fn leader_and_isr_results(
     request: &LeaderAndIsrRequest,
@@ -156,9 +183,8 @@ pub(crate) fn leader_and_isr_results(
 
 #[cfg(test)]
 mod tests {
-    use broker_common::ids::{BrokerEpoch, BrokerId};
+    use broker_common::ids::BrokerEpoch;
     use proto::kafka::messages::stop_replica::{StopReplicaPartitionState, StopReplicaTopicState};
-    use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 
     use super::*;
     use broker_common::config::{EndPoint, SecurityProtocol};

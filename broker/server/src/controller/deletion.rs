@@ -1,9 +1,13 @@
 //! Topics that are being deleted: every replica is stopped and its data removed before the
 //! znodes go; a broker that is away is waited for, or gets a note.
 //! Mirrors kafka.controller.TopicDeletionManager.
+//!
+//! Unlike Apache's controller, this one also waits until the coordinators have removed the topic's offsets for good. Otherwise
+//! groups could skip the first records of a new topic with that name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
@@ -13,6 +17,10 @@ use tracing::warn;
 use super::changes::DeletionStep;
 use super::event::{Effect, MissedDeletion, Write};
 use super::machine::Controller;
+
+/// The pause before the coordinators are asked again doubles between these limits.
+const MIN_REPEAT_DELAY: Duration = Duration::from_millis(10);
+const MAX_REPEAT_DELAY: Duration = Duration::from_secs(1);
 
 /// Partition and broker.
 type Replica = (i32, BrokerId);
@@ -25,6 +33,11 @@ struct Deletion {
     done: BTreeSet<Replica>,
     /// The absent brokers for which the wait has been logged.
     awaited: BTreeSet<BrokerId>,
+    /// The partitions of `__consumer_offsets` that may still have offsets of the topic.
+    uncleared: BTreeSet<i32>,
+    /// The brokers that were sent the deletion in UpdateMetadata, and have not answered.
+    notified: BTreeSet<BrokerId>,
+    repeats: u32,
     /// the znodes are being removed
     removing: bool,
 }
@@ -33,6 +46,7 @@ struct Deletion {
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
     topics: BTreeMap<Arc<str>, Deletion>,
+    is_repeat_planned: bool,
 }
 
 impl Deletions {
@@ -59,6 +73,7 @@ impl Deletions {
     pub(super) fn on_broker_left(&mut self, broker: BrokerId) {
         for deletion in self.topics.values_mut() {
             deletion.asked.retain(|(_, id)| *id != broker);
+            deletion.notified.remove(&broker);
         }
     }
 }
@@ -73,7 +88,8 @@ impl Controller {
                     if self.deletions.contains(&name) {
                         continue;
                     }
-                    self.deletions.topics.insert(key.clone(), Deletion::default());
+                    let deletion = self.begin_deletion(&key);
+                    self.deletions.topics.insert(key.clone(), deletion);
                     self.changes.record_deletion_step(&name, DeletionStep::Began);
                     // all brokers forget the topic before its data is deleted
                     let all = self.partitions_of(&key);
@@ -89,6 +105,18 @@ impl Controller {
             }
         }
         self.resume_deletions(out);
+    }
+
+    fn begin_deletion(&self, topic: &Arc<str>) -> Deletion {
+        // No broker knows a topic without a state, so no group has offsets in it.
+        let is_known =
+            self.partitions_of(topic).iter().any(|tp| self.leader_in_state(tp).is_some());
+        let coordinators = if is_known { self.find_coordinators() } else { BTreeMap::new() };
+        Deletion {
+            uncleared: coordinators.into_keys().collect(),
+            notified: self.context.brokers.keys().copied().collect(),
+            ..Deletion::default()
+        }
     }
 
     /// Returns a list for each topic that is being deleted, which says for each remaining replica whether its broker is live.
@@ -114,8 +142,9 @@ impl Controller {
     /// Sends StopReplica to every replica that can be reached and has not got it; removes the znodes of topics whose
     /// replicas are all gone.
     pub(super) fn resume_deletions(&mut self, out: &mut Vec<Effect>) {
-        let skips_absent =
-            self.rules.deletes_without_absent_brokers && self.are_offsets_reachable();
+        let skips_absent = self.rules.deletes_without_absent_brokers;
+        self.plan_repeat(out);
+
         let mut finished = Vec::new();
         for (name, deletion) in &mut self.deletions.topics {
             let Some(topic) = self.context.topics.get(name) else {
@@ -141,19 +170,30 @@ impl Controller {
                 }
             }
 
-            if !has_replicas && !deletion.removing {
+            if !has_replicas && deletion.uncleared.is_empty() && !deletion.removing {
                 deletion.removing = true;
                 finished.push((name.clone(), away.clone()));
             }
+
             if skips_absent {
-                continue;
+                away.clear();
+            }
+            for index in &deletion.uncleared {
+                let offsets = self.context.partition(&TopicPartition::new(OFFSETS_TOPIC, *index));
+                let Some(leadership) = offsets.and_then(|one| one.leadership.as_ref()) else {
+                    continue;
+                };
+                let isr = &leadership.state.isr;
+                if !isr.iter().any(|id| self.context.brokers.contains_key(id)) {
+                    away.extend(isr);
+                }
             }
 
             if !away.is_subset(&deletion.awaited) {
                 let ids: Vec<String> = away.iter().map(ToString::to_string).collect();
                 warn!(
                     "[Controller id={}] deletion of topic {name} waits for broker {}, probably not running: its \
-                     replicas go when it is back",
+                     replicas go when it is back, and so do its groups' offsets",
                     self.rules.id,
                     ids.join(", ")
                 );
@@ -177,12 +217,68 @@ impl Controller {
         }
     }
 
-    /// Whether a running broker has the offsets of each group. Other groups would keep their offsets in a deleted topic, and skip
-    /// the records of a new one with its name.
-    fn are_offsets_reachable(&self) -> bool {
-        let Some(topic) = self.context.topics.get(OFFSETS_TOPIC) else { return true };
-        let mut states = topic.partitions.values().filter_map(|one| one.leadership.as_ref());
-        states.all(|one| one.state.isr.iter().any(|id| self.context.brokers.contains_key(id)))
+    fn leader_in_state(&self, tp: &TopicPartition) -> Option<BrokerId> {
+        Some(self.context.partition(tp)?.leadership.as_ref()?.state.leader)
+    }
+
+    /// Returns the partitions of `__consumer_offsets` with their leaders, which may be absent.
+    fn find_coordinators(&self) -> BTreeMap<i32, BrokerId> {
+        if self.deletions.contains(OFFSETS_TOPIC) {
+            return BTreeMap::new();
+        }
+        let partitions = self.partitions_of(&OFFSETS_TOPIC.into());
+        partitions.iter().filter_map(|tp| Some((tp.partition, self.leader_in_state(tp)?))).collect()
+    }
+
+    pub(super) fn on_offsets_cleared(
+        &mut self,
+        broker: BrokerId,
+        topics: &BTreeSet<String>,
+        partitions: Option<&BTreeSet<i32>>,
+        out: &mut Vec<Effect>,
+    ) {
+        let coordinators = self.find_coordinators();
+        let is_cleared = |index: &i32| {
+            coordinators.get(index) == Some(&broker)
+                && partitions.is_none_or(|all| all.contains(index))
+        };
+        for name in topics {
+            let Some(deletion) = self.deletions.topics.get_mut(name.as_str()) else { continue };
+            deletion.notified.remove(&broker);
+            deletion.uncleared.retain(|index| !is_cleared(index));
+        }
+        self.resume_deletions(out);
+    }
+
+    fn plan_repeat(&mut self, out: &mut Vec<Effect>) {
+        let waiting = self.deletions.topics.values().filter(|one| !one.uncleared.is_empty());
+        let Some(repeats) = waiting.map(|one| one.repeats).min() else { return };
+        if !std::mem::replace(&mut self.deletions.is_repeat_planned, true) {
+            let delay = MIN_REPEAT_DELAY * 2_u32.saturating_pow(repeats);
+            out.push(Effect::RepeatDeletionsAfter(delay.min(MAX_REPEAT_DELAY)));
+        }
+    }
+
+    /// Sends each deletion again to the coordinators that have answered without clearing their offsets.
+    pub(super) fn repeat_deletions(&mut self, out: &mut Vec<Effect>) {
+        self.deletions.is_repeat_planned = false;
+        let coordinators = self.find_coordinators();
+        let mut due = Vec::new();
+        for (name, deletion) in &mut self.deletions.topics {
+            deletion.uncleared.retain(|index| coordinators.contains_key(index));
+            deletion.repeats = deletion.repeats.saturating_add(1);
+            for broker in deletion.uncleared.iter().map(|index| coordinators[index]) {
+                if self.context.brokers.contains_key(&broker) && deletion.notified.insert(broker) {
+                    due.push((broker, name.clone()));
+                }
+            }
+        }
+
+        for (broker, name) in due {
+            let partitions = self.partitions_of(&name);
+            self.batch.add_update_metadata([broker], partitions);
+        }
+        self.resume_deletions(out);
     }
 
     /// Adds the other absent members to the `brokers` with a replica. One that is only cut off has the topic in its metadata.

@@ -49,7 +49,10 @@ fn task_of(event: &Event) -> ControllerTask {
     match event {
         Event::Brokers(_) | Event::Behind(_) => ControllerTask::BrokerChange,
         Event::TopicNames(_) | Event::Topic(..) | Event::Written(..) => ControllerTask::TopicChange,
-        Event::Deletions(_) | Event::Stopped { .. } => ControllerTask::TopicDeletion,
+        Event::Deletions(_)
+        | Event::Stopped { .. }
+        | Event::OffsetsCleared { .. }
+        | Event::RepeatDeletions => ControllerTask::TopicDeletion,
         Event::PreferredElection(_) => ControllerTask::ManualLeaderBalance,
         Event::Reassignments(_) | Event::CopiesChecked(_) => {
             ControllerTask::AlterPartitionReassignment
@@ -360,6 +363,9 @@ impl<W: BrokerTransport> ActiveController<W> {
                 let topics = read_topics(&self.writer.client, names).await?;
                 let event = |(name, topic)| Event::Topic(name, topic);
                 return Ok(topics.into_iter().map(event).collect());
+            }
+            Effect::RepeatDeletionsAfter(delay) => {
+                self.transport.deliver_later(Event::RepeatDeletions, delay)
             }
             Effect::AddBroker(broker) => self.transport.open(&broker),
             Effect::RemoveBroker(id) => self.transport.close(id),

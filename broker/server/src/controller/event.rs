@@ -1,6 +1,7 @@
 //! Events and effects of the controller. Pure data.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
@@ -50,6 +51,11 @@ pub enum Event {
     Written(Vec<(Write, WriteResult)>),
     /// a broker's answer to StopReplica with deletion: partition, error
     Stopped { broker: BrokerId, results: Vec<(TopicPartition, ErrorCode)> },
+    /// a broker's answer to the deletion of topics: these partitions of `__consumer_offsets` are rid of their offsets.
+    /// `None`: the broker is Apache's or an earlier version, which does not report that
+    OffsetsCleared { broker: BrokerId, topics: BTreeSet<String>, partitions: Option<BTreeSet<i32>> },
+    /// time to ask the coordinators again that have not cleared their offsets
+    RepeatDeletions,
     /// a broker has left too many requests unread, so its queue was dropped
     Behind(BrokerId),
     /// these brokers have lost a log directory
@@ -148,4 +154,6 @@ pub enum Effect {
     RemoveBroker(BrokerId),
     /// ask these replicas for their damage
     CheckCopies(Copies),
+    /// deliver [`Event::RepeatDeletions`] after this time
+    RepeatDeletionsAfter(Duration),
 }

@@ -161,6 +161,10 @@ impl Controller {
                 }
             }
             Event::Stopped { broker, results } => self.on_replicas_stopped(broker, results, out),
+            Event::OffsetsCleared { broker, topics, partitions } => {
+                self.on_offsets_cleared(broker, &topics, partitions.as_ref(), out)
+            }
+            Event::RepeatDeletions => self.repeat_deletions(out),
             Event::ControlledShutdown(broker) => self.controlled_shutdown(broker, out),
             Event::TopicConfigs => self.elect_for_leaderless(out),
             Event::Behind(id) => self.resend_state_to(id, out),

@@ -16,7 +16,7 @@ use proto_client::kafka_client::{CallError, Connection, Options, Security};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use super::channel::{Item, Timeouts, deletion_results, leader_and_isr_results};
+use super::channel::{Item, Timeouts, cleared_offsets, deletion_results, leader_and_isr_results};
 use super::{ControlRequest, Event};
 
 /// Wait before a request is repeated.
@@ -189,7 +189,7 @@ impl Remote {
                     .call_with_version(version, &update_metadata_in(version, request))
                     .await?;
                 warn_of_refusal::<UpdateMetadataRequest>(id, answer.error_code);
-                Ok(None)
+                Ok(cleared_offsets(id, request, &answer))
             }
             ControlRequest::StopReplica(request) => {
                 let version = connection.version_of::<StopReplicaRequest>()?;

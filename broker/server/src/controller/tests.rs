@@ -439,6 +439,33 @@ fn a_topic_goes_when_all_its_replicas_are_gone() {
     assert!(world.leader("t", 0).is_none());
 }
 
+#[test]
+fn name_stays_taken_until_the_present_coordinator_has_cleared_its_offsets() {
+    let mut world = World::new(&[0, 1]);
+    world.create("__consumer_offsets", &[&[1, 0]]);
+    world.create("t", &[&[0]]);
+    let cleared = |broker, partitions: &[i32]| Event::OffsetsCleared {
+        broker: BrokerId(broker),
+        topics: ["t".to_owned()].into(),
+        partitions: Some(partitions.iter().copied().collect()),
+    };
+    world.on(Event::Deletions(vec!["t".into()]));
+    let results = vec![(TopicPartition::new("t", 0), ErrorCode::NONE)];
+    world.on(Event::Stopped { broker: BrokerId(0), results });
+    world.on(cleared(0, &[]));
+
+    world.on(Event::Brokers(vec![broker(0)]));
+    world.on(cleared(1, &[0]));
+    for answer in [&[][..], &[0]] {
+        assert!(world.leader("t", 0).is_some());
+        world.take();
+        world.on(Event::RepeatDeletions);
+        assert_eq!(sent_to(&world.take(), 0).len(), 1);
+        world.on(cleared(0, answer));
+    }
+    assert!(world.leader("t", 0).is_none());
+}
+
 /// One broker is away and still has its replica; the others have forgotten the topic.
 #[test]
 fn a_new_controller_does_not_announce_topics_in_deletion() {

@@ -1,5 +1,7 @@
 //! Requests of the controller to brokers, as its driver sends them.
 
+use std::time::Duration;
+
 use broker_common::ids::BrokerId;
 
 use super::{ControlRequest, Copies, Event, LiveBroker};
@@ -14,6 +16,8 @@ pub trait BrokerTransport {
     /// Asks replicas for their damage. Returns [`Event::CopiesChecked`], or delivers it later. The controller repeats the
     /// question after a negative answer, so that one has to be delayed.
     fn check_copies(&mut self, all: Vec<Copies>) -> Option<Event>;
+    /// Gives the controller this event after a delay. Only deletions of topics need it.
+    fn deliver_later(&mut self, _event: Event, _delay: Duration) {}
     /// Reports topics that a tool has created. Their configurations decide which replicas may lead.
     fn topics_found(&mut self, _names: &[String]) {}
 }

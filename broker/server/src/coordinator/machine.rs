@@ -99,6 +99,10 @@ pub trait Machine: Debug + Send + Sized + 'static {
     /// When [`Self::tick`] is due.
     fn next_deadline_ms(&self) -> Option<u64>;
     fn tick(&mut self, now: Now);
+    /// Whether an append needs `min.insync.replicas`, and is reported only when it is committed.
+    fn awaits_commit(&self, _id: AppendId) -> bool {
+        true
+    }
     /// Reports the offset of a committed append, or the error of a failed one.
     fn appended(&mut self, now: Now, id: AppendId, result: Result<i64, ErrorCode>);
 

@@ -49,6 +49,11 @@ impl<M: Machine, Then> Outbox<M, Then> {
         self.appends.values().map(|(_, then)| then)
     }
 
+    /// Returns the partition and the continuation of an append in flight.
+    pub(crate) fn find_append(&self, id: AppendId) -> Option<&(i32, Then)> {
+        self.appends.get(&id)
+    }
+
     /// Returns the continuation of a finished append.
     pub(crate) fn finish_append(&mut self, id: AppendId) -> Option<Then> {
         self.appends.remove(&id).map(|(_, then)| then)

@@ -32,7 +32,7 @@ pub struct LedPartition {
 pub trait CoordinatorLog: Send + Sync {
     /// Appends one v2 batch, unless another broker has led the partition since that epoch. `done` is called without
     /// the caller's locks held, from any thread.
-    fn append(&self, led: LedPartition, batch: Bytes, done: Done);
+    fn append(&self, led: LedPartition, batch: Bytes, awaits_commit: bool, done: Done);
 }
 
 /// Carries out a machine's effects other than replies and appends. Called under the machine's lock.
@@ -201,13 +201,14 @@ impl<M: Machine> Coordinator<M> {
                 return;
             };
 
+            let awaits_commit = state.machine.awaits_commit(id);
             drop(state);
             let coordinator = self.clone();
             let done: Done = Box::new(move |result| {
                 coordinator.with_machine(|machine, now| machine.appended(now, id, result));
             });
             match batches::encode::<M>(&content, self.now().wall_ms, self.compression) {
-                Ok(batch) => self.log.append(led, batch, done),
+                Ok(batch) => self.log.append(led, batch, awaits_commit, done),
                 Err(error) => done(Err(error)),
             }
         }
@@ -265,7 +266,7 @@ mod tests {
     }
 
     impl CoordinatorLog for Slow {
-        fn append(&self, _led: LedPartition, batch: Bytes, done: Done) {
+        fn append(&self, _led: LedPartition, batch: Bytes, _: bool, done: Done) {
             self.batches.send(batch).unwrap();
             let first = self.first.lock().unwrap().take();
             if let Some(release) = first {
@@ -291,7 +292,7 @@ mod tests {
     struct Never;
 
     impl CoordinatorLog for Never {
-        fn append(&self, _led: LedPartition, batch: Bytes, _done: Done) {
+        fn append(&self, _led: LedPartition, batch: Bytes, _: bool, _done: Done) {
             panic!("{} bytes for the log", batch.len());
         }
     }

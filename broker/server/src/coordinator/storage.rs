@@ -293,7 +293,7 @@ impl ShardLog {
 }
 
 impl CoordinatorLog for ShardLog {
-    fn append(&self, led: LedPartition, batch: Bytes, done: Done) {
+    fn append(&self, led: LedPartition, batch: Bytes, awaits_commit: bool, done: Done) {
         let partition = TopicPartition::new(self.topic, led.partition);
         let name = partition.clone();
         let metrics = self.metrics.clone();
@@ -303,7 +303,8 @@ impl CoordinatorLog for ShardLog {
             done(committed_offset(&name, appended));
         });
 
-        let append = CoordinatorAppend::new(partition, led.epoch, batch, self.commit_timeout, done);
+        let commit_within = awaits_commit.then_some(self.commit_timeout);
+        let append = CoordinatorAppend::new(partition, led.epoch, batch, commit_within, done);
         let mut backlog = lock(&self.backlog);
         if !backlog.is_empty() {
             backlog.push_back(Some(append));

@@ -2,7 +2,7 @@
 //! the coordinator's machine. Mirrors the handlers of DescribeGroups, ListGroups, OffsetFetch,
 //! DeleteGroups and OffsetDelete in Java's GroupCoordinator.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use broker_common::names::TopicPartition;
 use proto::kafka::error::ErrorCode;
@@ -14,6 +14,9 @@ use super::effect::{
     FetchedOffset, GroupDescription, GroupKind, GroupListing, Now, Record, Reply, Token,
 };
 use super::state::{Group, Membership};
+
+/// Tombstones in one batch, after their first append has failed.
+const MAX_REPEATED_TOMBSTONES: usize = 16;
 
 impl GroupCoordinator {
     pub fn delete_group(&mut self, now: Now, token: Token, group_id: &str) {
@@ -90,12 +93,24 @@ impl GroupCoordinator {
         for deleted in self.deleted_during_load.values_mut() {
             deleted.extend(gone.iter().cloned());
         }
-        // A coordinator without metadata would not notice that a topic is created again.
-        if self.ctx.topics.generation > 0 {
-            self.deletions.add(gone.iter().cloned(), now.wall_ms);
-        }
         let removes_unused = !self.ctx.config.keeps_unused_groups;
         self.forget_offsets(removes_unused, |group, _| group.offsets.committed_among(gone));
+
+        let all = self.ctx.tombstones.iter_mut();
+        let doubtful =
+            Vec::from_iter(all.map(|(partition, one)| (*partition, one.take_doubtful(gone))));
+        for (partition, records) in doubtful {
+            // The size of their batch may have been the reason of the failure.
+            for batch in records.chunks(MAX_REPEATED_TOMBSTONES) {
+                self.ctx.append(partition, batch.to_vec(), Appended::Tombstones);
+            }
+        }
+    }
+
+    /// Returns the partitions whose logs have all tombstones for these deleted topics, each with the end that a replica needs.
+    pub(crate) fn find_tombstone_ends(&self, topics: &BTreeSet<String>) -> Vec<(i32, i64)> {
+        let all = self.ctx.tombstones.iter();
+        all.filter_map(|(partition, one)| Some((*partition, one.written_end(topics)?))).collect()
     }
 
     fn write_tombstones(&mut self, partition: i32, records: Vec<Record>, token: Token) {

@@ -134,6 +134,11 @@ impl Group {
                 }
             },
             Err(error) => {
+                // The records may be in the log nevertheless.
+                if let Some(tombstones) = ctx.tombstones.get_mut(&self.partition) {
+                    tombstones.doubt(commit.offsets.into_keys().map(|at| (self.id.clone(), at)));
+                }
+
                 let error = commit_error(error);
                 results.iter_mut().filter(|r| **r == ErrorCode::NONE).for_each(|r| *r = error);
             }

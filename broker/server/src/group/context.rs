@@ -1,6 +1,7 @@
 //! Parts of the coordinator that a group needs while it handles an input: the time, timers, and where
 //! effects go.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_common::clock::AgeClock;
@@ -11,6 +12,7 @@ use proto_runtime::format::text;
 use super::coordinator::GroupCoordinator;
 use super::effect::{AppendId, Config, Content, JoinReply, Notice, Now, Record, Reply, Token};
 use super::timers::Timer;
+use super::tombstones::Tombstones;
 use crate::coordinator::{AgeSource, Outbox, Timers};
 
 /// Makes the random part of a member id.
@@ -24,6 +26,8 @@ pub(super) struct GroupContext {
     pub(super) timers: Timers<Timer>,
     pub(super) out: Outbox<GroupCoordinator, Appended>,
     pub(super) ages: AgeSource,
+    /// for each loaded partition
+    pub(super) tombstones: BTreeMap<i32, Tombstones>,
     random_id: RandomId,
 }
 
@@ -46,7 +50,7 @@ pub(super) enum Appended {
         producer_id: i64,
         commit: bool,
     },
-    /// Tombstones of offsets that expired or whose partitions are gone. No client waits for this write.
+    /// Tombstones of offsets that expired or whose partitions are gone. The log takes them with any ISR, as Apache's does.
     Tombstones,
 }
 
@@ -59,6 +63,7 @@ impl GroupContext {
             now,
             config,
             ages,
+            tombstones: BTreeMap::new(),
             topics: Arc::default(),
             timers,
             out: Outbox::default(),
@@ -80,7 +85,12 @@ impl GroupContext {
         records: Vec<Record>,
         then: Appended,
     ) -> AppendId {
-        self.out.append(partition, Content::Records(records), then)
+        let removed = Tombstones::keys_of(&records);
+        let id = self.out.append(partition, Content::Records(records), then);
+        if let Some(tombstones) = self.tombstones.get_mut(&partition) {
+            tombstones.on_append(id, removed);
+        }
+        id
     }
 
     pub(super) fn log(&mut self, group: &Arc<str>, message: String) {

@@ -16,7 +16,6 @@ use proto::records::EndTxnMarker;
 use super::classic;
 use super::commit::commit_error;
 use super::context::{Appended, GroupContext, RandomId};
-use super::deletions::Deletions;
 use super::effect::{
     AppendId, CommitRequest, Committer, Config, Content, Effect, Identity, JoinRequest, Notice,
     Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
@@ -26,6 +25,7 @@ use super::load::Loading;
 use super::records;
 use super::state::{Group, Membership};
 use super::timers::Timer;
+use super::tombstones::Tombstones;
 use crate::coordinator::{KeyValue, MAX_CHECKED_ITEMS, Machine, Partitions, Stored};
 
 /// Bytes that all members together may bring along.
@@ -49,7 +49,6 @@ pub struct GroupCoordinator {
     ends: Ends,
     /// for each partition that is being loaded, the partitions of topics that were deleted meanwhile
     pub(super) deleted_during_load: HashMap<i32, HashSet<TopicPartition>>,
-    pub(super) deletions: Deletions,
     /// upper bound of the bytes that members hold: members that left are not subtracted
     held: usize,
 }
@@ -70,7 +69,6 @@ impl GroupCoordinator {
             open: HashSet::new(),
             ends: Ends::default(),
             deleted_during_load: HashMap::new(),
-            deletions: Deletions::default(),
             held: 0,
         }
     }
@@ -410,8 +408,6 @@ impl GroupCoordinator {
     fn expire_offsets(&mut self) {
         let interval = self.ctx.config.offsets_retention_check_interval_ms.max(1);
         self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
-        let retention_ms = self.ctx.config.offsets_retention_ms;
-        self.deletions.forget_before(self.ctx.now.wall_ms.saturating_sub(retention_ms));
 
         let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
         self.forget_offsets(true, |group, ctx| {
@@ -480,8 +476,17 @@ impl Machine for GroupCoordinator {
         self.run_due();
     }
 
+    fn awaits_commit(&self, id: AppendId) -> bool {
+        !matches!(self.ctx.out.find_append(id), Some((_, Appended::Tombstones)))
+    }
+
     fn appended(&mut self, now: Now, id: AppendId, result: Result<i64, ErrorCode>) {
         self.ctx.now = now;
+        let partition = self.ctx.out.find_append(id).map(|(partition, _)| partition);
+        if let Some(tombstones) = partition.and_then(|at| self.ctx.tombstones.get_mut(at)) {
+            tombstones.on_appended(id, result);
+        }
+
         match self.ctx.out.finish_append(id) {
             None | Some(Appended::Tombstones) => {}
             Some(Appended::Deletion(token)) => {
@@ -560,10 +565,10 @@ impl Machine for GroupCoordinator {
             return;
         };
 
+        self.ctx.tombstones.insert(partition, Tombstones::loaded(loading.tombstones_end));
         let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
         for mut group in loading.into_groups(partition, now.wall_ms) {
-            let mut gone = group.offsets.committed_among(&deleted);
-            gone.extend(self.deletions.find_outdated(&group.offsets));
+            let gone = group.offsets.committed_among(&deleted);
             let tombstones = group.remove_offsets(&gone);
             if !tombstones.is_empty() {
                 self.ctx.append(partition, tombstones, Appended::Tombstones);
@@ -582,6 +587,7 @@ impl Machine for GroupCoordinator {
 
     fn unload(&mut self, partition: i32) {
         self.partitions.remove(partition);
+        self.ctx.tombstones.remove(&partition);
         self.deleted_during_load.remove(&partition);
         self.open.retain(|(of, _)| *of != partition);
         let ctx = &mut self.ctx;

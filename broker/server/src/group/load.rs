@@ -24,6 +24,8 @@ pub(super) struct Loading {
     offsets: HashMap<Arc<str>, HashMap<TopicPartition, Entry>>,
     /// of transactions that have not ended, by producer id
     transactions: HashMap<i64, Vec<OpenCommit>>,
+    /// the log offset after the last tombstone of an offset
+    pub(super) tombstones_end: i64,
 }
 
 impl Loading {
@@ -60,6 +62,7 @@ impl Loading {
                     None => {
                         // A tombstone also ends earlier commits of open transactions, as it does in compaction.
                         if entry.is_none() {
+                            self.tombstones_end = log_offset + 1;
                             for commits in self.transactions.values_mut() {
                                 commits.retain(|one| one.1 != at || one.0 != group);
                             }

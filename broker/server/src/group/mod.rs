@@ -29,7 +29,6 @@ pub(crate) mod commit;
 mod context;
 pub mod coordinator;
 mod deleted_topics;
-mod deletions;
 pub mod driver;
 pub mod effect;
 mod ended_txns;
@@ -41,6 +40,7 @@ pub mod server_assigned;
 pub mod share_store;
 mod state;
 mod timers;
+mod tombstones;
 
 use crate::coordinator::runtime::Coordinator;
 

@@ -86,16 +86,28 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
         return Ok(());
     }
 
-    let topic = broker.zk.read_topic(name).await;
-    let topic = topic.map_err(|e| zk_refusal(&e))?;
-    let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
-    let replicas = partitions.flat_map(|(_, assignment)| assignment.replicas);
+    let absent = describe_absent_replicas(broker, name).await.map_err(|e| zk_refusal(&e))?;
     let why = format!("Topic '{name}' is marked for deletion.");
-    let why = match describe_absent_brokers(&broker.metadata.load(), replicas) {
+    let why = match absent {
         Some(away) => format!("{why} It waits for {away}."),
         None => why,
     };
     Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, why))
+}
+
+/// Names the absent brokers for which the deletion of a topic waits.
+async fn describe_absent_replicas(broker: &Broker, name: &str) -> Result<Option<String>, ZkError> {
+    let mut awaited = Vec::new();
+    if !missed_deletions::is_enabled(&broker.config()) {
+        let topic = broker.zk.read_topic(name).await?;
+        let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
+        awaited.extend(partitions.flat_map(|(_, assignment)| assignment.replicas));
+    }
+
+    let image = broker.metadata.load();
+    let offsets = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|one| one.partitions.values());
+    awaited.extend(offsets.filter(|one| one.leader < 0).flat_map(|one| &one.isr));
+    Ok(describe_absent_brokers(&image, awaited))
 }
 
 /// Waits until `deadline` while the controller deletes a topic of this name, if no absent broker can prevent that. A broker that
@@ -103,11 +115,10 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
 pub(super) async fn wait_for_deletion(broker: &Broker, name: &str, deadline: Instant) {
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-    if !missed_deletions::is_enabled(&broker.config()) {
-        return;
-    }
     let ended = async {
-        while broker.zk.is_marked_for_deletion(name).await.unwrap_or(false) {
+        while broker.zk.is_marked_for_deletion(name).await.unwrap_or(false)
+            && matches!(describe_absent_replicas(broker, name).await, Ok(None))
+        {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };

@@ -422,7 +422,8 @@ impl Broker {
         }
 
         self.replicas.give_up_unassigned(request).await;
-        UpdateMetadataResponse::default()
+        let unknown_tags = super::coordinators::report_cleared_offsets(self, request).await;
+        UpdateMetadataResponse { unknown_tags, ..UpdateMetadataResponse::default() }
     }
 
     fn adopt_metadata(&self, request: &UpdateMetadataRequest) {

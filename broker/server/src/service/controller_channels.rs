@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -17,7 +18,9 @@ use tracing::error;
 
 use super::copy_check::CopyChecker;
 use super::{Broker, broker_watch, missed_deletions};
-use crate::controller::channel::{Channel, Item, deletion_results, leader_and_isr_results};
+use crate::controller::channel::{
+    Channel, Item, cleared_offsets, deletion_results, leader_and_isr_results,
+};
 use crate::controller::request::QueueMarks;
 use crate::controller::{
     BrokerTransport, ControlRequest, Copies, Event, LiveBroker, Rules, Timeouts,
@@ -127,6 +130,14 @@ impl BrokerTransport for Channels {
         None
     }
 
+    fn deliver_later(&mut self, event: Event, delay: Duration) {
+        let events = self.events.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            let _ = events.send(event).await;
+        });
+    }
+
     fn topics_found(&mut self, names: &[String]) {
         let broker = self.broker.clone();
         let names = names.to_vec();
@@ -148,8 +159,9 @@ async fn apply(broker: Arc<Broker>, mut queue: mpsc::Receiver<Item>, events: mps
                 Event::Assigned { broker: id, results }
             }
             Item::Request(ControlRequest::UpdateMetadata(request)) => {
-                broker.update_metadata(&request).await;
-                continue;
+                let answer = broker.update_metadata(&request).await;
+                let Some(event) = cleared_offsets(id, &request, &answer) else { continue };
+                event
             }
             Item::Request(ControlRequest::StopReplica(request)) => {
                 let answer = super::deleted_topics::stop_replicas(&broker, &request).await;

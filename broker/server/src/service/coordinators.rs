@@ -7,10 +7,15 @@
 
 use std::sync::Arc;
 
+use broker_common::extensions::Extension;
+use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
+use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::types::Tags;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use super::{Broker, txn_markers};
+use crate::controller::channel::deleted_topics;
 use crate::coordinator::Machine;
 use crate::coordinator::runtime::Coordinator;
 use crate::coordinator::storage::{Loader, follow_partition_count};
@@ -39,6 +44,31 @@ pub fn attach_transactions(broker: &Arc<Broker>) -> Loader<TransactionCoordinato
     tokio::spawn(txn_markers::send(Arc::downgrade(broker), inbox));
     let buffer = config.transaction_state_log_load_buffer_size;
     loader(broker, transactions, buffer)
+}
+
+/// Lists the partitions of `__consumer_offsets` in which no later leader can find an offset of the topics that a request deletes.
+pub(super) async fn report_cleared_offsets(
+    broker: &Broker,
+    request: &UpdateMetadataRequest,
+) -> Tags {
+    let topics = deleted_topics(request);
+    let Some(groups) = broker.groups.get() else { return Tags::default() };
+    if topics.is_empty() {
+        return Tags::default();
+    }
+
+    let ends = groups.with_machine(|groups, _| groups.find_tombstone_ends(&topics));
+    let ends =
+        ends.into_iter().map(|(index, end)| (TopicPartition::new(OFFSETS_TOPIC, index), end));
+    let checks = broker.shards().run_on_each(ends.collect(), |hosted, end| {
+        if hosted.replicated_end() >= end {
+            return Ok(Some(hosted.name.partition.to_string()));
+        }
+        hosted.end_eligibility();
+        Ok(None)
+    });
+    let cleared = checks.await.unwrap_or_default().into_iter().flatten().flatten();
+    Extension::ClearedOffsets.to_tags(&Vec::from_iter(cleared))
 }
 
 fn loader<M: Machine>(

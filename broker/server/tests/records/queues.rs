@@ -45,7 +45,7 @@ async fn stop_shard(server: &Server) -> mpsc::Sender<()> {
             partition(1),
             LeaderEpoch(0),
             Bytes::new(),
-            TEST_TIMEOUT,
+            Some(TEST_TIMEOUT),
             Box::new(|_| {}),
         )
     };

@@ -79,8 +79,8 @@ pub struct CoordinatorAppend {
     partition: TopicPartition,
     led_since: LeaderEpoch,
     records: Bytes,
-    /// longest wait for those that are in sync
-    commit_within: Duration,
+    /// longest wait for those that are in sync; `None`: as with `acks=1`
+    commit_within: Option<Duration>,
     done: WhenAppended,
 }
 
@@ -91,7 +91,7 @@ impl CoordinatorAppend {
         partition: TopicPartition,
         led_since: LeaderEpoch,
         records: Bytes,
-        commit_within: Duration,
+        commit_within: Option<Duration>,
         done: WhenAppended,
     ) -> Self {
         Self { partition, led_since, records, commit_within, done }
@@ -107,7 +107,7 @@ impl CoordinatorAppend {
         Command::Append {
             items: vec![item],
             origin: Origin::Coordinator,
-            commit_within: Some(self.commit_within),
+            commit_within: self.commit_within,
             reply: AppendReply::Call(self.done),
         }
     }

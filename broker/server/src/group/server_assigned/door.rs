@@ -16,7 +16,6 @@ impl GroupCoordinator {
     pub fn set_topics(&mut self, metadata: &Arc<ClusterImage>) {
         if metadata.generation > self.ctx.topics.generation {
             let before = std::mem::replace(&mut self.ctx.topics, metadata.clone());
-            self.deletions.on_metadata(&before, metadata);
             for group in self.groups.values_mut() {
                 group.start_new_partitions(&before, &mut self.ctx);
             }

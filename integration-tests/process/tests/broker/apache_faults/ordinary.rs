@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::broker::create_on;
 use harness::proc::wait_until;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::delete_records::{
@@ -10,6 +11,7 @@ use proto::kafka::messages::delete_records::{
 use proto::records::BatchOptions;
 
 use super::client::{SHORT_WAIT, Site, TOPIC};
+use super::{commit_offset, has_offset};
 
 #[test]
 fn eligible_replica_waits_for_a_broker_that_starts_late() {
@@ -42,4 +44,21 @@ fn deletion_of_records_ends_eligibility() {
 
     site.start(&[2, 3]);
     assert!(!site.gets_leader_within(Duration::from_secs(5)));
+}
+
+#[test]
+fn offsets_go_with_their_topic_below_the_minimum_isr() {
+    let mut site = Site::new(None, &[]);
+    site.cluster.reassign(TOPIC, &[1]);
+    commit_offset(&site, "billing");
+    site.stop(&[2, 3]);
+
+    site.cluster.delete(TOPIC);
+    wait_until("the name to be free", || {
+        let answer = site.cluster.ask_controller(5, &create_on(TOPIC, [vec![1]]));
+        answer.is_some_and(|answer| answer.topics[0].error_code.is_none())
+    });
+    site.stop(&[1]);
+    site.start(&[1, 2, 3]);
+    assert!(!has_offset(&site, "billing"));
 }

@@ -43,6 +43,8 @@ tags! {
     ASSIGNED_ELIGIBLE = 10_070 in LeaderAndIsr;
     /// The state that answers a change of the ISR has eligible replicas.
     CONFIRMED_ELIGIBLE = 10_071 in AlterPartition;
+    /// The partitions of `__consumer_offsets` that have no offset of the deleted topics any longer.
+    CLEARED_OFFSETS = 10_072 in UpdateMetadata;
 }
 
 #[cfg(test)]

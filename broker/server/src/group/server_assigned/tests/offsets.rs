@@ -82,48 +82,28 @@ fn load_brings_back_no_offset_of_a_deleted_topic() {
     assert_eq!((w.offset_count(), w.records()), (0, vec![record(0, None)]));
 }
 
-/// Deletes a topic between two steps, and then loads an offset of it. Returns whether that offset stays.
-fn is_offset_kept(before: fn(&mut World), after: fn(&mut World), delay_ms: i64) -> bool {
+#[test]
+fn deletion_is_confirmed_only_when_its_tombstones_are_written() {
     let mut w = World::new(Config::default());
-    let at = TopicPartition::new("gone", 0);
-    let commit_timestamp = w.now.wall_ms + delay_ms;
-    let value = Some(CommittedOffset { commit_timestamp, ..CommittedOffset::from_offset(50) });
-    let record = Record::Offset { group: "g".into(), at: at.clone(), value };
-    let load = |w: &mut World, epoch| {
-        w.coordinator.begin_load(0, epoch);
-        w.coordinator.load(
-            0,
-            epoch,
-            vec![Stored::Record { record: record.clone(), offset: 0, producer_id: None }],
-        );
-        w.coordinator.finish_load(w.now, 0, epoch);
-        w.settle();
+    let delete = |w: &mut World| {
+        w.coordinator.on_partitions_deleted(w.now, &[TopicPartition::new("t", 0)].into());
+        w.collect();
     };
-    load(&mut w, LeaderEpoch(1));
-    before(&mut w);
-    w.coordinator.on_partitions_deleted(w.now, &[at].into());
-    w.collect();
-    w.finish_append(Err(ErrorCode::NOT_ENOUGH_REPLICAS));
-    w.set_topic("t", TOPIC, 4);
-    after(&mut w);
-    load(&mut w, LeaderEpoch(3));
-    w.offset_count() == 1
-}
+    let is_confirmed =
+        |w: &World| !w.coordinator.find_tombstone_ends(&["t".to_owned()].into()).is_empty();
+    assert_eq!(w.commit("", -1, 0), ErrorCode::NONE);
 
-#[test]
-fn later_load_removes_the_offsets_of_a_deleted_topic() {
-    assert!(!is_offset_kept(|_| {}, |_| {}, -1), "the tombstones have failed");
-    assert!(!is_offset_kept(|w| w.coordinator.unload(0), |_| {}, -1));
-    assert!(!is_offset_kept(|w| w.coordinator.begin_load(0, LeaderEpoch(2)), |_| {}, -1));
-}
+    delete(&mut w);
+    assert!(!is_confirmed(&w));
+    w.finish_append(Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    assert!(!is_confirmed(&w));
 
-#[test]
-fn later_load_keeps_an_offset_that_may_be_of_a_new_topic() {
-    assert!(is_offset_kept(|_| {}, |_| {}, 1));
-    assert!(is_offset_kept(|_| {}, |w| w.set_topic("gone", Uuid([8; 16]), 1), -1));
-    let change_controller = |w: &mut World| {
-        let update = UpdateMetadataRequest { controller_epoch: 9, ..Default::default() };
-        w.coordinator.set_topics(&Arc::new(w.metadata.with_update(&update).0));
-    };
-    assert!(is_offset_kept(|_| {}, change_controller, -1));
+    delete(&mut w);
+    w.settle();
+    assert!(is_confirmed(&w));
+    w.move_coordinator();
+    assert_eq!(w.offset_count(), 0);
+
+    w.coordinator.begin_load(0, LeaderEpoch(9));
+    assert!(!is_confirmed(&w));
 }

@@ -16,6 +16,7 @@ use crate::service::shared_lease::WatcherGuard;
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
 pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
+    call.peer.greeting.get_or_init(|| call.api_version);
     let named = call.api_version < 3
         || (is_valid_name(&request.client_software_name)
             && is_valid_name(&request.client_software_version));

@@ -76,10 +76,10 @@ async fn init_transactional(
 ) -> Result<Producer, ErrorCode> {
     let coordinator = txn_coordinator(call).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
 
-    // A late request would fence its own producer.
+    // A late request would fence its own producer. Sarama retries only after an error about the coordinator.
     call.note_txn_request();
     if !call.admit_init(transactional_id) {
-        return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
 
     let request = InitRequest {

@@ -415,6 +415,7 @@ pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> 
     let versions = api.and_then(|api| api.served_versions(broker));
     if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
         if header.api_key == ApiKey::ApiVersions {
+            peer.greeting.get_or_init(|| header.api_version);
             return api_versions::answer_unsupported_version(broker, header.correlation_id);
         }
         debug!(

@@ -42,6 +42,8 @@ pub struct Peer {
     pub(super) share_connection: OnceLock<ShareConnection>,
     /// name and version from ApiVersions
     pub(super) software: Arc<OnceLock<String>>,
+    /// the version of the first ApiVersions
+    pub(super) greeting: Arc<OnceLock<i16>>,
     /// only the requests of this connection take the lock
     senders: Mutex<Senders>,
 }
@@ -63,6 +65,7 @@ impl Peer {
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
             software: Arc::default(),
+            greeting: Arc::default(),
             senders: Mutex::default(),
         }
     }
@@ -70,6 +73,7 @@ impl Peer {
     /// Returns this client without a name, for the requests of a login.
     pub(crate) fn to_stranger(&self) -> Self {
         let mut stranger = Self::new(self.address, self.listener.clone(), 0);
+        stranger.greeting = self.greeting.clone();
         stranger.software = self.software.clone();
         stranger.software_count = self.software_count.clone();
         stranger

@@ -92,7 +92,7 @@ impl World {
             Ask::Transaction(Asked::Init(request))
                 if !connections.admit_init(&request.transactional_id, connection) =>
             {
-                Reply::Producer(Err(ErrorCode::CONCURRENT_TRANSACTIONS))
+                Reply::Producer(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))
             }
             Ask::Transaction(Asked::End(id, ..))
                 if coordinator.has_loaded_within(at(now), id, silent_ms) =>

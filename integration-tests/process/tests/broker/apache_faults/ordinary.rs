@@ -5,12 +5,14 @@ use std::time::Duration;
 use harness::broker::create_on;
 use harness::proc::wait_until;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto::kafka::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
+use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::records::BatchOptions;
 
-use super::client::{SHORT_WAIT, Site, TOPIC};
+use super::client::{Producer, SHORT_WAIT, Site, TOPIC};
 use super::{commit_offset, has_offset};
 
 #[test]
@@ -61,4 +63,31 @@ fn offsets_go_with_their_topic_below_the_minimum_isr() {
     site.stop(&[1]);
     site.start(&[1, 2, 3]);
     assert!(!has_offset(&site, "billing"));
+}
+
+#[test]
+fn older_connections_of_sarama_and_kafka_go_stay_usable() {
+    let mut site = Site::new(None, &[]);
+    let mut producer = Producer::new(&mut site);
+    let connect = |greeting| {
+        let mut connection = site.connect(site.find_txn_coordinator().unwrap()).unwrap();
+        connection.call(greeting, &ApiVersionsRequest::default()).unwrap();
+        connection
+    };
+
+    let pooled = connect(0);
+    producer.write(&site, "first");
+    producer.end(&site, true);
+    producer.write(&site, "second");
+    assert_eq!(producer.send_end(pooled, true), Some(ErrorCode::NONE));
+
+    let init = InitProducerIdRequest {
+        transactional_id: Some("bank".into()),
+        transaction_timeout_ms: 60_000,
+        ..Default::default()
+    };
+    let mut older = connect(2);
+    wait_until("a new epoch", || connect(2).call(3, &init).unwrap().error_code.is_none());
+    let answers = [(); 2].map(|()| older.call(3, &init).unwrap().error_code);
+    assert_eq!(answers, [ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::NONE]);
 }

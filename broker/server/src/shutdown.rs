@@ -92,8 +92,8 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
     if is_alone {
         return;
     }
-    let zookeeper = broker.zk.client().ok().filter(|client| client.state().is_connected());
-    let Some(zookeeper) = zookeeper else { return warn!("{NO_ZOOKEEPER}") };
+    // A session without a connection may only be moving to another server.
+    let Ok(zookeeper) = broker.zk.client() else { return warn!("{NO_ZOOKEEPER}") };
 
     let limit = MIN_SILENCE.max(retry_backoff(broker));
     let (awaited, observed) = watch::channel(Awaited::Controller);

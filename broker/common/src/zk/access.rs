@@ -23,6 +23,9 @@ const LOGGER: &str = "broker::zk";
 /// connection.
 pub const MAX_REQUEST_BYTES: usize = 0xf_ffff;
 
+/// The size of an assignment that leaves room for the paths, rights and configuration in its request.
+const MAX_SURE_TOPIC_BYTES: usize = MAX_REQUEST_BYTES - 4096;
+
 /// A znode's content.
 pub type Node = (Bytes, Stat);
 
@@ -177,14 +180,11 @@ impl ZkAccess {
             };
 
             let topic = create_op(paths::topic(name), assignment.clone());
-            match client.multi(&[&[config, topic], below].concat()).await {
+            let ops = [&[config, topic], below].concat();
+            match write_topic(&client, &ops, name, &assignment).await {
                 // another client is deleting or creating the same topic
-                Err(Error::Multi { index: 0, code }) if code == otherwise => {}
-                done => {
-                    return done
-                        .map(drop)
-                        .map_err(|error| topic_write_error(error, assignment.len()));
-                }
+                Err(ZkError::Client(Error::Multi { index: 0, code })) if code == otherwise => {}
+                done => return done,
             }
         }
     }
@@ -198,9 +198,9 @@ impl ZkAccess {
     ) -> Result<(), ZkError> {
         let client = self.client()?;
         let assignment = assignment.encode();
-        let path = paths::topic(name);
-        let set = client.set_data(&path, Some(&assignment), version).await;
-        set.map(drop).map_err(|error| topic_write_error(error, assignment.len()))
+        let data = Some(assignment.clone().into());
+        let set = Op::SetData { path: paths::topic(name), data, version };
+        write_topic(&client, &[set], name, &assignment).await
     }
 
     pub async fn read_topic(&self, name: &str) -> Result<Option<(TopicAssignment, i32)>, ZkError> {
@@ -221,9 +221,9 @@ impl ZkAccess {
     /// Asks the controller to delete a topic.
     pub async fn request_deletion(&self, name: &str) -> Result<(), ZkError> {
         let client = self.client()?;
-        client
-            .create(&paths::delete_topic(name), None, &[OwnedAcl::OPEN], CreateMode::Persistent)
-            .await?;
+        let path = paths::delete_topic(name);
+        let acl = [OwnedAcl::OPEN];
+        retry(|| client.create(&path, None, &acl, CreateMode::Persistent)).await?;
         Ok(())
     }
 
@@ -234,7 +234,7 @@ impl ZkAccess {
         let data = json::encode_log_dir_event(broker);
         let acl = [OwnedAcl::OPEN];
         let mode = CreateMode::PersistentSequential;
-        client.create(&prefix, Some(&data), &acl, mode).await?;
+        retry(|| client.create(&prefix, Some(&data), &acl, mode)).await?;
         Ok(())
     }
 
@@ -264,10 +264,25 @@ pub(super) async fn find_config_version(
     Ok(node.map(|(_, stat)| stat.version))
 }
 
+/// Carries out operations that store a topic's assignment.
+async fn write_topic(
+    client: &ZkClient,
+    ops: &[Op],
+    name: &str,
+    assignment: &[u8],
+) -> Result<(), ZkError> {
+    // A server closes the connection at each try of a request that is too long.
+    let written = if assignment.len() > MAX_SURE_TOPIC_BYTES {
+        client.multi(ops).await.map(drop)
+    } else {
+        write_once(client, ops, &paths::topic(name), Some(assignment)).await
+    };
+    written.map_err(|error| topic_write_error(error, assignment.len()))
+}
+
 /// Why a topic's assignment of this length was not written.
 pub fn topic_write_error(error: Error, length: usize) -> ZkError {
-    // paths, rights and a configuration are in the request too
-    if error.is_connection_loss() && length > MAX_REQUEST_BYTES - 4096 {
+    if error.is_connection_loss() && length > MAX_SURE_TOPIC_BYTES {
         ZkError::TooLong(length)
     } else {
         error.into()
@@ -305,6 +320,30 @@ where
             done => return done,
         }
     }
+}
+
+/// Repeats a conditional write as [`retry`] does. A repetition fails if only the first answer was lost. So the write then counts
+/// as done if the znode at `path` has its `result`. `None` stands for a deleted znode.
+pub async fn write_once(
+    client: &ZkClient,
+    ops: &[Op],
+    path: &str,
+    result: Option<&[u8]>,
+) -> Result<(), Error> {
+    let mut tries = 0;
+    let written = retry(|| {
+        tries += 1;
+        client.multi(ops)
+    })
+    .await;
+
+    if written.is_err() && tries > 1 {
+        let node = get(client, path, false).await?;
+        if node.as_ref().map(|(data, _)| &data[..]) == result {
+            return Ok(());
+        }
+    }
+    written.map(drop)
 }
 
 /// Reads a znode. Returns `None` if it does not exist.

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
-use proto_runtime::process::pause::pause;
 use tracing::warn;
 
 use super::access::{self, MAX_REQUEST_BYTES};
@@ -135,20 +134,18 @@ pub async fn update_acls(
             return Err(AclError::TooLong(path));
         }
 
+        let result = (!entries.is_empty()).then(|| data.clone());
         let written = match version {
             None => access::create_op(path.clone(), data),
             Some(version) if entries.is_empty() => Op::Delete { path: path.clone(), version },
             Some(version) => Op::SetData { path: path.clone(), data: Some(data.into()), version },
         };
-        match client.multi(&[written, acl_change_op(resource)]).await {
-            Ok(_) => return Ok(entries),
+        let ops = [written, acl_change_op(resource)];
+        match access::write_once(client, &ops, &path, result.as_deref()).await {
+            Ok(()) => return Ok(entries),
             Err(Error::Multi { code: ErrorCode::NodeExists | ErrorCode::BadVersion, .. }) => {}
             // another program has deleted the znode, or the folders
             Err(Error::Multi { code: ErrorCode::NoNode, .. }) => create_folders(client).await?,
-            // it may have been done: the next read shows it
-            Err(error) if error.is_connection_loss() => {
-                pause(std::time::Duration::from_millis(100)).await;
-            }
             Err(error) => return Err(error.into()),
         }
     }

@@ -123,7 +123,7 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
 
         let timer = StallTimer::new();
         let additions = join_each(added.iter(), |(resource, entries)| {
-            timer.run(add_acls(&call, resource, entries))
+            timer.repeat(|| add_acls(&call, resource, entries))
         })
         .await;
 
@@ -243,8 +243,8 @@ async fn delete_all(
         results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }
     let timer = StallTimer::new();
-    let search = candidate_resources(call, control, &filters);
-    let candidates = match timer.run(search).await {
+    let search = || candidate_resources(call, control, &filters);
+    let candidates = match timer.repeat(search).await {
         Ok(candidates) => candidates,
         Err(refused) => {
             for (at, _) in &filters {

@@ -195,7 +195,7 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
         if count[&(change.kind, change.name)] > 1 {
             return Err(invalid_request("Each resource must appear at most once."));
         }
-        timer.run(topics::repeat_on_conflict(|| alter(call, change))).await
+        timer.repeat(|| alter(call, change)).await
     })
     .await
 }

@@ -55,7 +55,7 @@ fn decode_name(name: &str) -> Option<Str> {
 
 pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Handled {
     Handled::pending(async move {
-        let found = StallTimer::new().run(find(&call, &request)).await;
+        let found = StallTimer::new().repeat(|| find(&call, &request)).await;
         let response = match found {
             Ok(entries) => DescribeClientQuotasResponse {
                 // as Java's, empty and not null
@@ -255,9 +255,8 @@ async fn alter_in_order(
     let mut results = Vec::with_capacity(entries.len());
     for entry in entries {
         let entity = entity_of(entry);
-        let change =
-            topics::repeat_on_conflict(|| alter_entity(call, &entity, &entry.ops, validate_only));
-        let result = timer.run(change).await;
+        let change = || alter_entity(call, &entity, &entry.ops, validate_only);
+        let result = timer.repeat(change).await;
         results.push((entity, result));
     }
     results

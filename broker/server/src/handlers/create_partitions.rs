@@ -165,14 +165,15 @@ async fn add_partitions(
 ) -> Result<usize, Refusal> {
     let broker = &call.broker;
     let image = broker.metadata.load_full();
-    let read = broker.zk.read_topic(&topic.name).await.map_err(|e| topics::zk_refusal(&e))?;
+    let read =
+        broker.zk.read_topic(&topic.name).await.map_err(|e| topics::controller_refusal(&e))?;
     let Some((mut assignment, version)) = read else {
         let why = format!("The topic '{}' does not exist.", &*topic.name);
         return Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
     };
 
     let marked = broker.zk.is_marked_for_deletion(&topic.name).await;
-    if marked.map_err(|e| topics::zk_refusal(&e))? {
+    if marked.map_err(|e| topics::controller_refusal(&e))? {
         let why = "The topic is queued for deletion.".to_owned();
         return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, why));
     }
@@ -234,6 +235,6 @@ async fn add_partitions(
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
             "The topic is being changed by somebody else.",
         )),
-        Err(e) => Err(topics::zk_refusal(&e)),
+        Err(e) => Err(topics::controller_refusal(&e)),
     }
 }

@@ -128,7 +128,7 @@ async fn request_deletion(call: &Call, name: &str) -> Result<(), Refusal> {
     call.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     match call.broker.zk.request_deletion(name).await {
         // asked for already: one waits for the same end
-        Err(e) if !e.has_code(ZkCode::NodeExists) => Err(topics::zk_refusal(&e)),
+        Err(e) if !e.has_code(ZkCode::NodeExists) => Err(topics::controller_refusal(&e)),
         _ => Ok(()),
     }
 }

@@ -33,7 +33,8 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
     Handled::pending(async move {
         let timer = StallTimer::new();
         let reads =
-            join_each(elsewhere.iter(), |topic| timer.run(read_overrides(&call, topic))).await;
+            join_each(elsewhere.iter(), |topic| timer.repeat(|| read_overrides(&call, topic)))
+                .await;
 
         let mut unread = Unread::new();
         for (topic, read) in elsewhere.into_iter().zip(reads) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_common::config::describe::{DescribedKey, describe_group};
 use broker_common::config::group::{GroupOverrides, GroupSettings};
+use broker_common::zk::access::retry;
 use broker_common::zk::paths;
 use proto::kafka::{ErrorCode, Refusal};
 
@@ -69,7 +70,8 @@ pub(super) async fn read_current_settings(call: &Call, group: &str) -> Option<Gr
     let entity = entity(group).ok()?;
     let zk = &call.broker.zk;
     let read = async {
-        zk.client().ok()?.sync(paths::CONFIG_CHANGES).await.ok()?;
+        let client = zk.client().ok()?;
+        retry(|| client.sync(paths::CONFIG_CHANGES)).await.ok()?;
         zk.read_config(&entity).await.ok()
     };
     let overrides = tokio::time::timeout(READ_TIMEOUT, read).await.ok()??;

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use broker_common::java_errors::explain;
 use proto::kafka::{ErrorCode, Refusal};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
-/// Timeout of the requests that have none of their own.
-const DEFAULT_TIMEOUT_MS: i32 = 15_000;
+/// Timeout of the requests that have none of their own. Clients wait for 30 s, and an election in ZooKeeper may take 20 s.
+const DEFAULT_TIMEOUT_MS: i32 = 25_000;
 
 /// Minimum timeout of a request. Clients that give less still want it done.
 const MIN_TIMEOUT_MS: i32 = 2000;
 
 /// Timeout of a request that creates topics automatically.
 const AUTO_CREATE_TIMEOUT_MS: i32 = 5000;
+
+const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One timer for all items of a request, which may run side by side. Each item that ends restarts it.
 pub(super) struct StallTimer {
@@ -74,6 +76,25 @@ impl StallTimer {
         }
     }
 
+    /// Runs an item that may be repeated. It begins again in the broker's next session, and if another client has changed its
+    /// settings in between. Apache's broker loses such a change.
+    pub(super) async fn repeat<T, F>(&self, mut item: impl FnMut() -> F) -> Result<T, Refusal>
+    where
+        F: Future<Output = Result<T, Refusal>>,
+    {
+        let tries = async {
+            loop {
+                match item().await {
+                    Err(Refusal { code: ErrorCode::INVALID_UPDATE_VERSION, .. }) => continue,
+                    Err(Refusal { code: ErrorCode::REQUEST_TIMED_OUT, .. }) => {}
+                    done => return done,
+                }
+                sleep(SESSION_POLL_INTERVAL).await;
+            }
+        };
+        self.run(tries).await
+    }
+
     /// Moves the deadline, unless it has passed. Otherwise each invalid item would make a stalled request wait again.
     fn restart(&self, now: Instant) {
         let mut deadline = self.deadline();
@@ -106,7 +127,7 @@ mod tests {
     #[test]
     fn limit_leaves_time_for_the_answer() {
         let limits = [30_000, 0, 300].map(|ms| StallTimer::with_timeout(ms).limit.as_millis());
-        assert_eq!(limits, [29_000, 14_000, 1800]);
+        assert_eq!(limits, [29_000, 24_000, 1800]);
     }
 
     #[test]
@@ -122,6 +143,14 @@ mod tests {
 
         timer.restart(deadline);
         assert_eq!(*timer.deadline(), deadline);
+    }
+
+    #[tokio::test]
+    async fn item_is_repeated_after_a_lost_session_and_after_a_conflict() {
+        let mut errors =
+            [ErrorCode::REQUEST_TIMED_OUT, ErrorCode::INVALID_UPDATE_VERSION].into_iter();
+        let item = || std::future::ready(errors.next().map_or(Ok(()), |code| Err(code.into())));
+        assert_eq!(StallTimer::new().repeat(item).await, Ok(()));
     }
 
     #[tokio::test]

@@ -82,11 +82,12 @@ fn exists(name: &str) -> Refusal {
 /// A topic that is being deleted is in no broker's metadata, but its name is taken until all its replicas are gone.
 pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Refusal> {
     let marked = broker.zk.is_marked_for_deletion(name).await;
-    if !marked.map_err(|e| zk_refusal(&e))? {
+    if !marked.map_err(|e| controller_refusal(&e))? {
         return Ok(());
     }
 
-    let absent = describe_absent_replicas(broker, name).await.map_err(|e| zk_refusal(&e))?;
+    let absent =
+        describe_absent_replicas(broker, name).await.map_err(|e| controller_refusal(&e))?;
     let why = format!("Topic '{name}' is marked for deletion.");
     let why = match absent {
         Some(away) => format!("{why} It waits for {away}."),
@@ -169,7 +170,7 @@ pub(super) async fn create(
             check_deletion(broker, name).await?;
             Err(exists(name))
         }
-        Err(e) => Err(zk_refusal(&e)),
+        Err(e) => Err(controller_refusal(&e)),
     }
 }
 
@@ -185,17 +186,10 @@ pub(super) fn zk_refusal(error: &ZkError) -> Refusal {
     Refusal::new(code, explain(code, format_args!("ZooKeeper: {error}")))
 }
 
-/// Reads, checks and writes settings again while other clients change them in between. Apache's broker loses their changes.
-pub(super) async fn repeat_on_conflict<F>(mut change: impl FnMut() -> F) -> Result<(), Refusal>
-where
-    F: Future<Output = Result<(), Refusal>>,
-{
-    loop {
-        match change().await {
-            Err(Refusal { code: ErrorCode::INVALID_UPDATE_VERSION, .. }) => {}
-            done => return done,
-        }
-    }
+/// As [`zk_refusal`], for a request that only the controller serves. That role ends with the session, and clients then ask
+/// the next controller.
+pub(super) fn controller_refusal(error: &ZkError) -> Refusal {
+    if error.is_unreachable() { ErrorCode::NOT_CONTROLLER.into() } else { zk_refusal(error) }
 }
 
 /// Waits until this many partitions of a topic have leaders; whether they have.
@@ -309,7 +303,10 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
     match created {
         Ok(()) => Refusal::from(ErrorCode::LEADER_NOT_AVAILABLE),
         Err(Refusal {
-            code: ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::REQUEST_TIMED_OUT,
+            code:
+                ErrorCode::TOPIC_ALREADY_EXISTS
+                | ErrorCode::REQUEST_TIMED_OUT
+                | ErrorCode::NOT_CONTROLLER,
             message,
         }) => Refusal { code: ErrorCode::LEADER_NOT_AVAILABLE, message },
         Err(refused) => refused,

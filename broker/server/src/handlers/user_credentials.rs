@@ -26,7 +26,7 @@ use crate::quota::text;
 pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest) -> Handled {
     Handled::pending(async move {
         let users = request.users.unwrap_or_default();
-        let response = match StallTimer::new().run(find(&call, &users)).await {
+        let response = match StallTimer::new().repeat(|| find(&call, &users)).await {
             Ok(results) => DescribeUserScramCredentialsResponse {
                 // as Java's, empty and not null
                 error_message: Some(Str::EMPTY),
@@ -115,9 +115,10 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
 
     Handled::pending(async move {
         let timer = StallTimer::new();
-        let altered =
-            join_each(users.iter(), |(user, changes)| timer.run(alter_user(&call, user, changes)))
-                .await;
+        let altered = join_each(users.iter(), |(user, changes)| {
+            timer.repeat(|| alter_user(&call, user, changes))
+        })
+        .await;
 
         let mut results = Vec::with_capacity(users.len());
         for (user, altered) in users.into_keys().zip(altered) {
@@ -139,7 +140,7 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
 
 async fn alter_user(call: &Call, user: &str, changes: &Changes) -> Result<(), Refusal> {
     let changes = validate_changes(user, changes)?;
-    topics::repeat_on_conflict(|| store(call, user, changes.clone())).await
+    store(call, user, changes).await
 }
 
 /// The changes as ZooKeeper has them, by the names of mechanisms.

@@ -375,9 +375,8 @@ async fn write_one(
         // the rest stays, above all the epoch of the controller that has chosen this leader
         let next = LeaderAndIsr { isr: proposal.isr.clone(), eligible: None, ..now };
         let data = next.encode();
-        match client.set_data(&path, Some(&data), stat.version).await {
+        match access::retry(|| client.set_data(&path, Some(&data), stat.version)).await {
             Ok(stat) => return Ok(Ok(to_confirmed(next, PartitionEpoch(stat.version)))),
-            Err(e) if e.is_connection_loss() => tokio::time::sleep(RETRY_BACKOFF).await,
             Err(e) if e.code() == Some(proto::zk::ErrorCode::BadVersion) => {}
             Err(e) => return Err(e.into()),
         }

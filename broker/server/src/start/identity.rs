@@ -105,7 +105,8 @@ pub(super) async fn resolve_identity(
 /// The version of /brokers/seqid counts (KafkaZkClient.generateBrokerSequenceId).
 async fn generate_broker_id(config: &KafkaConfig, client: &ZkClient) -> Result<i32, StartError> {
     access::create_all(client, paths::BROKER_SEQUENCE, None).await.map_err(to_start_error)?;
-    let stat =
-        client.set_data(paths::BROKER_SEQUENCE, Some(b""), -1).await.map_err(to_start_error)?;
+    let stat = access::retry(|| client.set_data(paths::BROKER_SEQUENCE, Some(b""), -1))
+        .await
+        .map_err(to_start_error)?;
     Ok(config.reserved_broker_max_id.saturating_add(stat.version))
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use harness::broker::{BrokerConfig, RawKafka, metadata};
 use harness::proc::wait_until;
 use harness::zk::ZkConfig;
+use nix::sys::signal::Signal;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_configs as whole;
 use proto::kafka::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -21,7 +22,7 @@ use proto::records::{BatchBuilder, BatchOptions};
 
 const TIMEOUT_MS: i32 = 3000;
 /// The longest that any of them takes, which is what requests without a timeout of their own have.
-const MAX_ANSWER_TIME: Duration = Duration::from_secs(15);
+const MAX_ANSWER_TIME: Duration = Duration::from_secs(25);
 
 fn create(name: &str) -> CreateTopicsRequest {
     CreateTopicsRequest {
@@ -179,7 +180,7 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     let answers = ask_all(broker_config.addr());
     for ((name, _, wanted), (code, time)) in REQUESTS.iter().zip(answers) {
         assert_eq!(code, *wanted, "{name}, after {time:?}");
-        // the machine may be busy; the client waits 30 s
+        // the machine may be busy
         assert!(time < MAX_ANSWER_TIME + Duration::from_secs(10), "{name} took {time:?}");
     }
     // no ZooKeeper is needed for records
@@ -207,6 +208,46 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
         known.topics[0].partitions.len() == 2
     });
     drop(zookeeper);
+}
+
+#[test]
+fn requests_and_a_hand_over_outlast_a_lost_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(&dir.path().join("zk"));
+    let zookeeper = config.start_ours();
+    let lines =
+        ["zookeeper.session.timeout.ms=60000", "controlled.shutdown.retry.backoff.ms=60000"];
+    let configs = [0, 1].map(|id| {
+        BrokerConfig::new(
+            &dir.path().join(format!("kafka-{id}")),
+            id,
+            &zookeeper.connect_string(),
+            &lines,
+        )
+    });
+    let _controller = configs[0].start();
+    let mut broker = RawKafka::connect(configs[0].addr()).unwrap();
+    broker.await_leaders("doomed");
+    let mut stopping = configs[1].start();
+    RawKafka::connect(configs[1].addr()).unwrap().await_leaders("doomed");
+
+    // A server that elects accepts connections, and closes them.
+    let address = zookeeper.addr();
+    drop(zookeeper);
+    let electing = std::net::TcpListener::bind(address).unwrap();
+    wait_until("the loss to be logged", || stopping.log().contains("is lost"));
+    stopping.signal(Signal::SIGTERM);
+    let deletion = std::thread::spawn(move || {
+        broker.call(4, &DeleteTopicsRequest { timeout_ms: 60_000, ..delete("doomed") }).unwrap()
+    });
+    wait_until("the stop to begin", || stopping.log().contains("shutting down"));
+    electing.incoming().take(6).for_each(drop);
+    assert!(!stopping.log().contains("leaderships stay where they are"));
+
+    drop(electing);
+    let _zookeeper = config.start_ours();
+    assert_eq!(deletion.join().unwrap().responses[0].error_code, ErrorCode::NONE);
+    assert!(stopping.wait().success());
 }
 
 /// No controller can move leaderships then, so the brokers do not ask for it.

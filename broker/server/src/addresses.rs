@@ -15,7 +15,7 @@ use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
-use proto_client::kafka_client::{Connection, Options, Security};
+use proto_client::kafka_client::Security;
 use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::net::names;
@@ -25,6 +25,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;
 
+use crate::dial::{Timeouts, dial};
 use crate::net::Net;
 use crate::start_error::{StartError, to_start_error};
 
@@ -255,15 +256,9 @@ async fn check_broker_answers(
 ) -> Result<(), String> {
     const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-    let options = Options {
-        client_id: "advertised.listeners".into(),
-        connect_timeout: LOOKUP_TIMEOUT,
-        request_timeout: LOOKUP_TIMEOUT,
-        security,
-        ..Options::default()
-    };
-
-    let connected = Connection::connect(&point.host, point.port, options).await;
+    let timeouts = Timeouts::of(LOOKUP_TIMEOUT);
+    let connected =
+        dial(&point.host, point.port, &security, "advertised.listeners", timeouts).await;
     let connection = connected.map_err(|e| e.to_string())?;
     let answer = connection.call(&MetadataRequest::default()).await;
     let answer = answer.map_err(|e| e.to_string())?;

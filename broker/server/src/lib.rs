@@ -4,6 +4,7 @@
 mod addresses;
 pub mod controller;
 pub mod coordinator;
+mod dial;
 pub mod group;
 pub mod handlers;
 mod latch;

@@ -15,7 +15,7 @@ use broker_storage::metadata::ClusterImage;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
 use proto::zk::client::ConnectString;
-use proto_client::kafka_client::{Connection, Options};
+use proto_client::kafka_client::Connection;
 use proto_client::zk_client::ZkClient;
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
@@ -23,8 +23,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::controller::Timeouts;
 use crate::controller::request::ControllerRequest;
+use crate::dial::Timeouts;
+use crate::replication::fetcher::dial_peer;
 use crate::service::Broker;
 
 /// Time without an answer after which the hand-over ends. The close of the session may take 2 s more, and Docker kills after 10 s.
@@ -227,21 +228,9 @@ async fn probe(broker: Arc<Broker>, zookeeper: ZkClient, id: i32) -> bool {
 
 /// Connects to another broker, and waits for its versions.
 async fn connect(broker: &Broker, id: i32) -> Result<Connection, String> {
-    let config = Arc::clone(&broker.config());
-    let image = broker.metadata.load_full();
-    let point = image.nodes.get(&id).and_then(|node| node.end_point(&config.inter_broker_listener));
-    let point = point.ok_or_else(|| format!("broker {id} has no known address"))?;
-    let port = u16::try_from(point.port).map_err(|e| e.to_string())?;
-
-    let timeouts = Timeouts::from_config(&config);
-    let options = Options {
-        client_id: broker.id.to_string().as_str().into(),
-        connect_timeout: timeouts.connect,
-        request_timeout: timeouts.answer,
-        security: config.peer_security.clone(),
-        ..Default::default()
-    };
-    Connection::connect(&point.host, port, options).await.map_err(|e| e.to_string())
+    let timeouts = Timeouts::from_config(&broker.config());
+    let dialled = dial_peer(broker, BrokerId(id), &broker.id.to_string(), timeouts).await;
+    dialled.map_err(|why| format!("broker {id}: {why}"))
 }
 
 /// The leaderships that have not moved.

@@ -3,9 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: it starts the channel's task")]
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::time::Duration;
 
-use broker_common::config::KafkaConfig;
 use broker_common::extensions::Extension;
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -21,39 +19,11 @@ use tokio::task::JoinHandle;
 
 use super::remote::{Dialer, Remote};
 use super::{ControlRequest, Event, LiveBroker};
+use crate::dial::Timeouts;
 use crate::replication::fence::StopOrder;
 
 /// Limit of the requests queued for one broker. Above it, the broker is sent the full state again instead.
 const MAX_QUEUED_REQUESTS: usize = 4096;
-
-/// Timeouts of connections and requests.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Timeouts {
-    /// an answer (request.timeout.ms)
-    pub(crate) answer: Duration,
-    /// a first try to connect, twice as long each further one (socket.connection.setup.timeout.ms)
-    pub(crate) connect: Duration,
-    /// and no longer than this (socket.connection.setup.timeout.max.ms, controller.socket.timeout.ms)
-    pub(crate) connect_at_most: Duration,
-}
-
-impl Timeouts {
-    pub(crate) fn from_config(config: &KafkaConfig) -> Self {
-        let millis = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(30_000));
-        let ready = millis(config.controller_socket_timeout_ms.into());
-        Self {
-            answer: millis(config.request_timeout_ms.into()),
-            connect: millis(config.socket_connection_setup_timeout_ms).min(ready),
-            connect_at_most: millis(config.socket_connection_setup_timeout_max_ms).min(ready),
-        }
-    }
-
-    /// Connect timeout after `failed` failures in a row.
-    pub(super) fn connect_timeout_after(self, failed: u32) -> Duration {
-        let grown = self.connect.saturating_mul(1 << failed.min(16));
-        grown.min(self.connect_at_most.max(self.connect))
-    }
-}
 
 /// One entry of the queue.
 pub(crate) enum Item {
@@ -183,11 +153,13 @@ pub(crate) fn leader_and_isr_results(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use broker_common::ids::BrokerEpoch;
     use proto::kafka::messages::stop_replica::{StopReplicaPartitionState, StopReplicaTopicState};
 
     use super::*;
-    use broker_common::config::{EndPoint, SecurityProtocol};
+    use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
     use broker_common::zk::json::BrokerInfo;
 
     /// A broker that listens, and that is all.
@@ -247,7 +219,7 @@ mod tests {
         let (_silent, broker) = listening().await;
         let (events, _received) = mpsc::channel(1);
         let minute = Duration::from_secs(60);
-        let timeouts = Timeouts { answer: minute, connect: minute, connect_at_most: minute };
+        let timeouts = Timeouts::of(minute);
         let channel =
             Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();
         let request = || ControlRequest::UpdateMetadata(UpdateMetadataRequest::default());
@@ -268,7 +240,7 @@ mod tests {
         let limits = "socket.connection.setup.timeout.ms=100
                       socket.connection.setup.timeout.max.ms=300";
         let tries = |timeouts: Timeouts| {
-            [0, 1, 2, 99].map(|failed| timeouts.connect_timeout_after(failed).as_millis())
+            [0, 1, 2, 99].map(|failed| timeouts.after_failures(failed).connect.as_millis())
         };
         assert_eq!(tries(timeouts(limits)), [100, 200, 300, 300]);
         let shorter = format!("{limits}\ncontroller.socket.timeout.ms=150");

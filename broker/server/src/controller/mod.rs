@@ -73,7 +73,6 @@ use broker_common::ids::BrokerId;
 use broker_common::zk::json;
 
 pub(crate) use changes::lost_broker;
-pub(crate) use channel::Timeouts;
 pub use context::LiveBroker;
 pub use event::{
     ControlRequest, Copies, Effect, Event, Loaded, MissedDeletion, Reassignments,

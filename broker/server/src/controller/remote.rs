@@ -12,19 +12,18 @@ use proto::kafka::messages::stop_replica::{
 };
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Request};
-use proto_client::kafka_client::{CallError, Connection, Options, Security};
+use proto_client::kafka_client::{CallError, Connection, Security};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use super::channel::{Item, Timeouts, cleared_offsets, deletion_results, leader_and_isr_results};
+use super::channel::{Item, cleared_offsets, deletion_results, leader_and_isr_results};
 use super::{ControlRequest, Event};
+use crate::dial::{Timeouts, dial};
 
 /// Wait before a request is repeated.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// A connection that ends sooner is not made again at once.
 const MIN_CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
-/// Silence of a machine after which the connection is made again. After a long cut the system's retransmissions are rare.
-const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(5);
 
 /// Where a broker listens, and how tries to connect there have gone.
 pub(super) struct Dialer {
@@ -66,16 +65,8 @@ impl Dialer {
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
 
-        let options = Options {
-            client_id: "controller".into(),
-            connect_timeout: self.timeouts.connect_timeout_after(self.failed),
-            request_timeout: self.timeouts.answer,
-            silence: Some(RECONNECT_AFTER_SILENCE),
-            security: self.security.clone(),
-            ..Options::default()
-        };
-
-        let connected = Connection::connect(&self.host, self.port, options).await;
+        let timeouts = self.timeouts.after_failures(self.failed);
+        let connected = dial(&self.host, self.port, &self.security, "controller", timeouts).await;
         match &connected {
             Ok(_) => {
                 self.connected = Some(Instant::now());

@@ -14,7 +14,6 @@ use broker_common::zk::json::BrokerInfo;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::MetadataRequest;
-use proto_client::kafka_client::{CallError, Connection, Options};
 use proto_client::zk_client::ZkClient;
 use proto_status::history::{self, Event, Kind};
 use tokio::task::JoinSet;
@@ -22,8 +21,9 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::session::Inbox;
+use crate::dial::{Timeouts, Unreachable};
 use crate::lease::{self, Lease, Renewal};
-use crate::replication::fetcher::Peers;
+use crate::replication::fetcher::dial_peer;
 use crate::service::Broker;
 
 /// Wait after a renewal has failed.
@@ -182,20 +182,9 @@ async fn ask_for_vouches(broker: Arc<Broker>, peer: BrokerId) {
     }
 }
 
-async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), CallError> {
-    let Some((host, port)) = broker.address_of(peer) else {
-        return Ok(());
-    };
-
-    let options = Options {
-        client_id: format!("{VOUCH_CLIENT_PREFIX}{}", broker.id).as_str().into(),
-        connect_timeout: ASK_TIMEOUT,
-        request_timeout: ASK_TIMEOUT,
-        security: broker.config().peer_security.clone(),
-        ..Options::default()
-    };
-
-    let connection = Connection::connect(&host, port, options).await?;
+async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), Unreachable> {
+    let client_id = format!("{VOUCH_CLIENT_PREFIX}{}", broker.id);
+    let connection = dial_peer(broker, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {
         let sent_ms = broker.lease.now_ms();

@@ -22,7 +22,7 @@ use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use proto::kafka::{ErrorCode, Uuid};
-use proto_client::kafka_client::{CallError, Connection, Options};
+use proto_client::kafka_client::{CallError, Connection};
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -34,6 +34,7 @@ use super::followers::{Followers, Step, backoff_after};
 use super::lag_diagnosis::{LagMonitor, Line};
 use super::offset_queries::{self, Asked, QueryVersions};
 use super::versions::{Protocol, request_version};
+use crate::dial::{Timeouts, Unreachable, dial};
 
 /// Time that a pending answer gets to arrive when there are new partitions to fetch.
 const PENDING_ANSWER_GRACE: Duration = Duration::from_millis(10);
@@ -67,6 +68,19 @@ pub(crate) trait Peers: Send + Sync {
     fn config(&self) -> Arc<KafkaConfig>;
     /// Counts the bytes that have arrived for a local replica.
     fn replicated(&self, partition: &TopicPartition, bytes: usize);
+}
+
+/// Connects to a broker at the address that the metadata has for it now.
+pub(crate) async fn dial_peer(
+    peers: &dyn Peers,
+    id: BrokerId,
+    client_id: &str,
+    timeouts: Timeouts,
+) -> Result<Connection, Unreachable> {
+    let config = peers.config();
+    let unknown = || Unreachable::NoAddress(config.inter_broker_listener.clone());
+    let (host, port) = peers.address_of(id).ok_or_else(unknown)?;
+    Ok(dial(&host, port, &config.peer_security, client_id, timeouts).await?)
 }
 
 #[derive(Debug)]
@@ -118,8 +132,8 @@ enum Wait {
 /// The reason why a round has failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("it has no listener {0}, which this broker connects to, or is not registered yet")]
-    NoAddress(String),
+    #[error(transparent)]
+    Dial(#[from] Unreachable),
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("the fetch session ended: {0:?}")]
@@ -370,22 +384,13 @@ impl Fetcher {
     async fn dial(&mut self) -> Result<Link, FetchError> {
         self.followers.session.reset();
         let config = self.peers.config();
-        let address = self.peers.address_of(self.identity.leader);
-        let (host, port) =
-            address.ok_or_else(|| FetchError::NoAddress(config.inter_broker_listener.clone()))?;
         let replica = self.identity.replica;
         let fetcher = self.identity.fetcher;
         let limit = millis(config.replica_socket_timeout_ms);
         let client_id = format!("broker-{replica}-fetcher-{fetcher}");
-        let options = Options {
-            client_id: client_id.as_str().into(),
-            connect_timeout: limit,
-            request_timeout: limit,
-            security: config.peer_security.clone(),
-            ..Options::default()
-        };
+        let connection =
+            dial_peer(&*self.peers, self.identity.leader, &client_id, Timeouts::of(limit)).await?;
 
-        let connection = Connection::connect(&host, port, options).await?;
         let protocol = Protocol::from_config(&config);
         Ok(Link {
             fetch_version: request_version::<FetchRequest>(protocol, &connection)?,

@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use broker_common::clock::Clock;
 use broker_common::config::{EndPoint, KafkaConfig};
-use proto::kafka::Str;
 use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
-use proto_client::kafka_client::{Connection, Options};
 use proto_client::zk_client::ZkClient;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::controller::{LiveBroker, Timeouts};
+use crate::controller::LiveBroker;
+use crate::dial::{Timeouts, dial};
 use crate::lease::{self, FailureDetector};
 
 /// The logger of the controller, for its level in logging.yaml.
@@ -54,19 +53,13 @@ async fn observe(
     detector: &watch::Sender<FailureDetector>,
     clock: &Clock,
 ) -> Infallible {
-    let timeouts = Timeouts::from_config(config);
-    let options = Options {
-        client_id: Str::from_static(WATCHER_CLIENT_ID),
-        connect_timeout: timeouts.connect,
-        request_timeout: timeouts.answer,
-        security: config.peer_security.clone(),
-        ..Options::default()
-    };
-
+    let timeouts = Timeouts::from_config(config).allow_silence();
     let interval = Duration::from_millis(detector.borrow().ping_interval_ms());
     let ping = ApiVersionsRequest::default();
     loop {
-        match Connection::connect(&point.host, point.port, options.clone()).await {
+        match dial(&point.host, point.port, &config.peer_security, WATCHER_CLIENT_ID, timeouts)
+            .await
+        {
             Ok(connection) => {
                 loop {
                     detector.send_modify(|d| d.on_answer(clock.uptime_ms()));

@@ -2,26 +2,13 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use broker_common::ids::BrokerId;
-use proto_client::kafka_client::{CallError, Connection, Options};
+use proto_client::kafka_client::Connection;
 
 use super::Broker;
-use crate::controller::Timeouts;
-use crate::replication::fetcher::Peers;
-
-/// Silence of a machine that ends its connection. Callers give up before a request times out, so without this limit a
-/// connection to a machine's former address would stay in use.
-const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(5);
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Unreachable {
-    #[error("its address is not known")]
-    NoAddress,
-    #[error(transparent)]
-    Call(#[from] CallError),
-}
+use crate::dial::{Timeouts, Unreachable};
+use crate::replication::fetcher::dial_peer;
 
 pub(crate) struct Connections {
     /// the end of the client id that the other brokers see
@@ -50,19 +37,9 @@ impl Connections {
             return Ok(known.clone());
         }
 
-        let (host, port) = broker.address_of(BrokerId(id)).ok_or(Unreachable::NoAddress)?;
-        let config = broker.config();
-        let timeouts = Timeouts::from_config(&config);
+        let timeouts = Timeouts::from_config(&broker.config());
         let client_id = format!("broker-{}-{}", broker.id, self.purpose);
-        let options = Options {
-            client_id: client_id.as_str().into(),
-            connect_timeout: timeouts.connect,
-            request_timeout: timeouts.answer,
-            silence: Some(RECONNECT_AFTER_SILENCE),
-            security: config.peer_security.clone(),
-            ..Options::default()
-        };
-        let new = Connection::connect(&host, port, options).await?;
+        let new = dial_peer(broker, BrokerId(id), &client_id, timeouts).await?;
         self.lock().insert(id, new.clone());
         Ok(new)
     }

@@ -22,9 +22,8 @@ use crate::controller::channel::{
     Channel, Item, cleared_offsets, deletion_results, leader_and_isr_results,
 };
 use crate::controller::request::QueueMarks;
-use crate::controller::{
-    BrokerTransport, ControlRequest, Copies, Event, LiveBroker, Rules, Timeouts,
-};
+use crate::controller::{BrokerTransport, ControlRequest, Copies, Event, LiveBroker, Rules};
+use crate::dial::Timeouts;
 use crate::replication::topic_ids::{new_late_topic_id, new_topic_id};
 
 /// The logger of the controller, for its level in logging.yaml.

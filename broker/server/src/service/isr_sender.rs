@@ -20,7 +20,7 @@ use proto::kafka::messages::alter_partition::{
     RequestTopicData,
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
-use proto_client::kafka_client::{CallError, Connection, Options};
+use proto_client::kafka_client::{CallError, Connection};
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use tokio::sync::{mpsc, oneshot};
@@ -29,8 +29,10 @@ use tracing::{debug, info, warn};
 
 use super::Broker;
 use super::isr_report::IsrReport;
+use crate::controller::SubmittedIsrChange;
 use crate::controller::request::ControllerRequest;
-use crate::controller::{SubmittedIsrChange, Timeouts};
+use crate::dial::{Timeouts, Unreachable};
+use crate::replication::fetcher::dial_peer;
 use crate::replication::versions::Protocol;
 
 /// The logger of replication, for its level in logging.yaml.
@@ -57,6 +59,8 @@ enum Unanswered {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
+    Dial(#[from] Unreachable),
+    #[error(transparent)]
     ZooKeeper(#[from] ZkError),
 }
 
@@ -75,8 +79,8 @@ pub(crate) fn start(broker: &Arc<Broker>) {
 
 struct IsrSender {
     broker: Arc<Broker>,
-    /// its id and address, as this connection has them
-    controller: Option<(i32, String, Connection)>,
+    /// with its id
+    controller: Option<(i32, Connection)>,
     report: IsrReport,
     /// when it is logged
     report_due: Option<Instant>,
@@ -300,30 +304,17 @@ impl IsrSender {
 
     /// To the controller of this moment.
     async fn controller_connection(&mut self) -> Result<Connection, Unanswered> {
-        let config = Arc::clone(&self.broker.config());
-        let image = self.broker.metadata.load_full();
-        let node = image.controller_id.and_then(|id| image.nodes.get(&id));
-        let point =
-            node.and_then(|node| Some((node.id, node.end_point(&config.inter_broker_listener)?)));
-        let (id, point) = point.ok_or(Unanswered::NoController)?;
-        let port = u16::try_from(point.port).map_err(|_| Unanswered::NoController)?;
-        let address = format!("{}:{port}", point.host);
-        if let Some((known, at, connection)) = &self.controller {
-            if (*known, at) == (id, &address) && !connection.is_closed() {
+        let id = self.broker.metadata.load().controller_id.ok_or(Unanswered::NoController)?;
+        if let Some((known, connection)) = &self.controller {
+            if *known == id && !connection.is_closed() {
                 return Ok(connection.clone());
             }
         }
 
-        let timeouts = Timeouts::from_config(&config);
-        let options = Options {
-            client_id: self.broker.id.to_string().as_str().into(),
-            connect_timeout: timeouts.connect,
-            request_timeout: timeouts.answer,
-            security: config.peer_security.clone(),
-            ..Options::default()
-        };
-        let connection = Connection::connect(&point.host, port, options).await?;
-        self.controller = Some((id, address, connection.clone()));
+        let timeouts = Timeouts::from_config(&self.broker.config());
+        let client_id = self.broker.id.to_string();
+        let connection = dial_peer(&*self.broker, BrokerId(id), &client_id, timeouts).await?;
+        self.controller = Some((id, connection.clone()));
         Ok(connection)
     }
 

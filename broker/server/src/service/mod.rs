@@ -63,7 +63,7 @@ mod write_markers;
 
 pub use access_control::AccessControl;
 pub use broker::Broker;
-pub(crate) use connections::{Connections, Unreachable};
+pub(crate) use connections::Connections;
 pub(crate) use token_store::{StoredToken, TokenStore};
 pub(crate) use txn_verification::verify;
 pub(crate) use write_markers::write_markers;

@@ -12,9 +12,9 @@ use proto::kafka::messages::write_txn_markers::{WritableTxnMarkerResult, WriteTx
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
-use super::connections::Unreachable;
 use super::write_markers::try_append_marker;
 use super::{Broker, write_markers};
+use crate::dial::Unreachable;
 use crate::replication::versions::{Protocol, request_version};
 use crate::txn::effect::{MarkerResult, Markers, Results};
 use crate::txn::markers::{build_request, group_by_leader, results_of};

@@ -25,8 +25,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Offsets, is_up};
+use crate::dial::Unreachable;
 use crate::service::end_offsets;
-use crate::service::{Broker, Connections, Unreachable};
+use crate::service::{Broker, Connections};
 
 /// Time for a broker, or for ZooKeeper, to answer.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -214,7 +215,7 @@ async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, 
     let connection = asker.connections.get_or_connect(&asker.broker, id).await;
     let connection = connection.map_err(|error| match error {
         Unreachable::Call(error) => Silence::from(error),
-        Unreachable::NoAddress => Silence::default(),
+        Unreachable::NoAddress(_) => Silence::default(),
     })?;
 
     let answer = probe_broker(&connection).await?;

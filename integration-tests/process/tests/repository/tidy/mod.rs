@@ -258,7 +258,8 @@ const BROKER_STORAGE_LAYERS: [&str; 8] =
     ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 21] = [
+const BROKER_LAYERS: [&str; 22] = [
+    "dial",
     "latch",
     "loggers",
     "start_error",

@@ -18,9 +18,9 @@ use proto::zk::client::ConnectString;
 use proto_client::kafka_client::Security;
 use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
 use proto_client::zk_client::ZkClient;
-use proto_runtime::net::names;
+use proto_runtime::logging::STARTUP;
+use proto_runtime::net::{listen, names};
 use proto_runtime::process::clock::now_ms;
-use proto_runtime::process::runner::Runner;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;
@@ -161,10 +161,8 @@ async fn is_of_this_machine(ip: IpAddr) -> bool {
     UdpSocket::bind((ip, 0)).await.is_ok()
 }
 
-/// The name that brokers connect to, this one included, must resolve, and not to a local address without a listener: Java's
-/// controller could not reach its own broker there. Clients may know a name that is unknown here, or have another route to
-/// the same address, such as a container's port under another number. Returns the endpoints that do not lead straight to a
-/// listener.
+/// Warns of advertised addresses that lead nowhere. The start continues, because a name or a forwarded port may arrive later, and
+/// clients may know a name that is unknown here. Returns the other endpoints that do not lead straight to a listener.
 pub(crate) async fn check_advertised(
     config: &KafkaConfig,
     net: &Net,
@@ -176,21 +174,8 @@ pub(crate) async fn check_advertised(
         let is_for_brokers = point.name == config.inter_broker_listener && config.node.is_none();
         let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
             Ok(addresses) => addresses,
-            // A container's name may get its address only after the start, or once the container is ready.
-            Err(error) if is_for_brokers && Runner::of_this_process() != Runner::Container => {
-                return Err(StartError(format!(
-                    "{place}: {key}={point}: {} has no address ({error}), so neither brokers nor clients \
-                     of this network can connect: set advertised.listeners={}://ADDRESS:{} with an \
-                     address of this host",
-                    point.host, point.name, point.port
-                )));
-            }
             Err(error) => {
-                warn!(
-                    "{place}: {key}={point}: {} has no address here ({error}); clients that do not know it \
-                     otherwise cannot connect",
-                    point.host
-                );
+                warn!(target: STARTUP, "{}", describe_unknown_name((key, &place), &point, &error));
                 continue;
             }
         };
@@ -206,16 +191,58 @@ pub(crate) async fn check_advertised(
 
         if is_for_brokers && ways.iter().all(|way| *way == Way::Nowhere) {
             let listeners: Vec<_> = config.listeners.iter().map(ToString::to_string).collect();
-            return Err(StartError(format!(
-                "{place}: {key}={point}: this machine has that address and refuses connections there, so \
-                 neither brokers nor clients can connect: name the address and port of listeners={}; where a port \
-                 is forwarded, start first what does that, or give clients a listener of their own",
+            warn!(
+                target: STARTUP,
+                "{place}: {key}={point}: this machine has that address and refuses connections there, so neither brokers nor \
+                 clients can connect: unless that port is about to be forwarded, name the address and port of listeners={}",
                 listeners.join(",")
-            )));
+            );
+            continue;
         }
         doubtful.push(point);
     }
     Ok(doubtful)
+}
+
+fn describe_unknown_name(
+    (key, place): (&str, &str),
+    point: &EndPoint,
+    error: &io::Error,
+) -> String {
+    format!(
+        "{place}: {key}={point}: {} has no address here ({error}); clients that do not know it otherwise cannot connect",
+        point.host
+    )
+}
+
+/// Returns a warning for each name that the broker itself needs, and that has no address. Waits for the name service.
+pub(crate) fn find_unknown_names(config: &KafkaConfig) -> Vec<String> {
+    let own = ("listeners", config.settings.location_of("listeners"));
+    let advertised = advertised_key(config);
+    let for_brokers = config.advertised_listeners.iter().filter(|point| {
+        point.name == config.inter_broker_listener && !config.listeners.contains(point)
+    });
+    let all = config.listeners.iter().map(|point| (&own, point));
+    let all = all.chain(for_brokers.map(|point| (&advertised, point)));
+
+    let warnings = all.filter_map(|((key, place), point)| {
+        let error = listen::addresses(&point.host, point.port).err()?;
+        Some(describe_unknown_name((key, place), point, &error))
+    });
+    warnings.collect()
+}
+
+/// Waits until this host's name has an address, if the broker advertises that name.
+pub(crate) async fn wait_for_host_name(config: &KafkaConfig) {
+    if config.advertised_listeners.iter().all(|point| !point.host.is_empty()) {
+        return;
+    }
+    let Err(why) = host_name(config) else { return };
+
+    warn!(target: STARTUP, "{why}. The start waits until that name has an address");
+    while host_name(config).is_err() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// Connects to the advertised addresses, and warns where this broker does not answer.
@@ -241,7 +268,7 @@ pub(crate) async fn dial_advertised(
 
         let (key, place) = advertised_key(&config);
         warn!(
-            target: proto_runtime::logging::STARTUP,
+            target: STARTUP,
             "{place}: {key}={point}: clients get this address, and when this broker tried to connect: {why}. Unless \
              they have another way to it, name an address of this host that they reach"
         );

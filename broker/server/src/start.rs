@@ -40,7 +40,7 @@ use tracing::{info, warn};
 
 use crate::addresses::{
     broker_info, check_advertised, check_end_points, dial_advertised, is_no_zookeeper,
-    localhost_warning,
+    localhost_warning, wait_for_host_name,
 };
 use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
@@ -349,7 +349,8 @@ async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<b
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;
-    let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
+    wait_for_host_name(&config).await;
+    let mut net = Net::bind_ports(&config).await.map_err(to_start_error)?;
     let mut doubtful = check_advertised(&config, &net).await?;
     let first_dir = log_dirs.paths().next().map(Path::to_owned).unwrap_or_default();
     let client_config = client_config(&config).map_err(to_start_error)?;
@@ -376,7 +377,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         || config.advertised_listeners != of_file.advertised_listeners
     {
         drop(net);
-        net = Net::bind_ports(&config).map_err(to_start_error)?;
+        net = Net::bind_ports(&config).await.map_err(to_start_error)?;
         doubtful = check_advertised(&config, &net).await?;
         info = broker_info(&config, &net)?;
     }

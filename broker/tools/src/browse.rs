@@ -6,7 +6,6 @@
 mod access;
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,13 +14,13 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto_client::kafka_client::offsets::list_reachable_offsets;
 use proto_client::kafka_client::{Cluster, Connection};
+use proto_runtime::net::listen::bind_host;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
 use proto_status::http::{self, Limits, Request, Response};
 use proto_status::page::kafka::{Partition, Topic};
 use proto_status::page::records::{Leaders, Records};
 use proto_status::page::{Address, Audience, Cell, Page, Query, Route, Site, Subject, Table};
-use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -78,7 +77,7 @@ async fn serve(options: &Options) -> Result<(), Failure> {
             "Cannot listen on 127.0.0.1:{port}: {error}. Choose another port with --port."
         ))
     };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(cannot_listen)?;
+    let listener = bind_host("127.0.0.1", port).await.map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).map_err(|error| Failure(format!("No random bytes: {error}.")))?;

@@ -1,11 +1,45 @@
-//! Why a port between servers could not be bound (Java: `QuorumCnxManager.Listener`, `Leader`'s server sockets).
+//! Binds a port between servers, and explains why it could not be bound (Java: `QuorumCnxManager.Listener`, `Leader`'s server sockets).
 
 use std::io;
 
+use proto_runtime::net::listen::{Listener, Options};
 use proto_runtime::net::port_holder;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::threads::deferred_flush;
+
+/// An address that could not be bound.
+pub(super) struct Obstacle {
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) error: io::Error,
+    /// See [`Listener::is_late`].
+    pub(super) is_late: bool,
+}
+
+/// Opens a port at each address of this server. A server has several so that a network may fail: one address is enough, and
+/// the listeners of the others bind when they can. A taken port is a mistake at any address.
+pub(super) async fn open_all(
+    addresses: Vec<(String, u16)>,
+    listen_on_all: bool,
+) -> Result<Vec<Listener>, Obstacle> {
+    let mut listeners = Vec::new();
+    let mut obstacles = Vec::new();
+    for (host, port) in addresses {
+        let bound_host = if listen_on_all { "" } else { &host };
+        let listener = Listener::open(bound_host, port, Options::default()).await;
+        if let Some(error) = listener.obstacle() {
+            let error = io::Error::new(error.kind(), error.to_string());
+            obstacles.push(Obstacle { host, port, error, is_late: listener.is_late() });
+        }
+        listeners.push(listener);
+    }
+
+    if obstacles.len() < listeners.len() {
+        obstacles.retain(|one| one.error.kind() == io::ErrorKind::AddrInUse);
+    }
+    obstacles.into_iter().min_by_key(|one| !one.is_late).map_or(Ok(listeners), Err)
+}
 
 /// Runs a search of `/proc` while another thread serves the sockets. It takes seconds on a busy machine.
 fn search_processes<T>(search: impl FnOnce() -> T) -> T {

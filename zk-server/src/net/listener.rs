@@ -7,10 +7,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use proto_runtime::net::listen::{self, Options};
-use proto_runtime::net::resolver;
+use proto_runtime::logging::STARTUP;
+use proto_runtime::net::listen::{self, Listener, Options};
 use socket2::SockRef;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::admission::Refusal;
@@ -24,8 +24,8 @@ const BACKLOG: i32 = 4096;
 /// Connections over a limit that may send a four-letter word, at a time.
 const MAX_REFUSED: usize = 64;
 
-/// Binds; an error says what to change.
-pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
+/// Binds, and waits for a name or a network that is late. An error says what to change.
+pub async fn bind(port: &ClientPort) -> Result<Listener, String> {
     let failed = |address: &str, error: &io::Error| {
         let line = port.server.map(|id| format!("server.{id}"));
         let what = match (error.kind(), &line) {
@@ -54,32 +54,24 @@ pub async fn bind(port: &ClientPort) -> Result<TcpListener, String> {
     };
 
     let host = port.host.as_deref().unwrap_or_default();
-    let addresses = if listen::is_every_interface(host) {
-        listen::every_interface(port.port)
-    } else {
-        resolver::look_up(host, port.port)
-            .await
-            .map_err(|error| failed(host, &error))?
-            .into_iter()
-            .take(1)
-            .collect()
-    };
-
     let backlog = port.backlog.and_then(|count| i32::try_from(count).ok());
     let options = Options { backlog: backlog.unwrap_or(BACKLOG), ..Options::default() };
-    let mut last = format!("{}: {}Address has no address.", port.place, port.key);
-    for address in addresses {
-        match listen::listen(address, &options) {
-            Ok(listener) => {
-                let shown = format_address(host, address.ip());
-                tracing::info!(target: proto_runtime::logging::STARTUP, "binding to port {shown}:{}", port.port);
-                return Ok(listener);
-            }
-            // A machine without IPv6 has the second address.
-            Err(error) => last = failed(&address.to_string(), &error),
-        }
+    let address = format!(
+        "{}:{}",
+        if listen::is_every_interface(host) { "0.0.0.0" } else { host },
+        port.port
+    );
+    let listener = Listener::open(host, port.port, options).await;
+    if let (true, Some(error)) = (listener.is_late(), listener.obstacle()) {
+        tracing::warn!(target: STARTUP, "Waiting for the address {host}. If it is wrong: {}", failed(&address, error));
     }
-    Err(last)
+
+    let listener = listener.wait_until_bound().await.map_err(|error| failed(&address, &error))?;
+    if let Ok(bound) = listener.local_addr() {
+        let shown = format_address(host, bound.ip());
+        tracing::info!(target: STARTUP, "binding to port {shown}:{}", port.port);
+    }
+    Ok(listener)
 }
 
 /// Name and address as Java prints them: tests wait for such a line.
@@ -94,7 +86,7 @@ fn format_address(host: &str, address: IpAddr) -> String {
 }
 
 /// Accepts until it is dropped.
-pub async fn accept(listener: TcpListener, net: Arc<Net>, speaks: PortProtocols) {
+pub async fn accept(mut listener: Listener, net: Arc<Net>, speaks: PortProtocols) {
     let places = Arc::new(Semaphore::new(MAX_REFUSED));
     let warned = Mutex::new(HashSet::new());
     loop {

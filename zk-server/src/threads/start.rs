@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
+use proto_runtime::net::listen::Listener;
 use proto_runtime::process::limits::Descriptors;
-use tokio::net::TcpListener;
 use tokio::time::MissedTickBehavior;
 
 use super::clock::{self, Clock};
@@ -190,8 +190,8 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 async fn run(
     net: &Arc<Net>,
     clock: Clock,
-    client: Option<TcpListener>,
-    secure_client: Option<TcpListener>,
+    client: Option<Listener>,
+    secure_client: Option<Listener>,
     admin: Option<http::Port>,
 ) {
     let timer = net.core.clone();
@@ -238,13 +238,15 @@ async fn run(
     }
 }
 
-fn address_of(listener: Option<&TcpListener>) -> Option<SocketAddr> {
+const MOVED_PORT_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
+
+fn address_of(listener: Option<&Listener>) -> Option<SocketAddr> {
     listener?.local_addr().ok()
 }
 
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
-async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
+async fn serve_clients(listener: Option<Listener>, net: Arc<Net>) {
     if let Some(voter) = net.voter.clone() {
         if let Some(tls) = voter.tls() {
             tls.watch_certificates();
@@ -275,7 +277,12 @@ async fn serve_clients(listener: Option<TcpListener>, net: Arc<Net>) {
             continue;
         }
 
-        match listener::bind(&port).await {
+        // A later configuration may correct an address that never arrives.
+        let Ok(bound) = tokio::time::timeout(MOVED_PORT_WAIT, listener::bind(&port)).await else {
+            tracing::error!("Clients stay on the old port: the new address has not arrived");
+            continue;
+        };
+        match bound {
             Ok(listener) => {
                 net.bound.set(address_of(Some(&listener)));
                 if let Some(old) = accepting.replace(accept(listener)) {

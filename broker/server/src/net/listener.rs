@@ -12,10 +12,11 @@ use broker_common::config::{EndPoint, KafkaConfig};
 use broker_storage::metrics::ListenerMeters;
 use broker_storage::threads::{Purpose, Threads};
 use proto_runtime::net::complaints::Complaints;
-use proto_runtime::net::listen;
+use proto_runtime::net::listen::{self, Listener};
+use proto_runtime::net::port_holder;
 use proto_runtime::process::limits::Descriptors;
 use proto_runtime::process::memory::limit_bytes;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
 
@@ -52,6 +53,26 @@ pub enum BindError {
     Entrance(broker_common::config::SecurityError),
     #[error("threads for connections cannot be started: {0}")]
     Threads(io::Error),
+}
+
+impl BindError {
+    fn new(config: &KafkaConfig, point: &EndPoint, error: io::Error) -> Self {
+        let place = config.settings.location_of("listeners");
+        let listener = point.to_string();
+        let port = point.port;
+        match error.kind() {
+            io::ErrorKind::AddrInUse => {
+                let by = port_holder::find_holder(port)
+                    .map_or_else(|| "a process of another user".to_owned(), String::from);
+                let stop = if port_holder::may_be_stopped(port) { "stop it or " } else { "" };
+                Self::Taken { place, listener, port, by, stop }
+            }
+            io::ErrorKind::AddrNotAvailable => {
+                Self::Elsewhere { place, listener, name: point.name.clone(), port }
+            }
+            _ => Self::Other { place, listener, error },
+        }
+    }
 }
 
 /// The threads that connections run on. Their blocking threads read data that is not in memory.
@@ -105,7 +126,7 @@ impl NetSettings {
 
 /// The bound listeners, not serving yet: the ports are known, and taken.
 pub struct Net {
-    bound: Vec<(EndPoint, TcpListener)>,
+    bound: Vec<(EndPoint, Listener)>,
     entrances: Entrances,
     settings: NetSettings,
     threads: Arc<Threads>,
@@ -142,7 +163,7 @@ fn descriptor_limits() -> Descriptors {
 impl Net {
     /// Binds every listener of the configuration, and reads its key stores and users.
     pub fn bind(config: &KafkaConfig) -> Result<Self, BindError> {
-        Self::bind_ports(config)?.protect(config)
+        Self::open(config)?.protect(config)
     }
 
     /// Reads the key stores and users of the listeners.
@@ -154,35 +175,30 @@ impl Net {
         Ok(self)
     }
 
-    /// Binds every listener. Those with TLS or SASL serve no client without [`Self::protect`].
-    pub(crate) fn bind_ports(config: &KafkaConfig) -> Result<Self, BindError> {
+    /// Binds every listener, and waits for names and networks that are late. Listeners with TLS or SASL serve no client without
+    /// [`Self::protect`].
+    pub(crate) async fn bind_ports(config: &KafkaConfig) -> Result<Self, BindError> {
+        let mut net = Self::open(config)?;
+        for (point, listener) in std::mem::take(&mut net.bound) {
+            if let Some(error) = listener.obstacle() {
+                let place = config.settings.location_of("listeners");
+                warn!(target: proto_runtime::logging::STARTUP, "{place}: listeners={point}: the start waits until this machine has that address ({error})");
+            }
+            let bound = listener.wait_until_bound().await;
+            let listener = bound.map_err(|error| BindError::new(config, &point, error))?;
+            net.bound.push((point, listener));
+        }
+        Ok(net)
+    }
+
+    fn open(config: &KafkaConfig) -> Result<Self, BindError> {
         let settings = NetSettings::new(config);
         let mut bound = Vec::new();
         for point in &config.listeners {
-            let place = || config.settings.location_of("listeners");
-            let listener = bind_addresses(point, &config.listeners)
-                .and_then(|addresses| listen::bind_first(&addresses, &settings.sockets));
-            let listener = listener.map_err(|error| match error.kind() {
-                io::ErrorKind::AddrInUse => BindError::Taken {
-                    place: place(),
-                    listener: point.to_string(),
-                    port: point.port,
-                    by: proto_runtime::net::port_holder::find_holder(point.port)
-                        .map_or_else(|| "a process of another user".to_owned(), String::from),
-                    stop: if proto_runtime::net::port_holder::may_be_stopped(point.port) {
-                        "stop it or "
-                    } else {
-                        ""
-                    },
-                },
-                io::ErrorKind::AddrNotAvailable => BindError::Elsewhere {
-                    place: place(),
-                    listener: point.to_string(),
-                    name: point.name.clone(),
-                    port: point.port,
-                },
-                _ => BindError::Other { place: place(), listener: point.to_string(), error },
-            })?;
+            let found = bind_addresses(point, &config.listeners);
+            let listener = Listener::open_at(found, &point.host, point.port, settings.sockets);
+            let listener =
+                listener.refuse_mistake().map_err(|error| BindError::new(config, point, error))?;
             bound.push((point.clone(), listener));
         }
 
@@ -279,7 +295,7 @@ impl Net {
     }
 }
 
-fn port_of(listener: &TcpListener) -> u16 {
+fn port_of(listener: &Listener) -> u16 {
     listener.local_addr().map_or(0, |address| address.port())
 }
 
@@ -307,15 +323,15 @@ struct Acceptor {
 }
 
 impl Acceptor {
-    async fn run(mut self, listener: TcpListener) {
+    async fn run(mut self, mut listener: Listener) {
         let stopped = wait_for_stop(self.stop.clone());
         tokio::select! {
             () = stopped => {}
-            () = self.accept_all(&listener) => {}
+            () = self.accept_all(&mut listener) => {}
         }
     }
 
-    async fn accept_all(&mut self, listener: &TcpListener) {
+    async fn accept_all(&mut self, listener: &mut Listener) {
         let mut reconfigured = self.broker.watch_config();
         loop {
             self.wait_for_room(&mut reconfigured).await;

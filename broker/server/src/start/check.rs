@@ -9,6 +9,7 @@ use proto_runtime::logging::{LogConfig, without_hidden};
 use proto_status::check::{Problem, ProblemKind, Report};
 
 use super::{config_file, stored, warnings};
+use crate::addresses::find_unknown_names;
 use crate::net::check_protection;
 
 /// Returns the report, and the lines that people get if it has no error.
@@ -18,6 +19,8 @@ pub fn check(file: &Path, overrides: &[String]) -> (Report, Vec<String>) {
     report.errors.extend(levels.err().map(|why| ProblemKind::File.on_machine(why)));
     let checked = config_file::read(file, overrides).and_then(|config| {
         report.warnings = warnings(&config).concat();
+        let unknown = find_unknown_names(&config).into_iter();
+        report.warnings.extend(unknown.map(|line| ProblemKind::Advertised.on_machine(line)));
         report.values = config.settings.effective_values();
         let users = check_security(&config, &mut report.warnings);
         let hide = |text: &str| config.settings.hide_secrets(text);

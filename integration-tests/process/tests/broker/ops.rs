@@ -92,27 +92,34 @@ fn refusal(command: Command) -> String {
 }
 
 #[test]
+fn advertised_address_may_arrive_after_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let forwarded = Port::reserve();
+    // The C library asks no name server for a name with an empty label.
+    let unknown = "no..name:9092";
+    let advertise = |address: &str| format!("advertised.listeners=PLAINTEXT://{address}");
+    for (address, warning) in [
+        (unknown, "has no address here"),
+        (&forwarded.addr().to_string(), "refuses connections there"),
+    ] {
+        let _broker = Broker::start(dir.path(), &zookeeper, &[&advertise(address)]);
+        wait_until(warning, || server_log(dir.path()).contains(warning));
+    }
+
+    let mut check = command(dir.path(), "127.0.0.1:1", &[&advertise(unknown)]);
+    check.arg("--check");
+    assert!(run(check, b"").success().contains("no..name has no address here"));
+}
+
+#[test]
 fn configurations_that_cannot_serve_name_file_line_and_remedy() {
     let dir = tempfile::tempdir().unwrap();
     let local = "listeners=PLAINTEXT://127.0.0.1:0";
-    let nobody = Port::reserve();
-    let nobody_listens = format!("advertised.listeners=PLAINTEXT://{}", nobody.addr());
     let cases: &[(&[&str], &[&str])] = &[
         (
             &[local, "advertised.listeners=PLAINTEXT://0.0.0.0:9092"],
             &["line 5: advertised.listeners=", "all interfaces", "://ADDRESS:"],
-        ),
-        (
-            &[local, "advertised.listeners=PLAINTEXT://no-such-host.invalid:9092"],
-            &["line 5: advertised.listeners=", "no-such-host.invalid has no address"],
-        ),
-        (
-            &[local, &nobody_listens],
-            &[
-                "line 5: advertised.listeners=",
-                "this machine has that address and refuses connections there",
-                "name the address and port of listeners=PLAINTEXT://127.0.0.1:0",
-            ],
         ),
         (
             &["listeners=PLAINTEXT://192.0.2.1:9092"],

@@ -356,21 +356,35 @@ fn clients_port_answers_while_the_own_name_has_no_address() {
         return skipped(&why);
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0)
-        .unwrap()
-        .line("electionPortBindRetry=0")
-        .line("server.1=zk1:2888:3888");
+    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0).unwrap().line("server.1=zk1:2888:3888");
     let known = format!("{} zk1\n", ensemble.addr(1).ip());
     for id in ensemble.ids() {
         ensemble.names(id, if id == 1 { "127.0.0.1 localhost\n" } else { &known });
     }
     ensemble.start(1, OURS);
     wait_until("an answer to ruok", || ensemble.four_letter(1, "ruok") == "imok");
-    assert!(ensemble.log(1).contains("cannot bind the election port zk1:3888"));
+    ensemble.wait_log(1, "cannot bind the election port zk1:3888");
     ensemble.stop(1);
     ensemble.start(1, OURS);
     ensemble.names(1, &known);
     ensemble.start(2, OURS);
     ensemble.wait_serving();
     ensemble.wait_log(1, "my election bind port: zk1:3888");
+}
+
+#[test]
+fn members_serve_without_their_second_network() {
+    if let Some(why) = netns::unavailable() {
+        return skipped(&why);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble =
+        Ensemble::on_hosts(dir.path(), 3, 0).unwrap().line("multiAddress.enabled=true");
+    for id in 1..=3 {
+        ensemble =
+            ensemble.line(&format!("server.{id}=10.99.0.{id}:2888:3888|10.77.0.{id}:2888:3888"));
+    }
+    ensemble.start_all(&[OURS; 3]);
+    serves(&ensemble, "first");
+    ensemble.wait_log(1, "until it can bind 10.99.0.1:3888");
 }

@@ -1,19 +1,28 @@
 //! Listening sockets, as Java's servers open them: no host, `0.0.0.0` and `::` all mean every interface, with IPv4 and
 //! IPv6 where the machine has both; a name means the first of its addresses.
+//!
+//! Names and addresses may arrive after the server, and DHCP may change them. So each port of both servers is a [`Listener`],
+//! which binds as soon as it can, and follows its name.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use proto::java::text::is_word;
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, sleep_until};
 
 use crate::net::names::ipv4_first;
 use crate::net::resolver;
 
 /// Property with which a Java machine has no sockets of IPv6. A firewall or an ACL may rely on that.
 pub const IPV4_PROPERTY: &str = "java.net.preferIPv4Stack";
+
+/// Time between two tries to bind, and between two lookups of a bound name.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 
 static IS_IPV4_ONLY: AtomicBool = AtomicBool::new(false);
 
@@ -44,7 +53,7 @@ pub fn is_every_interface(host: &str) -> bool {
 }
 
 /// Every interface, by the addresses to try one after the other: a machine without IPv6 has the second.
-pub fn every_interface(port: u16) -> Vec<SocketAddr> {
+fn every_interface(port: u16) -> Vec<SocketAddr> {
     let ipv4 = (Ipv4Addr::UNSPECIFIED, port).into();
     if IS_IPV4_ONLY.load(Ordering::Relaxed) {
         vec![ipv4]
@@ -63,7 +72,7 @@ pub fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Listens on the first address that can be had.
-pub fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpListener> {
+fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpListener> {
     let mut last = io::Error::other("the name has no address");
     for address in addresses {
         match listen(*address, options) {
@@ -74,14 +83,136 @@ pub fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<Tcp
     Err(last)
 }
 
-/// Listens where a configuration says.
-pub async fn bind_host(host: &str, port: u16) -> io::Result<TcpListener> {
-    let addresses = if is_every_interface(host) {
-        every_interface(port)
+async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if is_every_interface(host) {
+        Ok(every_interface(port))
     } else {
-        resolver::look_up(host, port).await?
+        resolver::look_up(host, port).await
+    }
+}
+
+/// Whether an address belongs to a local network that this machine has not joined yet. Any other address that the machine does
+/// not have is another machine's.
+fn is_network_absent(address: &SocketAddr) -> bool {
+    let (is_local, any): (bool, IpAddr) = match address.ip() {
+        IpAddr::V4(ip) => (ip.is_private() || ip.is_link_local(), Ipv4Addr::UNSPECIFIED.into()),
+        IpAddr::V6(ip) => (ip.is_unique_local(), Ipv6Addr::UNSPECIFIED.into()),
     };
-    bind_first(&addresses, &Options::default())
+    // This only looks for a route, and sends nothing.
+    is_local && UdpSocket::bind((any, 0)).is_ok_and(|socket| socket.connect(address).is_err())
+}
+
+/// Opens a port without which a server can run. It fails only for a mistake.
+pub async fn bind_host(host: &str, port: u16) -> io::Result<Listener> {
+    let listener = Listener::open(host, port, Options::default()).await.refuse_mistake()?;
+    if let Some(error) = listener.obstacle() {
+        tracing::warn!("Port {port} opens when this machine has the address {host}: {error}");
+    }
+    Ok(listener)
+}
+
+/// A port at a configured host, which may not be bound yet.
+#[derive(Debug)]
+pub struct Listener {
+    host: String,
+    port: u16,
+    options: Options,
+    socket: io::Result<TcpListener>,
+    is_late: bool,
+    looked_up_at: Instant,
+}
+
+impl Listener {
+    /// Tries to bind once.
+    pub async fn open(host: &str, port: u16, options: Options) -> Self {
+        Self::open_at(look_up(host, port).await, host, port, options)
+    }
+
+    /// As [`Self::open`], with the result of the caller's own lookup.
+    pub fn open_at(
+        found: io::Result<Vec<SocketAddr>>,
+        host: &str,
+        port: u16,
+        options: Options,
+    ) -> Self {
+        let is_absent = found.as_ref().map_or(true, |all| all.iter().any(is_network_absent));
+        let socket = found.and_then(|addresses| bind_first(&addresses, &options));
+        let is_late = socket.is_err() && is_absent;
+        Self { host: host.to_owned(), port, options, socket, is_late, looked_up_at: Instant::now() }
+    }
+
+    /// Returns the reason why the port is not bound.
+    pub fn obstacle(&self) -> Option<&io::Error> {
+        self.socket.as_ref().err()
+    }
+
+    /// Whether the obstacle can pass by itself: the name has no address, or its network is absent.
+    pub fn is_late(&self) -> bool {
+        self.is_late
+    }
+
+    /// Fails with an obstacle that does not pass by itself.
+    pub fn refuse_mistake(self) -> io::Result<Self> {
+        match self.socket {
+            Err(error) if !self.is_late => Err(error),
+            _ => Ok(self),
+        }
+    }
+
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.as_ref().map_err(io::Error::kind)?.local_addr()
+    }
+
+    /// Waits while the port [is late](Self::is_late). It is then bound, or the error is a mistake.
+    pub async fn wait_until_bound(mut self) -> io::Result<Self> {
+        while self.is_late {
+            sleep_until(self.looked_up_at + RETRY_INTERVAL).await;
+            self = Self::open(&self.host, self.port, self.options).await;
+        }
+        self.refuse_mistake()
+    }
+
+    /// Waits for a connection, at the address that the host has by then. It can be cancelled.
+    pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            let is_fixed =
+                matches!(&*self.host, "" | "localhost") || self.host.parse::<IpAddr>().is_ok();
+            let found = match &self.socket {
+                Ok(socket) if is_fixed => return socket.accept().await,
+                Ok(socket) => tokio::select! {
+                    accepted = socket.accept() => return accepted,
+                    found = self.look_up_after(LOOKUP_INTERVAL) => found,
+                },
+                Err(_) => self.look_up_after(RETRY_INTERVAL).await,
+            };
+            self.looked_up_at = Instant::now();
+            self.move_to(found);
+        }
+    }
+
+    async fn look_up_after(&self, interval: Duration) -> Vec<SocketAddr> {
+        sleep_until(self.looked_up_at + interval).await;
+        let port = self.local_addr().map_or(self.port, |bound| bound.port());
+        look_up(&self.host, port).await.unwrap_or_default()
+    }
+
+    /// Keeps the present socket if it has one of these addresses, or if none of them can be bound.
+    fn move_to(&mut self, mut addresses: Vec<SocketAddr>) {
+        if let Ok(bound) = self.local_addr() {
+            if addresses.contains(&bound) {
+                return;
+            }
+            // Some systems give their own name a loopback address while the network is down.
+            addresses.retain(|address| bound.ip().is_loopback() || !address.ip().is_loopback());
+        }
+
+        let Ok(socket) = bind_first(&addresses, &self.options) else { return };
+        if let Ok(address) = socket.local_addr() {
+            tracing::info!("Listening at {address}, which is now the address of {}", self.host);
+        }
+        self.socket = Ok(socket);
+        self.is_late = false;
+    }
 }
 
 /// Listens on one address; `::` takes IPv4 too.
@@ -109,8 +240,6 @@ pub fn listen(address: SocketAddr, options: &Options) -> io::Result<TcpListener>
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpStream;
-
     use super::*;
 
     #[tokio::test]
@@ -126,6 +255,30 @@ mod tests {
                 assert!(connected.is_ok(), "{host:?} at {loopback}: {connected:?}");
             }
         }
+    }
+
+    #[tokio::test]
+    async fn name_without_an_address_is_late_and_a_taken_port_is_a_mistake() {
+        let unknown = Err(io::ErrorKind::NotFound.into());
+        let late = Listener::open_at(unknown, "localhost", 0, Options::default());
+        let bound = late.refuse_mistake().unwrap().wait_until_bound().await.unwrap();
+
+        let taken = bind_host("localhost", bound.local_addr().unwrap().port()).await;
+        assert_eq!(taken.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[tokio::test]
+    async fn listener_follows_its_name() {
+        let former = Ok(vec![([127, 0, 0, 2], 0).into()]);
+        // The C library resolves this name to 127.0.0.1.
+        let mut listener = Listener::open_at(former, "127.1", 0, Options::default());
+        listener.looked_up_at -= LOOKUP_INTERVAL;
+        let moved = async {
+            while listener.local_addr().unwrap().ip() != Ipv4Addr::LOCALHOST {
+                let _ = tokio::time::timeout(RETRY_INTERVAL, listener.accept()).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(120), moved).await.unwrap();
     }
 
     #[tokio::test]

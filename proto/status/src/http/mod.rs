@@ -17,7 +17,7 @@ use hyper::{Method, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use proto_runtime::metrics::telemetry::{self, MetricFamily};
-use tokio::net::TcpListener;
+use proto_runtime::net::listen::Listener;
 
 mod body;
 mod connection_slots;
@@ -117,7 +117,7 @@ pub struct Limits {
 const CROWDED: usize = 2;
 
 /// Serves plain text until the future is dropped.
-pub async fn serve<H, F>(listener: TcpListener, limits: Limits, handler: H)
+pub async fn serve<H, F>(listener: Listener, limits: Limits, handler: H)
 where
     H: Fn(Request) -> F + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
@@ -127,7 +127,7 @@ where
 
 /// Serves until the future is dropped, with TLS if `https` is given.
 pub async fn serve_with_tls<H, F>(
-    listener: TcpListener,
+    mut listener: Listener,
     https: Option<Https>,
     limits: Limits,
     handler: H,
@@ -310,7 +310,7 @@ mod tests {
         H: Fn(Request) -> F + Send + Sync + 'static,
         F: Future<Output = Response> + Send + 'static,
     {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = proto_runtime::net::listen::bind_host("127.0.0.1", 0).await.unwrap();
         let address = listener.local_addr().unwrap();
         let limits = Limits { idle, connections: 3, crowded_from: u64::MAX };
         (address, tokio::spawn(serve(listener, limits, handler)))

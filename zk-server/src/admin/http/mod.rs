@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use hyper::Method;
 use proto::escape;
+use proto_runtime::net::listen::Listener;
 use proto_security::tls::Acceptor;
 use proto_status::http::{Https, Limits, Request, Response};
 use serde_json::{Map, Value, json};
-use tokio::net::TcpListener;
 
 use crate::config::Admin;
 use crate::net::Net;
@@ -27,7 +27,7 @@ use status::StatusPage;
 /// The AdminServer's port, bound and not served yet.
 #[derive(Debug)]
 pub struct Port {
-    listener: TcpListener,
+    listener: Listener,
     acceptor: Option<Acceptor>,
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage};
+use proto_runtime::net::listen::Listener;
 use proto_security::tls::Duplex;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -25,28 +25,50 @@ const MANY_TRIES: u32 = 5;
 /// and again each time this number of tries has passed.
 const TRIES_BETWEEN_LINES: u32 = 60;
 
-/// Binds all own addresses, with `electionPortBindRetry`.
-pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<TcpListener>, String> {
+/// Binds the own addresses, with `electionPortBindRetry`. If a name or a network is late, it calls `on_late`, and retries
+/// without a limit.
+pub(super) async fn bind(
+    net: &Arc<ElectionNet>,
+    mut on_late: impl FnMut(),
+) -> Result<Vec<Listener>, String> {
+    let mut max_tries = net.settings.bind_retry;
     let mut tries = 0;
     loop {
         let own = net.own_addresses(&net.lock().active);
-        let error = match try_bind(net, &own).await {
-            Ok(listeners) => return Ok(listeners),
-            Err(error) => error,
+        let addresses = own.iter().map(|one| (one.host.clone(), one.port)).collect();
+        let error = match bind::open_all(addresses, net.settings.listen_on_all).await {
+            Ok(_) if own.is_empty() => format!(
+                "server {0} is not in the configuration: write a line server.{0}, or another number in myid.",
+                net.settings.me
+            ),
+            Ok(listeners) => {
+                own.iter()
+                    .zip(&listeners)
+                    .for_each(|(address, one)| log_listener(net, address, one));
+                return Ok(listeners);
+            }
+            Err(bind::Obstacle { host, port, error, is_late }) => {
+                if is_late {
+                    max_tries = 0;
+                    on_late();
+                }
+                bind::explain_bind_error("election", &host, port, &net.own_line(), &error)
+            }
         };
+
         tries += 1;
         if tries == 1 {
             net.runtime.spawn(probe_own_address(net.clone()));
         }
 
-        if net.settings.bind_retry != 0 && tries >= net.settings.bind_retry {
+        if max_tries != 0 && tries >= max_tries {
             return Err(format!(
                 "{error} As I'm leaving the listener thread, I won't be able to participate in leader election any longer ({tries} tries: electionPortBindRetry)."
             ));
         }
 
         // With few tries the error of the last one is soon there.
-        let many_tries = net.settings.bind_retry == 0 || net.settings.bind_retry > MANY_TRIES;
+        let many_tries = max_tries == 0 || max_tries > MANY_TRIES;
         if many_tries && tries % TRIES_BETWEEN_LINES == 1 {
             tracing::error!("Exception while listening: {error} It is tried again every second.");
         }
@@ -114,7 +136,7 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
 /// After a change of this server's own address: the old one is free when this begins.
 pub(super) async fn rebind(net: Arc<ElectionNet>) {
     loop {
-        match bind(&net).await {
+        match bind(&net, || {}).await {
             Ok(listeners) => return run(net, listeners).await,
             Err(error) => tracing::error!("{error}"),
         }
@@ -122,7 +144,7 @@ pub(super) async fn rebind(net: Arc<ElectionNet>) {
 }
 
 /// Accepts until it is dropped.
-pub(super) async fn run(net: Arc<ElectionNet>, listeners: Vec<TcpListener>) {
+pub(super) async fn run(net: Arc<ElectionNet>, listeners: Vec<Listener>) {
     net.bound.store(true, Ordering::Release);
     let pending_handshakes = Arc::new(PendingHandshakes::default());
     let mut acceptors = JoinSet::new();
@@ -134,7 +156,7 @@ pub(super) async fn run(net: Arc<ElectionNet>, listeners: Vec<TcpListener>) {
 
 async fn accept(
     net: Arc<ElectionNet>,
-    listener: TcpListener,
+    mut listener: Listener,
     pending_handshakes: Arc<PendingHandshakes>,
 ) {
     loop {
@@ -263,38 +285,19 @@ fn is_own_probe(
     own && !here && net.probing.swap(false, Ordering::AcqRel)
 }
 
-async fn try_bind(net: &ElectionNet, own: &[Address]) -> Result<Vec<TcpListener>, String> {
-    if own.is_empty() {
-        let me = net.settings.me;
-        return Err(format!(
-            "server {me} is not in the configuration: write a line server.{me}, or another number in myid."
-        ));
+fn log_listener(net: &ElectionNet, address: &Address, listener: &Listener) {
+    if let Some(error) = listener.obstacle() {
+        tracing::warn!(
+            "This server uses only its other addresses until it can bind {address}: {error}"
+        );
     }
-
-    let mut listeners = Vec::new();
-    for address in own {
-        let host = if net.settings.listen_on_all { "" } else { &address.host };
-        let bound = proto_runtime::net::listen::bind_host(host, address.port).await;
-        let listener = bound.map_err(|error| {
-            bind::explain_bind_error(
-                "election",
-                &address.host,
-                address.port,
-                &net.own_line(),
-                &error,
-            )
-        })?;
-
-        if let Ok(at) = listener.local_addr() {
-            warn_of_loopback(net, address, at.ip());
-            tracing::info!(
-                "{} is accepting connections now, my election bind port: {address} ({at})",
-                net.settings.me
-            );
-        }
-        listeners.push(listener);
+    if let Ok(at) = listener.local_addr() {
+        warn_of_loopback(net, address, at.ip());
+        tracing::info!(
+            "{} is accepting connections now, my election bind port: {address} ({at})",
+            net.settings.me
+        );
     }
-    Ok(listeners)
 }
 
 /// A name may stay, and mean something else; a number means the same everywhere.

@@ -190,11 +190,14 @@ impl ElectionNet {
         let net = self.clone();
         let (done, bound) = oneshot::channel();
         self.accept(async move {
-            let (result, listeners) = match accept::bind(&net).await {
+            // A name may get its address only after the client port has answered a probe.
+            let mut done = Some(done);
+            let mut end_start = |result| drop(done.take().map(|done| done.send(result)));
+            let (result, listeners) = match accept::bind(&net, || end_start(Ok(()))).await {
                 Ok(listeners) => (Ok(()), listeners),
                 Err(error) => (Err(error), Vec::new()),
             };
-            let _ = done.send(result);
+            end_start(result);
             if !listeners.is_empty() {
                 net.runtime.spawn(accept::probe_own_address(net.clone()));
                 accept::run(net, listeners).await;

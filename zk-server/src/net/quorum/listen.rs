@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpListener;
+use proto_runtime::net::listen::Listener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -36,7 +36,7 @@ pub(super) async fn accept(net: Arc<QuorumNet>, port: Port) {
     while acceptors.join_next().await.is_some() {}
 }
 
-async fn accept_on(listener: TcpListener, net: Arc<QuorumNet>) {
+async fn accept_on(mut listener: Listener, net: Arc<QuorumNet>) {
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
@@ -99,8 +99,8 @@ const BIND_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Between two lines about a port that stays taken.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
-/// Binds every address of this server; tries again as long as one cannot be bound.
-async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<TcpListener> {
+/// Binds the addresses of this server, and tries again until that succeeds.
+async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<Listener> {
     let began = Instant::now();
     let mut given_up = false;
     let mut is_passing = None;
@@ -196,27 +196,20 @@ impl Unbound {
     }
 }
 
-pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<TcpListener>, Unbound> {
+pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<Listener>, Unbound> {
     let Some(server) = net.server(net.settings.me) else {
         return Err(Unbound::because("this server is not in the configuration"));
     };
 
-    let mut listeners = Vec::new();
-    for (host, port) in net.addresses(&server, which) {
-        let bound_host = if net.settings.listen_on_all { "" } else { &host };
-        let bound = proto_runtime::net::listen::bind_host(bound_host, port).await;
-        listeners.push(bound.map_err(|error| {
-            let (what, line) = match which {
-                Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),
-                Port::Observers => ("observer", "observerMasterPort".to_owned()),
-            };
-            Unbound {
-                port_in_use: (error.kind() == ErrorKind::AddrInUse).then_some(port),
-                explain: Box::new(move || {
-                    bind::explain_bind_error(what, &host, port, &line, &error)
-                }),
-            }
-        })?);
-    }
-    Ok(listeners)
+    let opened = bind::open_all(net.addresses(&server, which), net.settings.listen_on_all).await;
+    opened.map_err(|bind::Obstacle { host, port, error, .. }| {
+        let (what, line) = match which {
+            Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),
+            Port::Observers => ("observer", "observerMasterPort".to_owned()),
+        };
+        Unbound {
+            port_in_use: (error.kind() == ErrorKind::AddrInUse).then_some(port),
+            explain: Box::new(move || bind::explain_bind_error(what, &host, port, &line, &error)),
+        }
+    })
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use proto_runtime::net::listen::Listener;
 use proto_security::tls::{Duplex, HandshakeError as TlsHandshakeError, Refusal, finish};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use super::Voter;
 use super::handshake::{Greeted, HandshakeError};
@@ -52,7 +53,7 @@ enum PortRefusal {
 }
 
 /// Accepts until it is dropped.
-pub async fn accept(listener: TcpListener, net: Arc<Net>, voter: Arc<Voter>) {
+pub async fn accept(mut listener: Listener, net: Arc<Net>, voter: Arc<Voter>) {
     let pending = Arc::new(PendingHandshakes::default());
     loop {
         let (stream, peer) = match listener.accept().await {

@@ -34,6 +34,7 @@ use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders::{is_mounted_in_image, is_tmpfs};
 use proto_runtime::process::thread_dump::ThreadDump;
+use proto_runtime::process::threads;
 use proto_status::check::{Problem, ProblemKind, Scope};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
@@ -61,6 +62,9 @@ pub use config_file::read_config;
 use identity::{Identity, resolve_identity};
 pub use stop::Lifetime;
 use stop::StopEvents;
+
+/// The threads that a start needs to load, flush, check, clean and remove logs.
+const UPKEEP_THREADS: usize = 8;
 
 /// The warnings with which a start begins.
 fn warn_of(config: &KafkaConfig, lifetime: Lifetime) {
@@ -189,13 +193,15 @@ fn error_at(place: String) -> impl Fn(broker_storage::shard::StartError) -> Star
 /// would be compiled with it once more.
 pub fn serve(config: KafkaConfig, lifetime: Lifetime, dump: &ThreadDump) -> Result<(), StartError> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = usize::try_from(config.background_threads).unwrap_or(1);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads.clamp(1, cores))
-        .thread_name("background")
-        .enable_all()
-        .build()
-        .map_err(to_start_error)?;
+    let count = |configured: i32| usize::try_from(configured).unwrap_or(1).clamp(1, cores);
+    let workers = count(config.background_threads);
+    // Each thread of the connections and of the logs has a second one for blocking work.
+    let paired = count(config.num_network_threads) + count(config.num_io_threads);
+    threads::wait_for_room(workers + 2 * paired + UPKEEP_THREADS);
+
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(workers).thread_name("background").enable_all();
+    let runtime = threads::build_runtime(&mut builder).map_err(to_start_error)?;
     let done = runtime.block_on(run(config, lifetime, dump));
     runtime.shutdown_timeout(Duration::from_secs(1));
     done

@@ -23,7 +23,7 @@ pub struct Purpose {
     pub name: &'static str,
     /// they have sockets
     pub sockets: bool,
-    /// extra threads for each that may block on the disk, started on demand
+    /// extra threads for each that may block on the disk, started on demand after the first
     pub blocking: usize,
 }
 
@@ -174,7 +174,7 @@ fn start(purpose: Purpose, number: usize) -> io::Result<Thread> {
         }
     };
     let handle = std::thread::Builder::new().name(name).spawn(serve)?;
-    let runtime = builder.build()?;
+    let runtime = proto_runtime::process::threads::build_runtime(&mut builder)?;
     let seat = ThreadSlot { runtime: runtime.handle().clone(), _held: held };
 
     // the thread waits for it

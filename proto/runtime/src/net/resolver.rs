@@ -156,7 +156,7 @@ impl Resolver {
 
         // A thread of its own: the runtime's would keep others waiting, and its end.
         let thread = std::thread::Builder::new().name("names".to_owned());
-        thread.spawn(move || {
+        let started = thread.spawn(move || {
             let found = match (this.look_up)(&looked_up) {
                 Ok(found) if found.is_empty() => {
                     Err((io::ErrorKind::NotFound, "the name has no address".to_owned()))
@@ -166,8 +166,13 @@ impl Resolver {
             };
             this.store_result(&looked_up, &found);
             sender.send_replace(Some(found));
-        })?;
-        name.pending = Some(answer.clone());
+        });
+        match started {
+            Ok(_) => name.pending = Some(answer.clone()),
+            // The answer is closed, so the caller takes the last one.
+            Err(_) if name.last.is_some() => {}
+            Err(error) => return Err(error),
+        }
         Ok((name.last.clone(), answer))
     }
 

@@ -17,3 +17,4 @@ pub mod signals;
 pub mod spelling;
 pub mod syncs;
 pub mod thread_dump;
+pub mod threads;

@@ -20,6 +20,7 @@ use proto_runtime::logging::STARTUP;
 use proto_runtime::metrics::telemetry::{self, MetricFamily};
 use proto_runtime::net::{listen, port_holder};
 use proto_runtime::process::java_options::read_file;
+use proto_runtime::process::threads::build_runtime;
 use tokio::sync::Mutex;
 use tracing::{info, warn};
 
@@ -70,7 +71,7 @@ enum PortError {
 pub fn start(agent: &Agent, limits: Limits, server: Arc<dyn Server>) {
     let own = agent.clone();
     let thread = std::thread::Builder::new().name("exporter".to_owned()).spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = build_runtime(tokio::runtime::Builder::new_current_thread().enable_all());
         let runtime = runtime.map_err(PortError::Thread);
         if let Err(why) = runtime.and_then(|runtime| runtime.block_on(serve(&own, limits, server)))
         {

@@ -24,6 +24,7 @@ use proto_runtime::process::java_options;
 use proto_runtime::process::jps;
 use proto_runtime::process::syncs;
 use proto_runtime::process::thread_dump::ThreadDump;
+use proto_runtime::process::threads;
 use proto_security::kerberos;
 use zk_server::config::{self, Config, ConfigError, JvmFlags};
 use zk_server::loggers::{self, AUDIT};
@@ -39,6 +40,9 @@ use lifetime::{Lifetime, StopEvents};
 /// Exit codes of Java's `ExitCode`.
 const UNEXPECTED: u8 = 1;
 const INVALID: u8 = 2;
+
+/// The threads that a start needs.
+const START_THREADS: usize = 9;
 
 fn main() -> ExitCode {
     match own_name().as_str() {
@@ -150,6 +154,7 @@ fn serve_as_voter(mut arguments: &[String], flags: JvmFlags) -> ExitCode {
 }
 
 fn serve(arguments: &[String], flags: JvmFlags, lifetime: Lifetime) -> ExitCode {
+    threads::wait_for_room(START_THREADS);
     let dump = ThreadDump::on_quit(environment::own_version());
     orphans::reap_if_first_process();
     let mut log_file = log_file(&flags);
@@ -276,13 +281,13 @@ fn run(
     // would only be woken for what the first could do itself. Of two processors the log thread and clients
     // need the other.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder
         .worker_threads((cores / 2).clamp(1, 2))
         .thread_name("net")
         .on_thread_park(deferred_flush::flush_before_park)
-        .enable_all()
-        .build();
-    let runtime = match runtime {
+        .enable_all();
+    let runtime = match threads::build_runtime(&mut builder) {
         Ok(runtime) => runtime,
         Err(error) => {
             tracing::error!(target: STARTUP, "Unexpected exception, exiting abnormally: {error}");

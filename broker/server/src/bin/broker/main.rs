@@ -17,8 +17,11 @@ use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
 use proto_runtime::process::runner::Service;
 use proto_runtime::process::thread_dump::ThreadDump;
-use proto_runtime::process::{java_options, jps};
+use proto_runtime::process::{java_options, jps, threads};
 use proto_status::control;
+
+/// The threads for signals, orphans and the log, which start before the configuration is read.
+const FIRST_THREADS: usize = 3;
 
 fn main() -> ExitCode {
     proto_security::kerberos::use_config_from_env(&java_options::kafka_variables());
@@ -53,6 +56,7 @@ fn main() -> ExitCode {
     }
 
     proto_runtime::process::allocator::configure_trimming();
+    threads::wait_for_room(FIRST_THREADS);
     let dump = ThreadDump::on_quit(own_version());
     orphans::reap_if_first_process();
     let _listed = jps::register_process(&format!("kafka.Kafka {}", file.display()));
@@ -107,6 +111,7 @@ fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<(
 /// Standard output gets only the node's address, and standard error the warnings. No file is written outside its folder.
 fn run_temporary(overrides: &[String]) -> ExitCode {
     proto_runtime::process::allocator::configure_trimming();
+    threads::wait_for_room(FIRST_THREADS);
     let dump = ThreadDump::on_quit(own_version());
     let _ = logging::init_for_tool();
     let _ = proto_runtime::process::limits::raise_open_files();

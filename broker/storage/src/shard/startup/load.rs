@@ -419,7 +419,9 @@ pub(in crate::shard) fn load_all(
     std::thread::scope(|scope| {
         for (of_dir, next) in by_dir.iter().zip(&nexts) {
             for _ in 0..settings.recovery_threads.clamp(1, of_dir.len()) {
-                scope.spawn(|| work(of_dir, next));
+                if std::thread::Builder::new().spawn_scoped(scope, || work(of_dir, next)).is_err() {
+                    work(of_dir, next);
+                }
             }
         }
     });

@@ -1,0 +1,47 @@
+//! Keeps a server alive while its user or its container may start no further thread.
+#![allow(clippy::disallowed_methods, reason = "starts threads")]
+
+use std::io::{self, Write};
+use std::sync::RwLock;
+use std::thread;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Runtime};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Fails unless `count` further threads can run at once.
+fn check_room(count: usize) -> io::Result<()> {
+    let gate = RwLock::new(());
+    thread::scope(|scope| {
+        let closed = gate.write();
+        let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
+        let started: io::Result<Vec<_>> = (0..count).map(start).collect();
+        drop(closed);
+        started?.into_iter().for_each(|thread| drop(thread.join()));
+        Ok(())
+    })
+}
+
+/// Waits until a start can have `count` further threads. The warning bypasses the log, which needs a thread itself.
+pub fn wait_for_room(count: usize) {
+    let Err(error) = check_room(count) else { return };
+    let _ = writeln!(
+        io::stderr(),
+        "The start waits until it can have {count} further threads ({error}). End other programs, or raise ulimit -u or the \
+         container's limit of processes"
+    );
+    while check_room(count).is_err() {
+        thread::sleep(RETRY_INTERVAL);
+    }
+}
+
+/// Builds a runtime that always has a thread for blocking work. Such work then waits if no further thread can start. Without
+/// that thread, tokio would panic.
+pub fn build_runtime(builder: &mut Builder) -> io::Result<Runtime> {
+    // The system may count a thread for a moment after its end, so the check asks for a spare one.
+    check_room(2)?;
+    let runtime = builder.thread_keep_alive(Duration::MAX).build()?;
+    runtime.spawn_blocking(|| {});
+    Ok(runtime)
+}

@@ -28,6 +28,7 @@ use super::sectors;
 mod attributes;
 #[cfg(test)]
 pub(super) mod crash;
+pub(crate) mod overlay;
 
 pub(super) use attributes::{END_NOTE, attribute, remove_attribute, set_attribute};
 
@@ -624,7 +625,7 @@ pub(crate) fn remove_if_exists(path: &Path) -> io::Result<bool> {
 pub(crate) fn rename_if_exists(from: &Path, to: &Path) -> io::Result<bool> {
     #[cfg(test)]
     crash::step()?;
-    match fs::rename(from, to) {
+    match overlay::rename(from, to) {
         Ok(()) => Ok(true),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(e) => Err(with_path_context(from, "rename", e)),
@@ -636,7 +637,7 @@ pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn rename_dir(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to).map_err(|e| with_path_context(from, "rename", e))?;
+    overlay::rename(from, to).map_err(|e| with_path_context(from, "rename", e))?;
     to.parent().map_or(Ok(()), sync_dir)
 }
 

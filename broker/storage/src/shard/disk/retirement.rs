@@ -296,7 +296,10 @@ impl Dirs {
             }
         }
 
-        let is_renamed = file::rename_if_exists(folder, &to)?;
+        let is_renamed = match fate {
+            Fate::Deleted => file::overlay::rename_deleted(folder, &to)?,
+            _ => file::rename_if_exists(folder, &to)?,
+        };
         if self.folders().remove(folder) {
             self.count(folder, -1);
         }

@@ -70,6 +70,7 @@ mod uncached;
 
 pub use disk::{Disk, DiskFile};
 pub use error::StoreError;
+pub(crate) use facade::VERSION_DIR;
 pub use facade::{Store, StoreConfig};
 pub use lock::FolderLock;
 pub use orders::{Job, JobRunner, Loaded, SyncedLog, Worker};

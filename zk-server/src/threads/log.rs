@@ -582,7 +582,7 @@ fn exit_on_log_error(error: &StoreError) -> ! {
     tracing::error!(
         target: proto_runtime::logging::STARTUP,
         "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \
-         start again; nothing that was acknowledged is lost"
+         start again; if its files are still there, nothing that was acknowledged is lost"
     );
     // The lines may go to the disk that has failed.
     proto_runtime::logging::flush(Duration::from_secs(1));

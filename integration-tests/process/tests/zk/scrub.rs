@@ -256,3 +256,22 @@ fn apaches_server_starts_from_repaired_files() {
     let server = config.start_java(java, "3.9.5");
     assert!(has(&server, "/before") && has(&server, "/after"));
 }
+
+#[test]
+fn removed_data_folder_is_written_again_without_a_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path());
+    let data = config.data_dir();
+    let mut server = config.start_ours();
+    create(&server, "/first");
+
+    fs::rename(&data, dir.path().join("removed")).unwrap();
+    wait_until("a new snapshot", || {
+        data.join("version-2").exists() && !names(&data, "snapshot.").is_empty()
+    });
+    create(&server, "/second");
+    server.process.kill();
+
+    let server = config.start_ours();
+    assert!(has(&server, "/first") && has(&server, "/second"));
+}

@@ -23,6 +23,7 @@ use crate::core::io::Mode;
 use crate::ids::Zxid;
 use crate::net::Net;
 use crate::store::StoreError;
+use crate::store::VERSION_DIR;
 use crate::store::orders::SyncedLog;
 use crate::store::scrub::{Meter, Pass, RepairError, StoredFile, Verdict, check_start};
 use crate::store::trail::Trail;
@@ -33,6 +34,8 @@ use pace::Pace;
 pub const REQUEST_FILE: &str = "scrub.request";
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Polls without a data folder after which a pass begins. A removal of the folders above it has ended by then.
+const REMOVAL_POLLS: u32 = 5;
 /// Time after a start, or after a pass that has failed, in which no pass begins by itself.
 const START_DELAY: Duration = Duration::from_secs(600);
 /// Time between two writes of the place of a pass.
@@ -150,9 +153,23 @@ struct Scrubber {
 impl Scrubber {
     fn run(mut self) {
         let net = self.net.clone();
+        let folders =
+            [&net.config.data_dir, &net.config.data_log_dir].map(|dir| dir.join(VERSION_DIR));
+        let mut missing_polls: u32 = 0;
         loop {
             std::thread::sleep(POLL_INTERVAL);
             net.scrub.take_request();
+
+            // Writes would go to a file without a name. The memory still has all znodes, and a pass stores them again.
+            let has_folders = folders.iter().all(|folder| folder.exists());
+            missing_polls = if has_folders { 0 } else { missing_polls.saturating_add(1) };
+            if missing_polls == REMOVAL_POLLS {
+                tracing::error!(
+                    "The data in {} was removed while this server runs",
+                    describe_folders(&net.config)
+                );
+                self.scrub();
+            }
 
             let is_retry_due = self.failed_repair.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
             if net.scrub.has_request() || self.is_pass_due() {

@@ -28,6 +28,7 @@ mod kafka_log;
 mod kerberos;
 mod keys;
 mod kraft_exit;
+mod lab_machines;
 mod limits;
 mod live_swap;
 mod memory;

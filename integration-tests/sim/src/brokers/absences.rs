@@ -72,6 +72,7 @@ impl Plan {
 
 impl World {
     pub(super) fn plan_absences(&mut self) {
+        self.facts.leaders.keeps_lone_records = !self.plan.elects_as_nodes;
         for absence in self.plan.absences.clone() {
             self.schedule(absence.from, Event::Absence(absence));
         }

@@ -14,6 +14,8 @@ pub struct Unreplicated {
     pub broker: usize,
     pub offset: i64,
     pub value: u64,
+    /// Its leader has been the whole ISR ever since, so Apache's brokers keep it through a stop.
+    is_lone: bool,
 }
 
 /// The first broker that has led a partition after another was deposed.
@@ -35,6 +37,8 @@ struct Deposed {
 
 #[derive(Debug, Default)]
 pub struct Leaders {
+    /// The run is too short for an eligible replica to lead.
+    pub(super) keeps_lone_records: bool,
     deposed: BTreeMap<(TopicPartition, usize), Deposed>,
     /// Leaders that have kept their process and their session, and have no request to hand over.
     entitled: BTreeSet<(TopicPartition, usize)>,
@@ -65,11 +69,18 @@ impl Leaders {
         let is_meant = |partition: &TopicPartition| only.is_none_or(|only| only == partition);
         self.entitled.retain(|(partition, leader)| *leader != broker || !is_meant(partition));
         for (partition, records) in &mut self.unreplicated {
-            records.retain(|record| record.broker != broker || !is_meant(partition));
+            records
+                .retain(|record| record.is_lone || record.broker != broker || !is_meant(partition));
         }
     }
 
     fn learn_of_state(&mut self, partition: &TopicPartition, before: i32, state: &LeaderAndIsr) {
+        if state.isr.len() > 1 {
+            self.unreplicated
+                .entry(partition.clone())
+                .or_default()
+                .retain(|record| !record.is_lone);
+        }
         // An unclean election takes a replica that no lease has asked for a vouch.
         if state.recovery == 1 {
             self.deposed.retain(|(of, _), _| of != partition);
@@ -144,7 +155,10 @@ impl Leaders {
                 let is_open = offset >= committed.get(partition).map_or(0, Vec::len) as i64;
                 if is_open && self.keeps_records(partition, broker) {
                     let records = self.unreplicated.entry(partition.clone()).or_default();
-                    records.push(Unreplicated { broker, offset, value });
+                    let is_whole_isr =
+                        states.get(partition).is_some_and(|one| one.isr == [broker as i32 + 1]);
+                    let is_lone = is_whole_isr && self.keeps_lone_records;
+                    records.push(Unreplicated { broker, offset, value, is_lone });
                 }
             }
             Seen::Commits { partition, records, .. } => {

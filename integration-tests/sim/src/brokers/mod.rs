@@ -19,6 +19,7 @@
 //! | `shares` | the same around its delivery to a share group |
 //! | `disk`, `space`, `retention` | a broker's files; full disks; retention with its clock and its settings |
 //! | `compaction`, `absences` | keys and cleaners; machines that are switched off |
+//! | `ordinary` | days without an accident |
 //! | `rot`, `hints`, `repairs` | damage in old segments and in the other files; scrubs and repairs |
 //! | `model`, `views` | what a consumer may see; the comparison of each replica with that |
 //! | `accident_plan`, `accidents`, `restores`, `remedies` | wrong disks, ZooKeepers, clocks and settings; the operator's answer |
@@ -56,6 +57,7 @@ mod model;
 mod net;
 mod observe;
 mod operator;
+mod ordinary;
 mod packets;
 pub mod plan;
 mod remedies;

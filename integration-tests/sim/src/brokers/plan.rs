@@ -265,6 +265,10 @@ impl Plan {
             return Self::with_accidents(seed);
         }
         let mut plan = Self::calm(seed);
+        // No seed that has failed with another plan has this remainder.
+        if seed % 16 == 6 {
+            return plan.with_ordinary_day();
+        }
         if Rng::new(seed ^ SLOW_SALT).chance(SLOW_PERCENT) {
             return plan.with_slow_hardware();
         }

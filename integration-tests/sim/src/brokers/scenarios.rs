@@ -106,6 +106,11 @@ pub const SCENARIOS: &[Scenario] = &[
         prepare: |plan, _| *plan = plan.clone().with_cluster_stop(),
     },
     Scenario {
+        name: "a machine starts late, or ZooKeeper is away after a clean stop",
+        issues: &["ordinary-day"],
+        prepare: |plan, _| *plan = plan.clone().with_ordinary_day(),
+    },
+    Scenario {
         name: "a controller that was away goes on",
         issues: &["KAFKA-6082", "KAFKA-3083"],
         prepare: |plan, rng| {

@@ -107,6 +107,11 @@ fn majority_serves_after_a_stop_in_any_order() {
 }
 
 #[test]
+fn ordinary_days_lose_nothing() {
+    exercise("ordinary-day", 3, &["machine switched off"], &[sim::brokers::absences::RULE]);
+}
+
+#[test]
 fn slow_machines_delay_requests_and_refuse_none() {
     let events = ["message waited on a narrow link", "request waited for a lease"];
     exercise("slow-machines", 6, &events, &["LeaseOutlastsLoad", "AcknowledgedIsCommitted"]);

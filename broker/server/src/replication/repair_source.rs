@@ -19,12 +19,13 @@ use proto::kafka::messages::fetch::{
 use proto::kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use proto_client::kafka_client::{CallError, Connection, Options};
+use proto_client::kafka_client::{CallError, Connection};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
 use super::fetch_notes::FetchNotes;
-use super::fetcher::Peers;
+use super::fetcher::{Peers, dial_peer};
+use crate::dial::Timeouts;
 
 /// The replica id of Kafka's debugging consumer.
 pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
@@ -147,15 +148,10 @@ impl RepairSources {
             return known.clone();
         }
 
-        let (host, port) = self.peers.address_of(broker)?;
-        let options = Options {
-            client_id: format!("broker-{}-repair", self.own_id).as_str().into(),
-            connect_timeout: TIMEOUT,
-            request_timeout: TIMEOUT,
-            security: self.peers.config().peer_security.clone(),
-            ..Options::default()
-        };
-        let connected = Connection::connect(&host, port, options).await;
+        // A broker that is not registered yet is tried again.
+        self.peers.address_of(broker)?;
+        let client_id = format!("broker-{}-repair", self.own_id);
+        let connected = dial_peer(&*self.peers, broker, &client_id, Timeouts::of(TIMEOUT)).await;
         if let Err(error) = &connected {
             debug!("A repair cannot reach broker {broker}: {error}");
         }

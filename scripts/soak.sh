@@ -20,6 +20,7 @@
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
 #   scripts/soak.sh nodes [MINUTES]      the endurance test with combined nodes of process.roles, on our servers alone
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
+#   scripts/soak.sh ordinary [N]         N days (1) of clean stops, late starts and other ordinary events, with a strict ledger
 #   scripts/soak.sh topics [N]           real brokers with damage, absences and compactions: N topics (200) must end whole
 #   scripts/soak.sh false-alarms [N]     Apache's 2.7 and 3.9 write N topics (24), in which our scrub must find nothing
 #   scripts/soak.sh sequences [N]        N random calls (2500) go to Kafka 4.4 and our nodes, and as many to 3.9 and our brokers
@@ -32,7 +33,7 @@ set -uo pipefail
 
 only=
 case ${1:-} in
-  histories | endurance | nodes | operator | deploy | failover | plateau | topics | false-alarms | sequences)
+  histories | endurance | nodes | operator | deploy | failover | plateau | ordinary | topics | false-alarms | sequences)
     only=$1
     shift
     ;;
@@ -43,7 +44,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | topics | false-alarms | sequences} [N]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | ordinary | topics | false-alarms | sequences} [N]" >&2
     exit 2
     ;;
 esac
@@ -56,7 +57,7 @@ if [ "$only" = plateau ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
   exec python3 integration-tests/plateau/run.py "${1:-60}"
 fi
-if [ "$only" = topics ] || [ "$only" = false-alarms ]; then
+if [ "$only" = ordinary ] || [ "$only" = topics ] || [ "$only" = false-alarms ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
   exec python3 integration-tests/endurance/run.py "$only" "$@"
 fi

@@ -1,6 +1,6 @@
 """Runs plans of slow disks, slow links and faults on our servers and on Apache's, and compares what their clients see.
 
-`scripts/soak.sh` calls it for `endurance`, `nodes`, `operator`, `topics` and `false-alarms`.
+`scripts/soak.sh` calls it for `endurance`, `nodes`, `operator`, `ordinary`, `topics` and `false-alarms`.
 integration-tests/README.md describes the test and its variables.
 """
 
@@ -22,6 +22,7 @@ import programs
 import report
 from machines import SPARED_MACHINE
 from operating import schedule, summary
+from ordinary import plans as ordinary_plans
 from plan import FAILOVER_PLAN, MIXED_DAMAGE_PLAN, NAMED_PLANS, SHORT_PLAN, UPGRADE_PLAN, make_node_plan, make_plan
 from report import SIDE_NAMES
 from topics import plans as topic_plans
@@ -133,6 +134,21 @@ def run_topics(kind: str, count: int | None) -> bool:
     return outcome.has_passed
 
 
+def run_ordinary_days(side: str, count: int) -> bool:
+    """Runs plans without an accident on one side, and returns whether all have passed."""
+    servers = programs.find_servers(side)
+    order = {"card": programs.build_library("card"), "servers": servers, "go_clients": programs.build_go_clients()}
+    if side == "ours":
+        order["tools"] = programs.find_scripts(servers)
+
+    first = next(draw_seeds(0))
+    plans = map(ordinary_plans.draw, range(first, first + count))
+    outcomes = run_plans(plans, programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, ordinary_plans)
+    passed = sum(outcome.has_passed for outcome in outcomes)
+    print(f"{passed} passed, {count - passed} failed, 0 skipped")
+    return passed == count
+
+
 def draw_seeds(minutes):
     """Yields one seed, and further ones until the time is over."""
     deadline = time.monotonic() + minutes * 60
@@ -145,13 +161,13 @@ def draw_seeds(minutes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), a plan's name, or a list of operations")
-    parser.add_argument("topics", nargs="?", type=int, help="the number of topics in the plans topics and false-alarms")
+    parser.add_argument("topics", nargs="?", type=int, help="the number of topics in the plans topics and false-alarms, or of ordinary plans")
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
     modes.add_argument("--nodes", action="store_true", help="run plans for combined nodes, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
-    names_of_plans = [*NAMED_PLANS, *topic_plans.DEFAULT_TOPICS]
+    names_of_plans = [*NAMED_PLANS, *topic_plans.DEFAULT_TOPICS, ordinary_plans.NAME]
     is_short = minutes == SHORT_PLAN.name
     is_named = (is_short or schedule.is_list_of_kinds(minutes)) if options.operator else minutes in names_of_plans
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named or options.nodes else "both")
@@ -173,6 +189,8 @@ def main():
         sys.exit(not may_skip)
     if minutes == FAILOVER_PLAN.name:
         sys.exit(not run_failovers(sides))
+    if minutes == ordinary_plans.NAME:
+        sys.exit(not all([run_ordinary_days(side, options.topics or 1) for side in sides]))
     if minutes in topic_plans.DEFAULT_TOPICS:
         sys.exit(not run_topics(minutes, options.topics))
     names = iter([minutes]) if is_named else draw_seeds(int(minutes))

@@ -4,6 +4,7 @@ The argument is a folder with `order.json`. The result is `result.json` in that 
 """
 
 import contextlib
+import faulthandler
 import json
 import os
 import pathlib
@@ -22,6 +23,7 @@ import nodes
 from conditions import Round
 from machines import Machines
 from operating import shift
+from ordinary import episodes
 from plan import FAILOVER_PLAN, make_plan
 from topics import alarms, background, healing
 from topics.plans import HEALING
@@ -136,12 +138,15 @@ def end_with_parent():
 
 
 def main():
+    faulthandler.enable()
     threading.Thread(target=end_with_parent, daemon=True).start()
     folder = pathlib.Path(sys.argv[1])
     try:
         order = json.loads((folder / "order.json").read_text())
         if "scripts" in order:
             result = shift.run_plan(folder, order)
+        elif "go_clients" in order:
+            result = episodes.run_plan(folder, order)
         elif "topics" in order:
             result = (healing if order["kind"] == HEALING else alarms).run_plan(folder, order)
         else:

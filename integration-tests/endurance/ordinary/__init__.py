@@ -1,0 +1,1 @@
+"""Plans without any accident, and with a strict ledger."""

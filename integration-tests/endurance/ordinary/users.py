@@ -1,0 +1,186 @@
+"""The clients of an ordinary day, and the ledger of all that was acknowledged to them.
+
+Each step uses a new client of librdkafka, which would otherwise remember addresses and leader epochs.
+"""
+
+import collections
+import contextlib
+import itertools
+import subprocess
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+import cluster
+from machines import NUMBERS
+
+from .site import name_of
+
+DEADLINE_S = 60
+BROKERS = ",".join(f"{name_of(machine)}:9092" for machine in NUMBERS)
+SETTINGS = cluster.CLIENT_SETTINGS | {"bootstrap.servers": BROKERS, "reconnect.backoff.max.ms": 500, "socket.connection.setup.timeout.ms": 3000}
+PARTITIONS = [0, 1, 2]
+CONFIGS: dict[str, dict[str, str]] = {"events": {}, "sensors": {}, "table": {"cleanup.policy": "compact"}, "orders": {}, "transfers": {}}
+# Each has another partition of __consumer_offsets.
+GROUPS = ["g0", "g1", "g2"]
+# Java's admin client repeats a request after these errors. librdkafka leaves that to its caller.
+RETRIABLE = {"NOT_CONTROLLER", "_TRANSPORT"}
+CONSUMED = ["events", "orders"]
+
+
+def ask(method: str, item: Any, done_error: str = "") -> None:
+    """Makes an admin request, which must not fail before its deadline. `done_error` shows that an earlier try has succeeded."""
+
+    def attempt() -> str | None:
+        admin = AdminClient(SETTINGS)
+        (future,) = getattr(admin, method)([item], operation_timeout=DEADLINE_S, request_timeout=DEADLINE_S + 5).values()
+        if not future.exception():
+            return None
+
+        error = future.exception().args[0]
+        if error.name() in RETRIABLE or "marked for deletion" in error.str():
+            return f"{method} gets {error}"
+        if error.name() != done_error:
+            raise cluster.Unhealthy(f"{method} fails with {error}")
+        return None
+
+    cluster.wait_for(attempt, DEADLINE_S)
+
+
+def ask_coordinator(group: str, method: str, **arguments: Any) -> dict[tuple[str, str], int]:
+    """Repeats a consumer's call until it succeeds, and returns its offsets by group and topic."""
+    partitions: list[Any] = []
+
+    def attempt() -> str | None:
+        with contextlib.closing(Consumer(SETTINGS | {"group.id": group, "enable.auto.commit": False})) as consumer:
+            try:
+                partitions[:] = getattr(consumer, method)(**arguments)
+            except KafkaException as error:
+                return f"{method} gets {error}"
+        return next((f"{method} gets {one.error}" for one in partitions if one.error), None)
+
+    cluster.wait_for(attempt, DEADLINE_S)
+    return {(group, one.topic): one.offset for one in partitions if one.offset >= 0}
+
+
+def await_metadata(machine: int, what: str, holds: Callable[[Any], bool]) -> Any:
+    admin = AdminClient(SETTINGS | {"bootstrap.servers": f"{name_of(machine)}:9092"})
+    answers = []
+
+    def find_problem() -> str | None:
+        try:
+            answers.append(admin.list_topics(timeout=3))
+        except KafkaException:
+            return f"broker {machine} does not answer"
+        return None if holds(answers[-1]) else f"broker {machine} does not report {what}"
+
+    cluster.wait_for(find_problem, DEADLINE_S)
+    return answers[-1]
+
+
+def read_all() -> list[Any]:
+    """Returns the committed records of all topics."""
+    consumer = Consumer(SETTINGS | {"group.id": "ledger", "enable.auto.commit": False, "enable.partition.eof": True})
+    unfinished = set(itertools.product(CONFIGS, PARTITIONS))
+    consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for topic, number in unfinished])
+    records = []
+    while unfinished:
+        message: Any = consumer.poll(DEADLINE_S)
+        if message is None:
+            raise cluster.Unhealthy(f"the partitions {sorted(unfinished)} cannot be read to their end")
+        if not message.error():
+            records.append(message)
+        elif message.error().code() == KafkaError._PARTITION_EOF:
+            unfinished.discard((message.topic(), message.partition()))
+    consumer.close()
+    return records
+
+
+class Users:
+    def __init__(self, replicas: int) -> None:
+        self.assignment = [order[:replicas] for order in cluster.REPLICAS]
+        self.numbers = itertools.count(1)
+        # The acknowledged values, each with its partition and offset if the client has reported them.
+        self.records: dict[str, dict[bytes, tuple[int, int] | None]] = collections.defaultdict(dict)
+        self.table: dict[bytes, bytes | None] = {}
+        self.deleted: set[bytes] = set()
+        self.offsets: dict[tuple[str, str], int] = {}
+        self.complaints: list[str] = []
+        self.is_over = threading.Event()
+
+    def create(self, topic: str) -> None:
+        new = NewTopic(topic, len(PARTITIONS), replica_assignment=self.assignment, config=CONFIGS.get(topic, {}))
+        ask("create_topics", new, "TOPIC_ALREADY_EXISTS")
+
+    def delete(self, topic: str) -> None:
+        ask("delete_topics", topic, "UNKNOWN_TOPIC_OR_PART")
+        self.deleted.update(self.records.pop(topic, {}))
+        self.offsets = {key: offset for key, offset in self.offsets.items() if key[1] != topic}
+
+    def delete_first_record(self, topic: str, partition: int) -> None:
+        ask("delete_records", TopicPartition(topic, partition, 1))
+        self.deleted.update(value for value, place in self.records[topic].items() if place == (partition, 0))
+
+    def on_delivery(self, error: Any, message: Any) -> None:
+        if error:
+            self.complaints.append(f"a record of {message.topic()} is refused with {error.name()}")
+        elif message.key():
+            self.table[message.key()] = message.value()
+        else:
+            self.records[message.topic()][message.value()] = (message.partition(), message.offset())
+
+    def write(self, topics: list[str], acks: str = "all", partitions: list[int] = PARTITIONS) -> None:
+        producer = Producer(SETTINGS | {"acks": acks, "message.timeout.ms": DEADLINE_S * 1000})
+        for topic, partition in itertools.product(topics, partitions):
+            number = next(self.numbers)
+            key = f"{partition}-{number % 2}" if topic == "table" else None
+            value = None if key and number % 3 == 0 else str(number)
+            producer.produce(topic, value, key, partition, on_delivery=self.on_delivery)
+        producer.flush()
+
+    def write_all_day(self) -> None:
+        """Runs one idempotent producer through all episodes."""
+        producer = Producer(SETTINGS | {"enable.idempotence": True, "message.timeout.ms": 0, "socket.timeout.ms": 10000})
+        try:
+            while not self.is_over.wait(0.5):
+                number = next(self.numbers)
+                producer.produce("events", str(number), partition=number % len(PARTITIONS), on_delivery=self.on_delivery)
+                producer.poll(0)
+            if producer.flush(DEADLINE_S):
+                self.complaints.append("the idempotent producer does not finish")
+        except (KafkaException, SystemError) as error:
+            self.complaints.append(f"the idempotent producer ends with {error}")
+
+    def commit(self) -> None:
+        for group in GROUPS:
+            offsets = [TopicPartition(topic, 0, next(self.numbers)) for topic in CONSUMED]
+            self.offsets |= ask_coordinator(group, "commit", offsets=offsets, asynchronous=False)
+
+    def run_go_clients(self, program: str) -> None:
+        for library in ["sarama", "kafka-go"]:
+            done = subprocess.run([program, library, f"{name_of(1)}:9092", "transfers"], capture_output=True, timeout=3 * DEADLINE_S)
+            self.records["transfers"].update(dict.fromkeys(done.stdout.split()))
+            if done.returncode:
+                self.complaints.append(f"{library} ends with: {done.stderr.decode().strip()}")
+
+    def check_offsets(self) -> None:
+        found: dict[tuple[str, str], int] = {}
+        for group in GROUPS:
+            found |= ask_coordinator(group, "committed", partitions=[TopicPartition(topic, 0) for topic in CONSUMED], timeout=10)
+        if found != self.offsets:
+            self.complaints.append(f"the groups have the offsets {found} instead of {self.offsets}")
+
+    def find_record_problem(self) -> str | None:
+        stored = read_all()
+        values = collections.Counter(record.value() for record in stored)
+        table = {record.key(): record.value() for record in stored if record.key()}
+        wrong = {
+            "lost": [value for topic in self.records.values() for value in topic if value not in values and value not in self.deleted],
+            "back after their deletion": [value for value in self.deleted if value in values],
+            "stored twice": [value for value in self.records["events"] if values[value] > 1],
+            "outdated": [key for key, value in self.table.items() if table.get(key) != value],
+        }
+        return "; ".join(f"the records {found[:10]} are {what}" for what, found in wrong.items() if found) or None

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
-use broker_common::names::TopicPartition;
+use broker_common::names::{TopicPartition, is_internal};
 use broker_storage::metadata::PartitionImage;
 use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::isr::ChangeKind;
@@ -182,7 +182,7 @@ impl Lease {
         self.proposed.retain(|tp, (epoch, _)| is_open(tp, *epoch));
     }
 
-    /// Whether broker `id`, this one, can be sure that no replica in sync, and no eligible one, has taken over the partition.
+    /// Whether broker `id`, this one, can be sure that no replica in sync has taken over the partition.
     pub fn may_lead(
         &self,
         id: BrokerId,
@@ -204,9 +204,11 @@ impl Lease {
         };
         let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
 
-        // Below the minimum, any replica that has left may be eligible.
-        let electable =
-            if partition.isr.len() < min_isr { &partition.replicas } else { &partition.isr };
+        // Below the minimum, any replica that has left may be eligible. Stopped brokers cannot vouch, and this leader commits
+        // nothing. So it serves producers as Apache's does, until it learns that it was replaced.
+        let is_strict = is_internal(topic) || self.is_lost() || !self.deniers.is_empty();
+        let counts_eligible = is_strict && partition.isr.len() < min_isr;
+        let electable = if counts_eligible { &partition.replicas } else { &partition.isr };
         let mut successors = electable.iter().copied().map(BrokerId).chain(proposed.copied());
         successors.all(|peer| peer == id || vouches(&peer))
     }
@@ -284,13 +286,14 @@ mod tests {
     }
 
     #[test]
-    fn isr_below_its_minimum_needs_the_vouches_of_all_replicas() {
+    fn leader_below_its_minimum_serves_producers_until_it_is_replaced() {
         let mut lease = renewed_at_zero(3000);
-        for peer in [2, 3] {
-            assert!(!lease.may_lead(BrokerId(1), "t", &partition(&[1]), 2, 9000));
-            lease.on_vouch(BrokerId(peer), 8000);
-        }
-        assert!(lease.may_lead(BrokerId(1), "t", &partition(&[1]), 2, 9000));
+        let leads =
+            |lease: &Lease, topic| lease.may_lead(BrokerId(1), topic, &partition(&[1]), 2, 9000);
+        assert!(leads(&lease, "t") && !leads(&lease, "__consumer_offsets"));
+
+        lease.on_registration_lost(BrokerEpoch(1));
+        assert!(!leads(&lease, "t"));
     }
 
     #[test]

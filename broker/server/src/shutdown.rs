@@ -26,10 +26,12 @@ use tracing::{info, warn};
 use crate::controller::request::ControllerRequest;
 use crate::dial::Timeouts;
 use crate::replication::fetcher::dial_peer;
-use crate::service::Broker;
+use crate::service::{Broker, catch_up};
 
 /// Time without an answer after which the hand-over ends. The close of the session may take 2 s more, and Docker kills after 10 s.
 const MIN_SILENCE: Duration = Duration::from_secs(5);
+/// Time for the other brokers to take a stopping controller's last requests. One may first wait 2 s for its vouch to expire.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(2500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time in which a session must find another server of ZooKeeper.
@@ -98,9 +100,20 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
 
     let limit = MIN_SILENCE.max(retry_backoff(broker));
     let (awaited, observed) = watch::channel(Awaited::Controller);
+    let steps = async {
+        while zookeeper.wait_connected(limit).await.is_err() {
+            sleep(CONNECTION_POLL_INTERVAL).await;
+        }
+        hand_over(broker, &awaited).await;
+
+        // If ZooKeeper loses its quorum with this machine, no further controller tells the brokers the new states.
+        if broker.is_controller() {
+            let _ = timeout(ANNOUNCE_TIMEOUT, catch_up::wait_for_cluster(broker)).await;
+        }
+    };
     tokio::select! {
         biased;
-        () = hand_over(broker, &awaited) => {}
+        () = steps => {}
         () = wait_for_lost_quorum(broker, &zookeeper) => warn!("{NO_ZOOKEEPER}"),
         () = wait_for_silence(broker, &zookeeper, &observed, limit) => warn!(
             "ZooKeeper, the controller or the followers have not answered for {} ms: leaderships stay where they are",

@@ -490,6 +490,7 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
     crate::service::full_disk::start(broker);
     crate::service::repairs::start(broker);
     crate::service::first_metadata::start(broker);
+    tokio::spawn(crate::service::deleted_topics::watch_outages(broker.clone()));
 
     let recovering = broker.clone();
     tokio::spawn(async move { recovering.serve_deferred().await });

@@ -73,6 +73,28 @@ impl DeletionNote {
     }
 }
 
+/// The parts of a cluster's state that can keep a deleted topic from returning whole.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outages {
+    /// The names whose deletion has not ended. A deletion waits for all replicas.
+    pub deletions: BTreeSet<String>,
+    pub registered: BTreeSet<i32>,
+    /// The brokers that have replicas of the groups' offsets, and are not registered.
+    pub absent_coordinators: BTreeSet<i32>,
+}
+
+impl Outages {
+    pub fn prevents_return(&self, note: &DeletionNote) -> bool {
+        let is_away = |partition: &FormerPartition| {
+            !partition.isr.is_empty()
+                && partition.isr.iter().all(|id| !self.registered.contains(id))
+        };
+        self.deletions.contains(&note.topic)
+            || note.partitions.values().any(is_away)
+            || !self.absent_coordinators.is_disjoint(&note.coordinators)
+    }
+}
+
 /// The present use of a deleted topic's name.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum NameState {

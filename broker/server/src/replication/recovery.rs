@@ -4,7 +4,7 @@ use std::io;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic};
+use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic, Outages};
 use broker_common::recovery::{CopyKind, KeptCopy};
 use broker_storage::log::{LogConfig, LogError};
 use broker_storage::shard::{Inventory, LogManager, ShardGone, StoredLog};
@@ -208,6 +208,16 @@ impl ReplicaManager {
     ) {
         if let Some(logs) = self.logs().await.as_ref() {
             let _ = logs.note_deletion(topic, id, change).await;
+        }
+    }
+
+    pub(crate) async fn keeps_deleted_topics(&self) -> bool {
+        self.logs().await.as_ref().is_some_and(|logs| logs.keeps_deleted_topics())
+    }
+
+    pub(crate) async fn set_outages(&self, outages: Option<Outages>) {
+        if let Some(logs) = self.logs().await.as_ref() {
+            logs.set_outages(outages);
         }
     }
 

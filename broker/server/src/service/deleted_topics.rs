@@ -9,8 +9,8 @@ use std::time::Duration;
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::{TopicPartition, is_internal};
 use broker_common::recovery::deleted_topics::{
-    DeletionNote, FormerOffset, FormerPartition, GroupOffsets, KeptTopic, NameState, TxnOutcomes,
-    successor_id,
+    DeletionNote, FormerOffset, FormerPartition, GroupOffsets, KeptTopic, NameState, Outages,
+    TxnOutcomes, successor_id,
 };
 use broker_common::zk::access::{ZkError, create_op, get, retry};
 use broker_common::zk::json::{Assignment, TopicAssignment};
@@ -38,6 +38,7 @@ use crate::replication::strays::KeptIds;
 use crate::replication::topic_ids::new_topic_id;
 
 const LEADER_DURING_DELETE: i32 = -2;
+const OUTAGE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The settings of a topic whose own ones could not be read. They delete no record.
@@ -210,6 +211,34 @@ async fn try_note_topic(broker: &Broker, topic: &str) -> Result<Option<Uuid>, Zk
     };
     broker.replicas.note_deletion(topic, id, change).await;
     Ok(Some(id))
+}
+
+/// Keeps a copy from ageing while its topic cannot return.
+pub(crate) async fn watch_outages(broker: Arc<Broker>) {
+    while broker.config().deleted_topic_ms() > 0 {
+        if broker.replicas.keeps_deleted_topics().await {
+            broker.replicas.set_outages(read_outages(&broker).await).await;
+        }
+        pause(OUTAGE_POLL_INTERVAL).await;
+    }
+}
+
+async fn read_outages(broker: &Broker) -> Option<Outages> {
+    if !broker.zk.is_connected() {
+        return None;
+    }
+    let client = broker.zk.client().ok()?;
+    let (deletions, _) = client.get_children(paths::DELETE_TOPICS, false).await.ok()?;
+
+    let image = broker.metadata.load_full();
+    let registered = BTreeSet::from_iter(image.nodes.keys().copied());
+    let partitions = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|one| one.partitions.values());
+    let coordinators = BTreeSet::from_iter(partitions.flat_map(|one| &one.replicas).copied());
+    Some(Outages {
+        deletions: deletions.into_iter().collect(),
+        absent_coordinators: &coordinators - &registered,
+        registered,
+    })
 }
 
 /// Lists the deleted topics for a report. Their settings stay on this broker.

@@ -21,7 +21,7 @@ const DEFAULT_DISK_PARTS: u64 = 20;
 /// Space that the folder and the note of a cut use.
 const CUT_OVERHEAD_BYTES: u64 = 12 << 10;
 /// A follower may need several truncations to reach its leader's log. Cuts within this time count as one.
-pub(in crate::shard) const SAME_INCIDENT_MS: u64 = 600_000;
+const SAME_INCIDENT_MS: u64 = 600_000;
 /// Name of the folder of a cut that is being removed.
 const REMOVED: &str = "removed";
 

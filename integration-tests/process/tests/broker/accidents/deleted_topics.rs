@@ -216,6 +216,27 @@ fn copy_of_a_deleted_topic_gives_way_to_each_limit() {
 }
 
 #[test]
+fn copy_does_not_age_while_its_deletion_waits_for_a_broker() {
+    let short = ["deleted.topic.retention.ms=4000"];
+    let mut machines = Machines::keeping(&[1, 2], &short);
+    machines.stop(&[2]);
+    machines.await_isr(&[1]);
+    machines.tool("kafka-topics --delete --topic orders").success();
+    machines.await_listed("its deletion has not ended");
+
+    // The copy of a later deletion, which needs only broker 1, shows that the time has passed.
+    machines.tool("kafka-topics --create --topic later --replica-assignment 1").success();
+    machines.client(1).await_leaders("later");
+    machines.tool("kafka-topics --delete --topic later").success();
+    machines.await_listed("--topic later");
+    wait_until("the later copy to expire", || !machines.recover("").contains("--topic later"));
+    assert!(is_kept_below(&machines.disk(1), "order-0009"));
+
+    machines.start(2, &[&KEEP[..], &short].concat());
+    machines.await_removal(1);
+}
+
+#[test]
 fn replica_that_a_reassignment_removes_is_not_kept() {
     let machines = Machines::keeping(&[1, 2], &[]);
     let file = machines.aside();

@@ -1,4 +1,5 @@
 //! Removes the copies of deleted topics, by age and by space. As with cuts, the age is the time that a broker has run.
+//! The time in which the topic could not return does not count.
 
 use std::collections::HashMap;
 use std::io;
@@ -8,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use broker_common::clock::Clock;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::DeletionNote;
+use broker_common::recovery::deleted_topics::{DeletionNote, Outages};
 use proto::kafka::Uuid;
 use proto_runtime::process::disk_space::Volume;
 
@@ -17,15 +18,24 @@ use crate::log::file;
 use crate::shard::manager::Dirs;
 use crate::shard::startup::dirs::kept_name;
 use crate::shard::upkeep::limit::headroom_of;
-use crate::shard::upkeep::set_aside::{SAME_INCIDENT_MS, SetAsideLimits, measure_cuts};
+use crate::shard::upkeep::set_aside::{SetAsideLimits, measure_cuts};
 
 /// Number of times that the age of a copy is stored during its retention.
 const AGE_STEPS: u64 = 24;
 const RETRY_MS: u64 = 10_000;
+/// A copy may stop ageing just before its end.
+const MIN_PAUSE_MS: u64 = 1000;
 const NEVER: u64 = u64::MAX;
 
-/// For each note: the uptime at which it was first seen, and its age then.
-type FirstSeen = HashMap<PathBuf, (u64, u64)>;
+/// The age of a note at the last pass.
+#[derive(Clone, Copy)]
+struct Age {
+    ms: u64,
+    /// The uptime of that pass, unless the topic could not return.
+    grows_from_ms: Option<u64>,
+}
+
+type Ages = HashMap<PathBuf, Age>;
 
 /// A deleted topic in a log directory.
 struct Candidate {
@@ -40,16 +50,13 @@ fn choose(
     limits: SetAsideLimits,
     mut budget: u64,
 ) -> Vec<Option<&'static str>> {
-    let newest_ms = topics.iter().find(|one| one.bytes > 0).map_or(0, |one| one.age_ms);
     let judge = |one: &Candidate| {
         if one.age_ms >= limits.deleted_topic_ms {
             return Some("deleted.topic.retention.ms has passed");
         }
 
         // The default budget must not take the remedy from the largest topics.
-        let is_latest = one.age_ms.saturating_sub(newest_ms) <= SAME_INCIDENT_MS;
-        let is_spared = is_latest && limits.max_bytes.is_none();
-        if one.bytes > budget && !is_spared {
+        if one.bytes > budget && limits.max_bytes.is_some() {
             return Some("log.set.aside.bytes is exceeded");
         }
         budget = budget.saturating_sub(one.bytes);
@@ -68,8 +75,10 @@ pub(in crate::shard) struct DeletedTopics {
     due_ms: AtomicU64,
     /// The bytes of all kept logs after the last pass.
     kept_bytes: AtomicU64,
+    /// `None` while ZooKeeper does not answer.
+    outages: Mutex<Option<Outages>>,
     /// Held during a pass.
-    first_seen: Mutex<FirstSeen>,
+    ages: Mutex<Ages>,
     /// Held while a note changes, or a folder is renamed because of one.
     notes: Mutex<()>,
 }
@@ -82,8 +91,9 @@ impl DeletedTopics {
             clock: Clock::start(),
             due_ms: AtomicU64::new(0),
             kept_bytes: AtomicU64::new(0),
-            first_seen: Mutex::default(),
+            ages: Mutex::default(),
             notes: Mutex::default(),
+            outages: Mutex::default(),
         }
     }
 
@@ -93,6 +103,23 @@ impl DeletedTopics {
 
     pub(in crate::shard) fn request_pass(&self) {
         self.schedule(0);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.due_ms.load(Ordering::Relaxed) == NEVER
+    }
+
+    pub(super) fn set_outages(&self, outages: Option<Outages>) {
+        let mut known = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
+        if *known != outages {
+            *known = outages;
+            self.request_pass();
+        }
+    }
+
+    fn can_return(&self, note: &DeletionNote) -> bool {
+        let outages = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
+        outages.as_ref().is_some_and(|outages| !outages.prevents_return(note))
     }
 
     fn schedule(&self, wait_ms: u64) {
@@ -131,15 +158,17 @@ impl DeletedTopics {
     }
 
     /// Returns the age of a note, and stores it from time to time.
-    fn update_age(&self, dir: &Path, id: Uuid, known: &FirstSeen, seen: &mut FirstSeen) -> u64 {
+    fn update_age(&self, dir: &Path, id: Uuid, known: &Ages, seen: &mut Ages) -> u64 {
         let _notes = self.lock_notes();
         let path = note_path(dir, id);
         let note = read_note(dir, id).ok().flatten();
         let kept_ms = note.as_ref().map_or(0, |note| note.kept_ms);
 
         let uptime_ms = self.clock.uptime_ms();
-        let (seen_ms, age_then_ms) = known.get(&path).copied().unwrap_or((uptime_ms, kept_ms));
-        let age_ms = age_then_ms.saturating_add(uptime_ms - seen_ms);
+        let last = known.get(&path).copied().unwrap_or(Age { ms: kept_ms, grows_from_ms: None });
+        let age_ms = last.ms.saturating_add(uptime_ms - last.grows_from_ms.unwrap_or(uptime_ms));
+        let is_ageing = note.as_ref().is_none_or(|note| self.can_return(note));
+
         let is_outdated = age_ms.saturating_sub(kept_ms) >= self.step_ms();
         if let (Some(note), true) = (note, is_outdated) {
             // If this write fails, the copy stays longer.
@@ -147,7 +176,7 @@ impl DeletedTopics {
                 file::write_atomically(&path, &DeletionNote { kept_ms: age_ms, ..note }.encode());
         }
 
-        seen.insert(path, (seen_ms, age_then_ms));
+        seen.insert(path, Age { ms: age_ms, grows_from_ms: is_ageing.then_some(uptime_ms) });
         age_ms
     }
 
@@ -176,8 +205,7 @@ impl Dirs {
 
     /// Begins a pass on a thread of its own, if one is due and none runs.
     pub(in crate::shard) fn poll_deleted_topics(self: &Arc<Self>) {
-        let is_running =
-            matches!(self.deleted.first_seen.try_lock(), Err(TryLockError::WouldBlock));
+        let is_running = matches!(self.deleted.ages.try_lock(), Err(TryLockError::WouldBlock));
         if is_running || !self.is_expiry_due() {
             return;
         }
@@ -191,7 +219,7 @@ impl Dirs {
     /// Waits for a running pass, and runs another one if that is due.
     pub(in crate::shard) fn expire_deleted_topics(&self) {
         let deleted = &self.deleted;
-        let mut seen = deleted.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = deleted.ages.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.is_expiry_due() {
             return;
         }
@@ -212,7 +240,7 @@ impl Dirs {
     }
 
     /// Applies the limits to one log directory. Returns the bytes that stay.
-    fn expire_in(&self, dir: &Path, known: &FirstSeen, seen: &mut FirstSeen) -> io::Result<u64> {
+    fn expire_in(&self, dir: &Path, known: &Ages, seen: &mut Ages) -> io::Result<u64> {
         let deleted = &self.deleted;
         let mut topics = Vec::new();
         for stored in Stored::list(dir)? {
@@ -236,9 +264,8 @@ impl Dirs {
                 Some(why) => deleted.remove(dir, one.stored, why)?,
                 None => {
                     kept_bytes += one.bytes;
-                    deleted.schedule(
-                        deleted.step_ms().min(deleted.limits.deleted_topic_ms - one.age_ms),
-                    );
+                    let left_ms = deleted.limits.deleted_topic_ms - one.age_ms;
+                    deleted.schedule(deleted.step_ms().min(left_ms).max(MIN_PAUSE_MS));
                 }
             }
         }
@@ -251,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_default_budget_spares_the_latest_deletions() {
+    fn default_budget_removes_no_copy() {
         const HOUR_MS: u64 = 3_600_000;
         let topics =
             [(0, 0), (HOUR_MS, 500), (HOUR_MS + 1, 60), (2 * HOUR_MS, 30), (24 * HOUR_MS, 0)].map(
@@ -263,7 +290,7 @@ mod tests {
             Vec::from_iter(choose(&topics, limits, 100).iter().map(Option::is_none))
         };
 
-        assert_eq!(kept(None), [true, true, true, false, false]);
+        assert_eq!(kept(None), [true, true, true, true, false]);
         assert_eq!(kept(Some(100)), [true, false, true, true, false]);
     }
 }

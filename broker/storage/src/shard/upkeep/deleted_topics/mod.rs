@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic, successor_id};
+use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic, Outages, successor_id};
 use proto::kafka::Uuid;
 use proto_runtime::process::clock::now_ms;
 
@@ -132,6 +132,15 @@ fn read_saved(folder: &Path, name: &str) -> io::Result<i64> {
 }
 
 impl LogManager {
+    pub fn keeps_deleted_topics(&self) -> bool {
+        !self.dirs.deleted.is_empty()
+    }
+
+    /// Decides which copies age. With `None`, none does.
+    pub fn set_outages(&self, outages: Option<Outages>) {
+        self.dirs.deleted.set_outages(outages);
+    }
+
     /// Creates or changes the note of a deleted topic in each log directory. A disk that refuses the note keeps no logs.
     pub async fn note_deletion(
         &self,

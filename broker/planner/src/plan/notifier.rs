@@ -50,7 +50,9 @@ impl<'a> Layout<'a> {
         // A wrong address must not replace one that works.
         let is_asked = self.options.notified_address.is_some();
         if is_asked {
-            steps.extend(wanted(0).map(|config| (0, Step::SendTestMessage(config))));
+            for n in self.remaining() {
+                steps.extend(wanted(n).map(|config| (n, Step::SendTestMessage(config))));
+            }
         }
 
         for n in self.reachable() {

@@ -20,7 +20,9 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --accept-loss         with --set or --unset: applies a change although it deletes many records
   --backup DIR          adds ids, settings, keys, znodes, ACLs, offsets and the new records to a backup on this computer
   --restore DIR         restores such a backup onto machines without data, which have their former names
-  --keep COUNT          with --backup: then removes all runs but the newest COUNT and the newest complete one
+  --keep COUNT          with --backup: removes all runs but the newest COUNT and the newest complete one
+  --prune               with --keep: only removes runs. It needs neither the cluster nor free space
+  --skip-records REGEX  with --backup: saves these topics without their records
   --list, --verify      with --backup: lists the runs, or reads one of them whole, and adds none
   --run NUMBER          with --restore or --verify: takes this run in the place of the newest
   --secure              turns TLS and ACLs on, or renews the certificates
@@ -68,6 +70,8 @@ add_change() { # --set|--unset, its value
 set_notified_address() { # URL|-|off
   local address=$1
   [ "$address" != - ] || IFS= read -r -s -p 'Address for notifications: ' address || true
+  # A pasted address may have quotes, blanks, or the marks of a file from Windows around it.
+  [[ ! ${address#$'\xef\xbb\xbf'} =~ ^[[:space:]\"\'\<]*(.*[^[:space:]\"\'\>]) ]] || address=${BASH_REMATCH[1]}
   [[ $address =~ ^[[:graph:]]+$ && $address != --* ]] || fail "--notify needs an address without spaces, or off" 2
   wishes+=("--notify $address")
 }
@@ -108,9 +112,9 @@ while [ $# -gt 0 ]; do
       esac
       shift
       ;;
-    --list | --verify) backup_query+=$1 ;;
-    --keep | --run) set_run_option "$1" "${2:-}"; shift ;;
-    --keep=* | --run=*) set_run_option "${1%%=*}" "${1#*=}" ;;
+    --list | --verify | --prune) backup_query+=$1 ;;
+    --keep | --run | --skip-records) set_run_option "$1" "${2:-}"; shift ;;
+    --keep=* | --run=* | --skip-records=*) set_run_option "${1%%=*}" "${1#*=}" ;;
     -h | --help) usage; exit 0 ;;
     -*) fail "unknown option $(printf %q "$1"). --help lists the options" 2 ;;
     *) add_machine "$1" stays ;;

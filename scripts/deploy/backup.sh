@@ -58,6 +58,7 @@ begin_backup() { # the planner's description of the cluster
   umask 077
   mkdir -p "$backup/runs" || fail "$backup cannot be created"
   lock_backup --exclusive
+  make_room
 
   # Premise: no restore reads this folder, and the run that has left it no longer holds the lock.
   next_run=$backup/runs/next
@@ -97,6 +98,7 @@ reuse_files() { # number
 save_records() { # addresses, whether they have TLS
   local line saved previous=${last_run##*/} status=0 options=()
   [ "$2" = false ] || options=(--command-config "$keys/client/client.properties")
+  [ -z "$skipped_topics" ] || options+=(--skip-records "$skipped_topics")
 
   show_progress records "fetching from $1"
   run_kafka_backup --bootstrap-server "$1" "${options[@]}" --to "$backup/kafka" --run $((10#${previous:-0} + 1)) || status=$?

@@ -4,17 +4,25 @@
 
 # The folder of the newest finished run, or of the one that --run names.
 last_run=
-backup_query='' chosen_run='' kept_runs=''
+backup_query='' chosen_run='' kept_runs='' skipped_topics=''
 
-set_run_option() { # --keep|--run, its value
+set_run_option() { # --keep|--run|--skip-records, its value
+  if [ "$1" = --skip-records ]; then
+    [[ -n $2 && $2 != --* ]] || fail "$1 needs a value" 2
+    skipped_topics+=${skipped_topics:+,}$2
+    return
+  fi
   [[ $2 =~ ^0*([1-9][0-9]{0,5})$ ]] || fail "$1 needs a number from 1 on" 2
   if [ "$1" = --keep ]; then kept_runs=${BASH_REMATCH[1]}; else printf -v chosen_run %06d "${BASH_REMATCH[1]}"; fi
 }
 
 check_run_options() {
   local action=$backup_option$backup_query
-  [[ -z $backup_query || $action =~ ^--backup--(list|verify)$ ]] || fail "--list and --verify each need --backup DIR and a run of their own" 2
-  [[ -z $kept_runs || $action = --backup ]] || fail "--keep needs --backup, without --list and --verify" 2
+  [[ -z $backup_query || $action =~ ^--backup--(list|verify|prune)$ ]] || fail "--prune, --list and --verify each need --backup DIR and a run of their own" 2
+  [[ -n $kept_runs || $backup_query != --prune ]] || fail "--prune needs --keep" 2
+  [[ $dry_run = no || $backup_query != --prune ]] || fail "--prune has no dry run. --list prints the runs" 2
+  [[ -z $skipped_topics || $action = --backup ]] || fail "--skip-records needs --backup" 2
+  [[ -z $kept_runs || ${action%--prune} = --backup ]] || fail "--keep needs --backup, without --list and --verify" 2
   [[ -z $chosen_run || $action =~ (--restore|--verify)$ ]] || fail "--run needs --restore or --verify" 2
 }
 
@@ -77,29 +85,63 @@ verify_run() {
 }
 
 answer_backup_query() {
-  if [ "$backup_query" = --list ]; then list_runs; else verify_run; fi
+  case $backup_query in
+    --list) list_runs ;;
+    --verify) verify_run ;;
+    --prune) prune_alone ;;
+  esac
   exit 0
 }
 
-prune_backup() { # the run that stays if the new one is incomplete, the runs to remove...
-  local number run kept='' removed=$backup/runs/removed
-  # Premise: the new run is durable. An earlier one leaves the list in one step, and before its records are removed.
-  rm -rf "$removed"
-  mkdir "$removed"
-  for number in "${@:2}"; do
-    [[ -n $kept_runs && $number =~ ^[1-9][0-9]*$ ]] || fail "the planner has named a run that this command does not remove"
-    printf -v run '%s/runs/%06d' "$backup" "$number"
-    [[ $has_missed_records = yes && $number = "$1" ]] || mv "$run" "$removed"
-  done
-  sync "$backup/runs"
-  rm -rf "$removed"
-
+# Keeps the newest runs and the newest complete one, which failed runs must not displace. It creates no file.
+remove_old_runs() {
+  local at reserve='' removed=$backup/runs/removed
   find_last_run
+  for at in "${!all_runs[@]}"; do [ -e "${all_runs[at]}/incomplete" ] || reserve=$at; done
+
+  # Premise: this command holds the lock. A run leaves the list in one step, and before its records are removed.
+  rm -rf "$removed" "$backup/runs/next"
+  for ((at = 0; at < ${#all_runs[@]} - kept_runs; at++)); do
+    [ "$at" != "$reserve" ] || continue
+    mv -T "${all_runs[at]}" "$removed"
+    sync "$backup/runs"
+    rm -rf "$removed"
+  done
+  find_last_run
+}
+
+remove_unused_records() {
+  local run number kept=''
   for run in "${all_runs[@]}"; do
     number=$(find_records_of "$run")
-    [ -n "$number" ] || fail "the new run is saved. No records are removed, because those of $run are unknown"
+    [ -n "$number" ] || { echo "The records of $run are unknown." >&2; return 1; }
     kept+=,$number
   done
-  run_kafka_backup --from "$backup/kafka" --keep 1 --also-keep "${kept#,}" || fail "the new run is saved, but the old records were not removed"
+  run_kafka_backup --from "$backup/kafka" --keep 1 --also-keep "${kept#,}"
+}
+
+# Gives a full disk its room before a run. The pruning after the run reports an error of this one.
+make_room() {
+  [[ -n $kept_runs && -n $last_run ]] || return 0
+  remove_old_runs
+  remove_unused_records 2> /dev/null || return 0
+  grep -q ' and 0 bytes' "$work/tool.output" || report records "$(< "$work/tool.output")"
+}
+
+prune_backup() {
+  [ -n "$kept_runs" ] || fail "the planner has asked to remove runs, and this command removes none"
+  remove_old_runs
+  remove_unused_records || fail "the new run is saved, but the old records were not removed"
   report records "$(< "$work/tool.output")"
+}
+
+prune_alone() {
+  [ -n "$last_run" ] || fail "$backup has no finished run of deploy.sh --backup"
+  lock_backup --exclusive
+  remove_old_runs
+
+  prepare_ssh
+  find_local_tools
+  remove_unused_records || fail "the old records were not removed"
+  cat "$work/tool.output"
 }

@@ -136,7 +136,7 @@ run_steps() { # line...
       save-znodes) save_znodes "$n" ;;
       end-backup) end_backup "${words[@]}" ;;
       reuse-files) reuse_files "$n" ;;
-      prune-backup) prune_backup "${words[@]}" ;;
+      prune-backup) prune_backup ;;
       verify-backup) verify_backup "${words[@]}" ;;
       check-folders) check_folders "$n" "${words[@]}" ;;
       restore-keys) restore_keys ;;

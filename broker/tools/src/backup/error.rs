@@ -136,7 +136,9 @@ pub(super) enum BackupError {
         "The backup is incomplete: {0} part(s) have failed, and keep the records that the backup had of them."
     )]
     PartsFailed(usize),
-    #[error("the offsets {0} were deleted before a backup had them")]
+    #[error(
+        "the offsets {0} were deleted before a backup had them. Back up more often, or name the topic with --skip-records"
+    )]
     DeletedFirst(Offsets),
     #[error(
         "no replica has an intact copy of the offsets {0}. Each run tries them again. If they are lost for good, run the \

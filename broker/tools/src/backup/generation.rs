@@ -45,12 +45,24 @@ pub(super) async fn compare(
         }
     }
 
-    for missed in known.missed.iter().filter(|missed| missed.end > range.start) {
-        let offsets = missed.start.max(range.start)..missed.end;
-        // An error only shows that the offsets are still unreadable.
-        let found = first_header(brokers, &mut reader, offsets, missed.start, PROBE_BYTES).await;
-        if found.is_ok_and(|found| found.is_some_and(|header| header.offset < missed.end)) {
-            return Ok(Continuation::HasMissedRecords);
+    // A restore brings back offsets that an earlier run has found deleted. `is_rewritten` finds them in a compacted log.
+    let mut gaps = known.missed.clone();
+    if !is_compacted {
+        gaps.extend(
+            known.list_gaps().filter(|gap| known.missed.iter().all(|missed| missed != gap)),
+        );
+    }
+
+    for gap in gaps.iter().filter(|gap| gap.end > range.start) {
+        let offsets = gap.start.max(range.start)..gap.end;
+        let was_deleted = offsets.start < known.deleted_below;
+        match first_header(brokers, &mut reader, offsets, gap.start, PROBE_BYTES).await {
+            Ok(Some(header)) if header.offset < gap.end => {
+                return Ok(Continuation::HasMissedRecords);
+            }
+            Err(error) if was_deleted => return Err(error),
+            // Any other error only shows that the offsets are still unreadable.
+            Ok(_) | Err(_) => {}
         }
     }
     Ok(Continuation::Continues)

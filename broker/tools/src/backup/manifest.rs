@@ -5,7 +5,7 @@
 //! backup. It has a checksum of each partition and one of itself, unless an earlier version wrote it.
 #![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::ops::Range;
@@ -33,6 +33,8 @@ pub(super) const FORMER: &str = "former";
 pub(super) const REPLACED: &str = "replaced";
 /// The file in which a broker finds the offsets below which records are deleted.
 pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
+/// Gaps of a log that a run asks the brokers for. Only compaction leaves more of them.
+const MAX_GAPS: usize = 100;
 /// Text between the checksum of the manifest and the text that it covers.
 const CHECKSUM_KEY: &str = ",\n  \"checksum\": ";
 
@@ -177,6 +179,9 @@ pub(super) struct Partition {
     /// the part before each segment, known once the segments are read
     #[serde(skip)]
     pub(super) prefixes: Vec<Prefix>,
+    /// the last ranges of offsets between two batches, known once the segments are read
+    #[serde(skip)]
+    pub(super) gaps: VecDeque<Range<i64>>,
     /// The segments were read, and differ from this entry.
     #[serde(skip)]
     pub(super) is_damaged: bool,
@@ -231,6 +236,12 @@ impl Partition {
         if includes_deleted { self.start_offset } else { self.start_offset.max(self.deleted_below) }
     }
 
+    /// Returns the offsets below the end for which the log has no batch.
+    pub(super) fn list_gaps(&self) -> impl Iterator<Item = Range<i64>> {
+        let last = self.tail.map_or(self.start_offset, |tail| tail.next_offset)..self.end_offset;
+        self.gaps.iter().cloned().chain([last]).filter(|gap| !gap.is_empty())
+    }
+
     /// Counts a batch at the end of the segment with this base offset.
     pub(super) fn count(&mut self, batch: &Batch<'_>, segment: i64) {
         let header = &batch.header;
@@ -243,6 +254,15 @@ impl Partition {
                 checksum: self.checksum,
                 open_transactions: self.open_transactions.clone(),
             });
+        }
+
+        // A compressed message of the old formats has only its last offset.
+        let has_first_offset = header.magic >= 2 || !header.is_compressed();
+        if has_first_offset && header.offset > self.end_offset {
+            if self.gaps.len() == MAX_GAPS {
+                self.gaps.pop_front();
+            }
+            self.gaps.push_back(self.end_offset..header.offset);
         }
 
         self.bytes += size;
@@ -404,8 +424,9 @@ impl Backup {
     /// Saves so that an interruption between the two files does not look like damage.
     pub(super) fn save_between_runs(&mut self) -> Result<(), BackupError> {
         let was_running = std::mem::replace(&mut self.manifest.is_running, true);
-        self.save()?;
+        let saved = self.save();
         self.manifest.is_running = was_running;
+        saved?;
         self.save_manifest()
     }
 

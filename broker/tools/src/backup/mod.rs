@@ -103,6 +103,7 @@ options! {
         timeout: Option<u64> = takes_value("MS", "Time to wait for a leader or coordinator (default: 60000)"),
         to: Option<String> = takes_value("DIR", "Add the new records to the backup in this folder"),
         topic: Option<String> = takes_value("REGEX", "Back up only these topics").only_with(&["to"]),
+        skip_records: Option<String> = takes_value("REGEX", "Back up these topics without their records").only_with(&["to"]),
         accept_missed: bool = flag("Give up the offsets of which no replica has an intact copy").only_with(&["to"]),
         from: Option<String> = takes_value("DIR", "Backup to read").needed_with(READING),
         list: bool = flag("List the topics of the backup"),
@@ -211,6 +212,7 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
     if let Some(to) = to {
         // A wrong pattern fails before the folder is created.
         options.topic.as_deref().map(TopicFilter::new).transpose()?;
+        options.skip_records.as_deref().map(TopicFilter::new).transpose()?;
         let mut brokers = connect(options).await?;
         return copy::run(&mut brokers, &to, options).await;
     }
@@ -222,7 +224,8 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
     if options.keep.is_some() {
         // A wrong path must not become a new backup.
         drop(Backup::open_to_read(&from)?);
-        return prune::run(&mut Backup::open_to_write(&from)?, options).map(|()| 0);
+        return prune::run(&mut Backup::open_to_write(&from)?, options, prune::Removed::default())
+            .map(|()| 0);
     }
 
     let is_whole_checked = options.verify && options.run.is_none();

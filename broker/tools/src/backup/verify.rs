@@ -1,6 +1,6 @@
 //! Reads a whole backup: for `--verify`, and before a run continues it.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use proto_runtime::process::progress::{self, Unit};
@@ -57,6 +57,7 @@ pub(super) fn scan(backup: &mut Backup) -> Findings {
                     partition.checksum = found.checksum;
                     partition.open_offsets = found.open_offsets;
                     partition.prefixes = found.prefixes;
+                    partition.gaps = found.gaps;
                 }
                 Err(error) => {
                     backup.manifest.topics[at].partitions[index].is_damaged = true;
@@ -114,9 +115,11 @@ fn scan_runs(backup: &Backup, findings: &mut Findings) -> Result<(), BackupError
     let log_id = |topic: &Topic, index: usize| {
         (topic.name.clone(), topic.generation, index, topic.partitions[index].edition)
     };
-    let mut scanned = HashSet::new();
+    let mut scanned_from = HashMap::new();
     for topic in &backup.manifest.topics {
-        scanned.extend((0..topic.partitions.len()).map(|index| log_id(topic, index)));
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            scanned_from.insert(log_id(topic, index), partition.omitted.next_segment);
+        }
     }
 
     // Of the runs that begin a log at the same segment, the newest counts the bytes of all.
@@ -126,7 +129,9 @@ fn scan_runs(backup: &Backup, findings: &mut Findings) -> Result<(), BackupError
         for topic in run.iter().flat_map(|run| &run.topics) {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let id = log_id(topic, index);
-                if !scanned.contains(&id) && starts.insert((id, partition.omitted.next_segment)) {
+                let start = partition.omitted.next_segment;
+                let is_scanned = scanned_from.get(&id).is_some_and(|first| *first <= start);
+                if !is_scanned && starts.insert((id, start)) {
                     let dir = backup.partition_dir(topic, index);
                     findings.damage.extend(Reader::verify(&dir, partition).err());
                 }

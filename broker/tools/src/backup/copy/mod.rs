@@ -42,6 +42,8 @@ struct Source {
     configs: BTreeMap<String, String>,
     /// now, or at the previous run
     is_compacted: bool,
+    /// The run treats all its records as deleted, so a restore gives an empty topic with the same end offsets.
+    is_skipped: bool,
     /// `delete.retention.ms`
     tombstone_retention_ms: i64,
     replicas: Vec<Replicas>,
@@ -84,6 +86,7 @@ struct Run<'a> {
     details: &'a mut RunDetails,
     pauses: Pauses,
     accepts_missed: bool,
+    skipped: Option<TopicFilter>,
     failures: usize,
     /// ranges of offsets that the backup does not have, although their partitions have not failed
     misses: usize,
@@ -108,6 +111,15 @@ pub(super) async fn run(
     options: &Options,
 ) -> Result<i32, BackupError> {
     let mut backup = Backup::open_to_write(dir)?;
+
+    // A full disk gets its room first. The pruning after the run reports an error of this one.
+    let mut removed = prune::Removed::default();
+    if options.keep.is_some() {
+        let metadata = brokers.fetch_metadata(None).await?;
+        check_cluster(&mut backup, metadata.cluster_id.as_deref())?;
+        removed = prune::remove(&mut backup, options).unwrap_or_default();
+    }
+
     let mut passes = Passes::default();
     passes.details.time_ms = now_ms();
 
@@ -128,7 +140,7 @@ pub(super) async fn run(
     let state = if result.is_ok() { "complete" } else { "incomplete" };
     println!("Saved run {number}, which is {state}.");
     if options.keep.is_some() {
-        prune::run(&mut backup, options)?;
+        prune::run(&mut backup, options, removed)?;
     }
 
     if result.is_ok() && passes.has_found_damage {
@@ -205,6 +217,7 @@ async fn run_pass(
         details,
         pauses: Pauses { since_save: Clock::start(), disk },
         accepts_missed: options.accept_missed,
+        skipped: options.skip_records.as_deref().map(TopicFilter::new).transpose()?,
         failures: 0,
         misses: *misses,
         topics: 0,
@@ -448,12 +461,19 @@ impl Run<'_> {
             return Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE));
         }
 
+        let is_skipped = name != OFFSETS_TOPIC
+            && self.skipped.as_ref().is_some_and(|filter| filter.allows(name));
+        if is_skipped {
+            progress::suspend(|| println!("{name} is saved without its records."));
+        }
+
         let mut source = Source {
             name: name.into(),
             id: id_of(topic),
             time_ms: now_ms(),
             configs: BTreeMap::new(),
             is_compacted: false,
+            is_skipped,
             tombstone_retention_ms: i64::MAX,
             replicas: partitions
                 .iter()
@@ -500,7 +520,9 @@ impl Run<'_> {
             let range = ranges.remove(&source.partition(index));
             let range = range.unwrap_or(Err(BackupError::Code(ErrorCode::LEADER_NOT_AVAILABLE)));
             let range = self.ok_or_report(&format!("{name}-{index}"), range);
-            source.ranges.push(range);
+            source
+                .ranges
+                .push(range.map(|range| if is_skipped { range.end..range.end } else { range }));
         }
         Ok(source)
     }

@@ -320,8 +320,10 @@ impl Run<'_> {
         let mut copied = writer.finish(&mut self.backup.unsynced)?;
 
         let part = format!("{}-{index}", topic.name);
-        for offsets in copy.deleted {
-            self.report_miss(&part, &BackupError::DeletedFirst(Offsets(offsets)));
+        if !source.is_skipped {
+            for offsets in copy.deleted {
+                self.report_miss(&part, &BackupError::DeletedFirst(Offsets(offsets)));
+            }
         }
         if let Some(failure) = &copy.failure {
             self.report_failure(&part, failure);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_common::names::OFFSETS_TOPIC;
 use serde::{Deserialize, Serialize};
 
 use crate::settings::Settings;
@@ -26,6 +27,17 @@ pub(crate) struct StoredSettings {
 pub(crate) struct LogDir {
     pub disk_bytes: u64,
     pub logs: Vec<PartitionLog>,
+    #[serde(default)]
+    pub has_deleted_topics: bool,
+    #[serde(default)]
+    pub has_cut_records: bool,
+}
+
+impl LogDir {
+    pub(crate) fn has_group_offsets(&self) -> bool {
+        let logs = self.logs.iter().filter(|log| log.topic == OFFSETS_TOPIC);
+        logs.flat_map(|log| &log.segments).any(|segment| segment.records > 0)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -152,12 +152,36 @@ pub enum ValueRule {
     TopicPatterns,
 }
 
+/// Present data that a broker may delete after a change of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Data {
+    Records,
+    DeletedTopics,
+    CutRecords,
+    GroupOffsets,
+}
+
+/// A use of a key that sets it apart from the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Usage {
+    /// Apache's controller decides with it for the whole cluster (ControllerServer, ControllerApis).
+    ForCluster,
+    /// A controller also reads it for itself.
+    ForVoter,
+    /// A server finds its data or the other servers by it.
+    Locating,
+    /// It may change while a broker runs, and is read at the start.
+    AtStart,
+}
+
 /// The variants above by their short names, for the tables in `keys/`.
 pub mod words {
+    pub use super::Data::*;
     pub use super::Importance::*;
     pub use super::Kind::*;
     pub use super::Status::*;
     pub use super::Update::*;
+    pub use super::Usage::*;
     pub use super::ValueRule::*;
     pub use super::VersionSpan::*;
 }
@@ -177,6 +201,8 @@ pub struct Key {
     pub doc: &'static str,
     /// hidden from documentation and DescribeConfigs (ConfigDef.defineInternal)
     pub internal: bool,
+    pub deletes: &'static [Data],
+    pub usages: &'static [Usage],
 }
 
 #[allow(clippy::too_many_arguments, reason = "a row of a table, written nowhere else")]
@@ -191,7 +217,20 @@ pub const fn key(
     status: Status,
     doc: &'static str,
 ) -> Key {
-    Key { name, kind, default, valid, importance, update, age, status, doc, internal: false }
+    Key {
+        name,
+        kind,
+        default,
+        valid,
+        importance,
+        update,
+        age,
+        status,
+        doc,
+        internal: false,
+        deletes: &[],
+        usages: &[],
+    }
 }
 
 /// A value that has been read and found valid.
@@ -236,6 +275,20 @@ impl Key {
     pub fn is_tuning_number(&self) -> bool {
         self.name != "connections.max.reauth.ms"
             && matches!(self.kind, Kind::Short | Kind::Int | Kind::Long | Kind::Double)
+    }
+
+    pub const fn deleting(mut self, data: &'static [Data]) -> Self {
+        self.deletes = data;
+        self
+    }
+
+    pub const fn used(mut self, usages: &'static [Usage]) -> Self {
+        self.usages = usages;
+        self
+    }
+
+    pub fn is_used(&self, usage: Usage) -> bool {
+        self.usages.contains(&usage)
     }
 
     pub const fn internal(mut self) -> Self {

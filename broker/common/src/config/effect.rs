@@ -1,7 +1,6 @@
 //! Dynamic keys that a broker accepts as Apache's does, although they change nothing while it runs.
 
-use super::def::{Key, Status};
-use super::settings::AT_START;
+use super::def::{Key, Status, Usage};
 use super::{REPLICATION_RATES, authorizer, keys, strip_listener_prefix};
 
 /// Keys that a listener may have for itself, apart from those of TLS and SASL.
@@ -11,7 +10,7 @@ const OF_LISTENERS: [&str; 2] = ["max.connections", "max.connection.creation.rat
 pub fn is_read_at_start(name: &str) -> bool {
     let bare = strip_listener_prefix(name).unwrap_or(name);
     let is_timing = |key: &Key| key.status == Status::Protection && key.is_tuning_number();
-    AT_START.contains(&name)
+    keys::is_used(name, Usage::AtStart)
         || authorizer::STORED_KEYS.contains(&name)
         || keys::broker_key(bare).is_some_and(is_timing)
 }

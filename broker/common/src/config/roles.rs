@@ -1,12 +1,12 @@
 //! The role of a node in which a key counts. Each key of a file takes effect, or [`no_effect_reason`] says why it does not.
 //!
-//! A broker does the work of Apache's controller here. So the controllers publish [`CLUSTER_KEYS`] in the quorum, and a node
+//! A broker does the work of Apache's controller here. So the controllers publish [`cluster_keys`] in the quorum, and a node
 //! that is only a broker puts them above its own file.
 
 use proto::java::text::trim;
 
 use super::broker::KafkaConfig;
-use super::def::{Key, Status, VersionSpan};
+use super::def::{Key, Status, Usage, VersionSpan};
 use super::keys;
 use super::node::{has_role, is_node};
 use super::quorum_security::TLS_KEYS;
@@ -22,35 +22,13 @@ const REPLICATION_FACTOR: &str = "default.replication.factor";
 /// A shorter timeout would end with each lost packet.
 const MIN_TIMEOUT_MS: i32 = 1000;
 
-/// The keys with which Apache's controller decides for the whole cluster (ControllerServer, ControllerApis).
-pub const CLUSTER_KEYS: [&str; 8] = [
-    "auto.leader.rebalance.enable",
-    SESSION_TIMEOUT,
-    REPLICATION_FACTOR,
-    "delete.topic.enable",
-    "leader.imbalance.check.interval.seconds",
-    "min.insync.replicas",
-    PARTITIONS,
-    "unclean.leader.election.enable",
-];
-
-/// The keys of brokers that a controller also reads for itself, next to [`TLS_KEYS`].
-const VOTER_KEYS: [&str; 14] = [
-    "advertised.listeners",
-    "authorizer.class.name",
-    "broker.id",
-    "listener.security.protocol.map",
-    "listeners",
-    "log.dir",
-    "log.dirs",
-    "node.id",
-    "process.roles",
-    "sasl.enabled.mechanisms",
-    "sasl.jaas.config",
-    "ssl.client.auth",
-    "ssl.keystore.type",
-    "ssl.truststore.type",
-];
+/// Returns the keys with which a controller decides for the whole cluster, sorted.
+pub fn cluster_keys() -> Vec<&'static str> {
+    let keys = super::keys::broker_keys().filter(|key| key.is_used(Usage::ForCluster));
+    let mut names = Vec::from_iter(keys.map(|key| key.name));
+    names.sort_unstable();
+    names
+}
 
 /// Returns the reason why a key has no effect with these settings. It continues "KEY has no effect: it".
 pub fn no_effect_reason(settings: &Settings, key: &Key) -> Option<&'static str> {
@@ -116,8 +94,10 @@ pub(crate) fn has_safer_value<'a>(
 }
 
 fn is_read_by_controller(key: &Key) -> bool {
-    let lists: [&[&str]; 3] = [&CLUSTER_KEYS, &VOTER_KEYS, &TLS_KEYS];
-    key.status == Status::Node || lists.iter().any(|names| names.contains(&key.name))
+    key.status == Status::Node
+        || key.is_used(Usage::ForCluster)
+        || key.is_used(Usage::ForVoter)
+        || TLS_KEYS.contains(&key.name)
 }
 
 impl KafkaConfig {
@@ -133,9 +113,10 @@ impl KafkaConfig {
         (partitions, or_in_force(REPLICATION_FACTOR, self.default_replication_factor))
     }
 
-    /// Returns the text that the files give each of [`CLUSTER_KEYS`].
-    pub fn cluster_texts(&self) -> [Option<&str>; CLUSTER_KEYS.len()] {
-        CLUSTER_KEYS.map(|name| self.settings.text_in(Source::Static, name).map(trim))
+    /// Returns the text that the files give each of [`cluster_keys`].
+    pub fn cluster_texts(&self) -> Vec<Option<&str>> {
+        let names = cluster_keys().into_iter();
+        names.map(|name| self.settings.text_in(Source::Static, name).map(trim)).collect()
     }
 
     /// Returns a line for each value of this broker's file that a controller's file outranks, and the other way round.
@@ -157,7 +138,7 @@ impl KafkaConfig {
             };
             Some(format!("{place}: {name}={text} outranks this broker's {own}{exception}"))
         };
-        CLUSTER_KEYS.into_iter().zip(self.cluster_texts()).filter_map(describe).collect()
+        cluster_keys().into_iter().zip(self.cluster_texts()).filter_map(describe).collect()
     }
 
     /// Returns `broker.session.timeout.ms` if it sets the length of this node's session.
@@ -234,7 +215,7 @@ mod tests {
     fn controller_reads_only_keys_that_are_built() {
         let settings = Settings::new(parse("process.roles=controller"), &[]).unwrap();
         let reason = |name| no_effect_reason(&settings, keys::broker_key(name).unwrap());
-        for name in CLUSTER_KEYS.into_iter().chain(VOTER_KEYS) {
+        for name in cluster_keys().into_iter().chain(["listeners", "log.dirs", "ssl.client.auth"]) {
             assert_eq!(reason(name), None, "{name}");
         }
         assert!(reason("log.retention.ms").unwrap().contains("role broker"));

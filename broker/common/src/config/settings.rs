@@ -11,7 +11,7 @@ use proto_security::secrets::{self, is_secret};
 use proto_status::check::{Effective, Problem, ProblemKind};
 
 use super::authorizer;
-use super::def::{Key, Kind, Status, Value};
+use super::def::{Key, Kind, Status, Usage, Value};
 use super::keys;
 use super::node::InitialVoters;
 use super::providers::{self, Providers};
@@ -294,7 +294,7 @@ impl Settings {
             }
 
             let now = now.as_deref().or(key.default).unwrap_or_default();
-            if AT_START.contains(&key.name) || LISTENER_KEYS.contains(&key.name) {
+            if key.is_used(Usage::AtStart) || LISTENER_KEYS.contains(&key.name) {
                 lines.push(format!("{name}={now} applies from the next start on"));
             } else if key.status == Status::Protection {
                 lines.push(format!("{name} is read only at a start"));
@@ -475,9 +475,6 @@ const LISTS: &[&str] = &[
     "max.connections.per.ip.overrides",
     "zookeeper.connect",
 ];
-
-/// Keys that may change while a broker runs, and are read when it starts.
-pub(super) const AT_START: &[&str] = &["background.threads", "num.recovery.threads.per.data.dir"];
 
 /// Either gives the other's value where only one is written (KafkaConfig.populateSynonyms).
 fn synonym_of(name: &str) -> Option<&'static str> {

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::Extent;
 
 const VERSION: u32 = 1;
+/// The beginning of the name of a note's file.
+pub const NOTE_PREFIX: &str = "deleted-topic-";
 
 /// Returns the id that a deleted topic has after its return. It differs from the former one, so that each deletion has an id of
 /// its own. It is not random, so that an interrupted command recognizes its topic.

@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::{access, paths};
 use crate::config::node::{Address, Node, Voter};
-use crate::config::roles::{CLUSTER_KEYS, has_safer_value};
+use crate::config::roles::{cluster_keys, has_safer_value};
 use crate::config::{ConfigError, KafkaConfig};
 use crate::node::quorum_report::Progress;
 
@@ -40,7 +40,7 @@ pub struct ControllerRecord {
     pub listener: String,
     pub host: String,
     pub port: u16,
-    /// those of [`CLUSTER_KEYS`] that the file sets
+    /// those of [`cluster_keys`] that the file sets
     pub config: BTreeMap<String, String>,
 }
 
@@ -51,7 +51,7 @@ impl ControllerRecord {
         let Address { host, port } = own.address.clone();
         let entry =
             |name: &str| Some((name.to_owned(), config.settings.own_text(name)?.to_owned()));
-        let config = CLUSTER_KEYS.into_iter().filter_map(entry).collect();
+        let config = cluster_keys().into_iter().filter_map(entry).collect();
         Some(Self { id: node.id, listener: node.listener_name.clone(), host, port, config })
     }
 
@@ -62,7 +62,7 @@ impl ControllerRecord {
     /// Leaves out the values for which another record or the broker's own file has a safer one.
     fn to_file(&self, all: &[Self], broker: &KafkaConfig) -> Properties {
         let mut file = Properties::new(format!("the file of controller {}", self.id).as_str());
-        for name in CLUSTER_KEYS {
+        for name in cluster_keys() {
             let Some(text) = self.config.get(name) else { continue };
             let others = all.iter().filter_map(|other| other.config.get(name)).map(String::as_str);
             if has_safer_value(name, text, others.chain(broker.settings.own_text(name))) {

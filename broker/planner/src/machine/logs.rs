@@ -5,6 +5,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
+use broker_common::recovery::deleted_topics::NOTE_PREFIX;
+use broker_common::set_aside;
 use proto_runtime::process::clock::now_ms;
 
 use super::Host;
@@ -37,10 +39,15 @@ fn measure_dir(folder: &Path) -> io::Result<LogDir> {
     let space = nix::sys::statvfs::statvfs(folder)?;
     let disk_bytes = u128::from(space.blocks()) * u128::from(space.fragment_size());
 
+    let cuts = skip_deleted(fs::read_dir(folder.join(set_aside::FOLDER)))?;
+    let has_cut_records = cuts.is_some_and(|mut entries| entries.next().is_some());
+
+    let mut has_deleted_topics = false;
     let mut logs = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
+        has_deleted_topics |= name.starts_with(NOTE_PREFIX);
         let Some((topic, index)) = name.rsplit_once('-') else { continue };
         let Ok(index) = index.parse() else { continue };
         if entry.path().is_dir() {
@@ -48,7 +55,12 @@ fn measure_dir(folder: &Path) -> io::Result<LogDir> {
             logs.push(PartitionLog { topic: topic.into(), index, segments });
         }
     }
-    Ok(LogDir { disk_bytes: u64::try_from(disk_bytes).unwrap_or(u64::MAX), logs })
+    Ok(LogDir {
+        disk_bytes: u64::try_from(disk_bytes).unwrap_or(u64::MAX),
+        logs,
+        has_deleted_topics,
+        has_cut_records,
+    })
 }
 
 fn measure_log(folder: &Path) -> io::Result<Vec<SegmentSummary>> {

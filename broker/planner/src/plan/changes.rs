@@ -2,32 +2,21 @@
 //!
 //! The servers' own `--check` judges the values, and knows the keys of ZooKeeper.
 
+use broker_common::config::def::Usage;
 use broker_common::config::{keys, strip_listener_prefix};
 use proto::java::properties::nearest_key;
 
 use super::layout::Layout;
-use super::new_files::{ADDRESS_KEYS, DELETING_KEYS, DISK_LIMIT_KEY, REPLICA_KEYS, is_own};
+use super::new_files::{ADDRESS_KEYS, REPLICA_KEYS, is_own};
 use super::security::{REVOCATIONS_KEY, STAGES, Stage, read_stage};
 use super::{Edit, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{SERVICES, Service};
 use crate::settings::{Settings, is_loopback, is_wildcard};
 
-/// Keys by which a server finds its data or the other servers.
-const LOCATING_KEYS: [&str; 12] = [
-    "dataDir",
-    "dataLogDir",
-    "dynamicConfigFile",
-    "clientPort",
-    "clientPortAddress",
-    "log.dir",
-    "log.dirs",
-    "node.id",
-    "listeners",
-    "port",
-    "host.name",
-    "zookeeper.connect",
-];
+/// Keys with the data and the address of a ZooKeeper server, whose table this program does not have.
+const ZOOKEEPER_PLACES: [&str; 5] =
+    ["dataDir", "dataLogDir", "dynamicConfigFile", "clientPort", "clientPortAddress"];
 
 /// Keys of the broker's authorizer, which the table of the broker's keys does not have.
 const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
@@ -135,7 +124,7 @@ impl Layout<'_> {
 
             if value.is_none() && !is_in_use {
                 self.notes.push(format!("No machine has a line with {key}."));
-            } else if DELETING_KEYS.contains(&key) || key == DISK_LIMIT_KEY {
+            } else if keys::broker_key(key).is_some_and(|key| !key.deletes.is_empty()) {
                 self.notes.push(format!(
                     "{key} decides which records the brokers delete, also in existing topics."
                 ));
@@ -154,7 +143,8 @@ impl Layout<'_> {
         let is_one_address = ADDRESS_KEYS.contains(&key)
             && self.machines.len() > 1
             && value.is_some_and(|host| !is_wildcard(host) && !is_loopback(host));
-        if is_own(key) || LOCATING_KEYS.contains(&key) || is_one_address {
+        let is_locating = keys::is_used(key, Usage::Locating) || ZOOKEEPER_PLACES.contains(&key);
+        if is_own(key) || is_locating || is_one_address {
             return Some(format!(
                 "{key} concerns the identity, the addresses or the data of one machine, so --set and --unset do not change it"
             ));

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use broker_common::config::def::{Data, Key};
 use broker_common::config::keys;
 use broker_common::config::slips::{FLOORS, Harm, Slip};
 use broker_common::zk::paths::DEFAULT_ENTITY;
 use proto::kafka::listener::split_listeners;
 use proto_runtime::format::text::format_first_names;
+use proto_status::doctor::facts::BROKER_MIN_FREE;
 
 use super::layout::Layout;
 use super::losses::Losses;
 use super::members;
-use super::new_files::{DELETING_KEYS, DISK_LIMIT_KEY};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::holdings::StoredSettings;
+use crate::holdings::{LogDir, StoredSettings};
 use crate::settings::{Settings, join_address};
 
 const FIRST_USER_PORT: u16 = 1024;
@@ -169,8 +170,8 @@ impl<'a> Layout<'a> {
             let former = self.resolve(n, self.settings(n, Kafka));
             let changed = self.resolve(n, &self.changed_settings(n, Kafka));
             let may_delete =
-                |key: &&str| former.get(key) != changed.get(key) && !changed.has(key, "-1");
-            if !DELETING_KEYS.iter().chain(&[DISK_LIMIT_KEY]).any(may_delete) {
+                |key: &str| former.get(key) != changed.get(key) && !changed.has(key, "-1");
+            if !keys::deleting(Data::Records).any(|key| may_delete(key.name)) {
                 continue;
             }
 
@@ -181,13 +182,50 @@ impl<'a> Layout<'a> {
         Some(losses)
     }
 
+    /// Returns a sentence for each tighter limit on other data than the topics' records, if a broker may have such data.
+    fn find_other_losses(&self) -> BTreeSet<String> {
+        let mut sentences = BTreeSet::new();
+        for n in self.all() {
+            let former = self.resolve(n, self.settings(n, Kafka));
+            let changed = self.resolve(n, &self.changed_settings(n, Kafka));
+            let dirs = self.machines[n].holdings.log_dirs.as_ref();
+            let may_have = |has: fn(&LogDir) -> bool| dirs.is_none_or(|all| all.iter().any(has));
+
+            for key in keys::broker_keys().filter(|key| is_tightened(key, &former, &changed)) {
+                for data in key.deletes {
+                    let (name, is_present) = match data {
+                        Data::Records => continue,
+                        Data::DeletedTopics => (
+                            "the deleted topics that they keep",
+                            may_have(|dir| dir.has_deleted_topics),
+                        ),
+                        Data::CutRecords => (
+                            "the records that they have set aside",
+                            may_have(|dir| dir.has_cut_records),
+                        ),
+                        Data::GroupOffsets => {
+                            ("the offsets of idle groups", may_have(LogDir::has_group_offsets))
+                        }
+                    };
+                    if is_present {
+                        sentences.insert(format!(
+                            "With this {}, the brokers may remove {name}.",
+                            key.name
+                        ));
+                    }
+                }
+            }
+        }
+        sentences
+    }
+
     fn check_losses(&mut self) {
         let mut sentences = Vec::from_iter(self.find_slips(Harm::DeletesRecords));
         let is_slip = !sentences.is_empty();
 
         // A restore has its own forecast, and an older script measures nothing.
         let is_measured = self.options.knows_additions && self.options.restored_id.is_none();
-        let needs_consent = match self.estimate_losses() {
+        let mut needs_consent = match self.estimate_losses() {
             _ if !is_measured => is_slip,
             Some(losses) => {
                 let amount = losses.describe();
@@ -201,11 +239,27 @@ impl<'a> Layout<'a> {
             }
         };
 
+        if is_measured {
+            let others = self.find_other_losses();
+            needs_consent |= !others.is_empty();
+            sentences.extend(others);
+        }
+
         if needs_consent && !self.options.accepts_loss {
             self.problems.push(format!("{} {CONSENT}", sentences.join(" ")));
         } else {
             self.notes.extend(sentences);
         }
+    }
+}
+
+/// Whether a limit may keep less after the change. A limit without a value depends on the disk, so it may be any number.
+fn is_tightened(key: &Key, former: &Settings, changed: &Settings) -> bool {
+    let read = |settings: &Settings| settings.get(key.name).or(key.default)?.parse::<i64>().ok();
+    match (read(former), read(changed)) {
+        (Some(former), Some(changed)) if key.name == BROKER_MIN_FREE => changed > former,
+        (Some(former), Some(changed)) => changed < former,
+        (former, changed) => former != changed,
     }
 }
 

@@ -2,6 +2,9 @@
 
 use proto::kafka::listener::split_listeners;
 
+use broker_common::config::def::Data;
+use broker_common::config::keys;
+
 use super::layout::Layout;
 use super::security::{self, Stage};
 use crate::facts::Service::{Kafka, ZooKeeper};
@@ -30,20 +33,6 @@ pub(super) const ADDRESS_KEYS: [&str; 6] = [
     "metricsProvider.httpHost",
     "metrics.http.host",
     "host.name",
-];
-
-/// Keys that decide which records a broker deletes. Followers adopt the deletions of their leader.
-pub(super) const DELETING_KEYS: [&str; 10] = [
-    "log.dir.limit.exempt.topics",
-    "log.dir.limit.min.age.ms",
-    "log.retention.ms",
-    "log.retention.minutes",
-    "log.retention.hours",
-    "log.retention.bytes",
-    "log.cleanup.policy",
-    "log.cleaner.delete.retention.ms",
-    "log.cleaner.min.compaction.lag.ms",
-    "log.message.timestamp.type",
 ];
 
 /// Brokers may differ in this key, as their disks do.
@@ -253,7 +242,9 @@ impl Layout<'_> {
             } else {
                 broker.settings.clone()
             };
-            for key in DELETING_KEYS {
+            // Followers adopt the deletions of their leader.
+            let deleting = keys::deleting(Data::Records).map(|key| key.name);
+            for key in deleting.filter(|key| *key != DISK_LIMIT_KEY) {
                 let differs = |m: &usize| self.settings(*m, Kafka).get(key) != own.get(key);
                 let Some(other) = self.donors(Kafka).into_iter().find(differs) else { continue };
                 let [own, theirs] = [&own, self.settings(other, Kafka)]

@@ -16,7 +16,7 @@ mod zookeeper;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use super::def::Key;
+use super::def::{Data, Key, Usage};
 
 /// A key of topics and the broker keys that give its default, the strongest first
 /// (ServerTopicConfigSynonyms).
@@ -47,6 +47,16 @@ static TOPIC_BY_NAME: LazyLock<HashMap<&'static str, &'static TopicKey>> =
 /// Every broker key, area by area.
 pub fn broker_keys() -> impl Iterator<Item = &'static Key> {
     BROKER.iter().flat_map(|keys| keys.iter())
+}
+
+/// Whether a broker key of this name has this usage.
+pub fn is_used(name: &str, usage: Usage) -> bool {
+    broker_key(name).is_some_and(|key| key.is_used(usage))
+}
+
+/// Returns the broker keys whose change can delete this data.
+pub fn deleting(data: Data) -> impl Iterator<Item = &'static Key> {
+    broker_keys().filter(move |key| key.deletes.contains(&data))
 }
 
 /// Every topic key, by name.
@@ -98,7 +108,7 @@ pub fn synonyms_of(name: &str) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::def::{Kind, VersionSpan};
+    use crate::config::def::{Kind, Status, VersionSpan};
 
     #[test]
     fn names_are_unique_and_defaults_pass_their_own_validator() {
@@ -110,6 +120,17 @@ mod tests {
                 if !default.is_empty() {
                     key.parse(default).unwrap_or_else(|e| panic!("{}: {e}", key.name));
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn each_retention_names_the_data_that_it_deletes() {
+        for key in broker_keys().filter(|key| key.status == Status::Effective) {
+            let is_limit =
+                ["retention", "set.aside", "dir.limit"].iter().any(|part| key.name.contains(part));
+            if is_limit && !key.name.contains("check.interval") {
+                assert!(!key.deletes.is_empty(), "{}", key.name);
             }
         }
     }

@@ -7,13 +7,13 @@ use crate::config::def::{Key, key};
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("listeners", Str, Some("PLAINTEXT://:9092"), Any, High, PerBroker, Both, Effective,
-        "Addresses to listen on: NAME://host:port, comma separated. Empty host: all interfaces' default, 0.0.0.0: all."),
+        "Addresses to listen on: NAME://host:port, comma separated. Empty host: all interfaces' default, 0.0.0.0: all.").used(&[ForVoter, Locating]),
     key("host.name", Str, Some(""), Any, High, ReadOnly, Until27, Effective,
-        "Interface to listen on where listeners is unset. Replaced by listeners."),
+        "Interface to listen on where listeners is unset. Replaced by listeners.").used(&[Locating]),
     key("port", Int, Some("9092"), Any, High, ReadOnly, Until27, Effective,
-        "Port to listen on where listeners is unset. Replaced by listeners."),
+        "Port to listen on where listeners is unset. Replaced by listeners.").used(&[Locating]),
     key("listener.security.protocol.map", Str, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Any, Low, PerBroker, Both, Effective,
-        "Security protocol of each listener name."),
+        "Security protocol of each listener name.").used(&[ForVoter]),
     key("inter.broker.listener.name", Str, None, Any, Medium, ReadOnly, Both, Effective,
         "Listener that brokers use among themselves. Unset: by security.inter.broker.protocol."),
     key("control.plane.listener.name", Str, None, Any, High, ReadOnly, Both, Replication,

@@ -7,7 +7,7 @@ use crate::config::def::{Key, key};
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("zookeeper.connect", Str, None, Any, High, ReadOnly, Both, Effective,
-        "ZooKeeper servers as host:port, comma separated, with an optional /chroot at the end."),
+        "ZooKeeper servers as host:port, comma separated, with an optional /chroot at the end.").used(&[Locating]),
     key("zookeeper.connection.timeout.ms", Int, None, Any, High, ReadOnly, Both, Effective,
         "Time that the first connection to ZooKeeper may take. Unset: zookeeper.session.timeout.ms."),
     key("zookeeper.session.timeout.ms", Int, Some("18000"), Any, High, ReadOnly, Both, Effective,

@@ -35,7 +35,7 @@ fn machines_with_records(stored: &str) -> Vec<Machine> {
         age_ms: day * DAY_MS + 1,
     });
     let log = PartitionLog { topic: "orders".into(), index: 0, segments: segments.collect() };
-    let dir = LogDir { disk_bytes: 100_000_000, logs: vec![log] };
+    let dir = LogDir { disk_bytes: 100_000_000, logs: vec![log], ..LogDir::default() };
 
     let mut machines = World::running(3, false).machines();
     for machine in &mut machines {
@@ -70,6 +70,30 @@ fn probable_slip_shows_its_amount_and_needs_consent() {
 
         let accepted = plan(&machines, &Options { accepts_loss: true, ..command(changes) });
         assert!(accepted.unwrap().notes.concat().contains(&expected), "{changes}");
+    }
+}
+
+#[test]
+fn tighter_limit_on_other_data_needs_consent_if_a_broker_has_such_data() {
+    for (changes, needs_consent) in [
+        ("deleted.topic.retention.ms=48", true),
+        ("deleted.topic.retention.ms", true),
+        ("deleted.topic.retention.ms=172800000", false),
+        ("log.set.aside.bytes=5", true),
+        ("log.set.aside.ms=14", true),
+        ("log.dir.min.free.bytes=99000000000", true),
+        ("offsets.retention.minutes=30", true),
+        ("offsets.retention.minutes=99999", false),
+    ] {
+        let mut machines = machines_with_records("");
+        assert!(plan(&machines, &command(changes)).is_ok(), "{changes}");
+
+        let dir = &mut machines[1].holdings.log_dirs.as_mut().unwrap()[0];
+        dir.has_deleted_topics = true;
+        dir.has_cut_records = true;
+        dir.logs[0].topic = "__consumer_offsets".into();
+        assert_eq!(plan(&machines, &command(changes)).is_err(), needs_consent, "{changes}");
+        assert!(plan(&machines, &Options { accepts_loss: true, ..command(changes) }).is_ok());
     }
 }
 

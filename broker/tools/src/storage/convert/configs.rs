@@ -5,7 +5,7 @@ use std::path::Path;
 
 use broker_common::config::def::Status;
 use broker_common::config::node::{Address, Node, ROLES};
-use broker_common::config::roles::{CLUSTER_KEYS, SESSION_TIMEOUT, ZOOKEEPER_TIMEOUT};
+use broker_common::config::roles::{SESSION_TIMEOUT, ZOOKEEPER_TIMEOUT, cluster_keys};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol, keys};
 use broker_common::node::storage::FormattedNode;
 use proto::java::properties::{Properties, escape_value};
@@ -115,7 +115,7 @@ fn describe_cluster_keys(config: &KafkaConfig) -> Option<String> {
         let name = if name == SESSION_TIMEOUT { ZOOKEEPER_TIMEOUT } else { name };
         Some(format!("{name}={}", text?))
     };
-    let entries = CLUSTER_KEYS.into_iter().zip(config.cluster_texts());
+    let entries = cluster_keys().into_iter().zip(config.cluster_texts());
     let lines: Vec<_> = entries.filter_map(to_line).collect();
     (!lines.is_empty()).then(|| format!("; each broker's own file now needs {}", lines.join(", ")))
 }

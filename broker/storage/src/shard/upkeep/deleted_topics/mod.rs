@@ -10,7 +10,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic, Outages, successor_id};
+use broker_common::recovery::deleted_topics::{
+    DeletionNote, KeptTopic, NOTE_PREFIX, Outages, successor_id,
+};
 use proto::kafka::Uuid;
 use proto_runtime::process::clock::now_ms;
 
@@ -21,8 +23,6 @@ use crate::shard::manager::{Dirs, LogManager, run_blocking};
 use crate::shard::shards::ShardGone;
 use crate::shard::startup::dirs::{kept_name, parse_deleted_name};
 use crate::shard::startup::load::{Job, load_one};
-
-const NOTE_PREFIX: &str = "deleted-topic-";
 
 fn note_path(log_dir: &Path, id: Uuid) -> PathBuf {
     log_dir.join(format!("{NOTE_PREFIX}{}", uuid::Uuid::from_bytes(id.0).simple()))

@@ -198,8 +198,7 @@ impl Facts {
     }
 
     pub(crate) fn broker_id(&self) -> Option<i64> {
-        let written = self.kafka.settings.get("broker.id").and_then(|id| id.parse().ok());
-        written.filter(|id| *id >= 0).or(self.kafka.stored_id)
+        self.kafka.settings.broker().id().or(self.kafka.stored_id)
     }
 }
 

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_common::config::providers::Providers;
 use proto::java::properties::{Properties, PropertiesError, escape_value, strip_bom_to_latin_1};
 use proto::java::text::trim;
+use proto::kafka::broker_file::BrokerFile;
 use proto::kafka::listener::split_listeners;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +41,21 @@ impl Settings {
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn broker(&self) -> BrokerFile<'_> {
+        BrokerFile::new(|key| self.get(key))
+    }
+
+    /// Replaces the variables in the folders and the id, as the broker does. Other values may be secrets, and stay.
+    pub(crate) fn expand_places(&mut self) {
+        let Ok(providers) = Providers::new(|key| self.get(key)) else { return };
+        let keys = [self.broker().log_dirs_key(), Some(self.broker().id_key())];
+        for key in keys.into_iter().flatten() {
+            if let Some(Ok(Some(value))) = self.get(key).map(|text| providers.expand(text)) {
+                self.set(key, trim(&value));
+            }
+        }
     }
 
     pub(crate) fn has(&self, key: &str, value: &str) -> bool {
@@ -240,6 +257,18 @@ mod tests {
             let is_kept = |own: &str| own == line || own.strip_prefix("# ") == Some(line);
             assert!(edited.lines().any(is_kept), "{line} in:\n{edited}");
         }
+    }
+
+    #[test]
+    fn folders_come_from_a_provider() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conf/cluster/zoo.cfg");
+        let mut settings = Settings::default();
+        settings.set("config.providers", "file");
+        settings.set("config.providers.file.class", "FileConfigProvider");
+        settings.set("log.dirs", format!("${{file:{file}:dataDir}}/a, /b,"));
+
+        settings.expand_places();
+        assert_eq!(settings.broker().log_dirs(), ["/opt/zookeeper_data/a", "/b"]);
     }
 
     #[test]

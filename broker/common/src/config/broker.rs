@@ -310,7 +310,7 @@ impl KafkaConfig {
 
     /// The key that names the log directories, where one does.
     pub fn key_of_log_dirs(&self) -> Option<&'static str> {
-        ["log.dirs", "log.dir"].into_iter().find(|key| self.settings.is_set(key))
+        super::locations::view(&self.settings).log_dirs_key()
     }
 
     /// Consumers are sent to a follower in their own rack (KIP-392).

@@ -1,14 +1,18 @@
 //! Where the data lies and where ZooKeeper is: `log.dirs` and `zookeeper.connect`, taken apart. Looks at neither.
 
 use proto::java::text::trim;
+use proto::kafka::broker_file::BrokerFile;
 
 use super::settings::{ConfigError, Settings};
 
+pub(super) fn view(settings: &Settings) -> BrokerFile<'_> {
+    BrokerFile::new(|key| if settings.is_set(key) { Some(settings.text(key)?.0) } else { None })
+}
+
 pub(super) fn log_dirs(settings: &Settings) -> Result<Vec<String>, ConfigError> {
-    let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
-    let text = settings.text(key).map_or("/tmp/kafka-logs", |(text, _)| text);
-    let dirs: Vec<String> =
-        text.split(',').map(trim).filter(|dir| !dir.is_empty()).map(str::to_owned).collect();
+    let file = view(settings);
+    let key = file.log_dirs_key().unwrap_or("log.dir");
+    let dirs = Vec::from_iter(file.log_dirs().into_iter().map(str::to_owned));
     if dirs.is_empty() {
         return Err(settings.invalid_value_error(key, "at least one log directory must be given"));
     }

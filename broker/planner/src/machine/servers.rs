@@ -108,8 +108,8 @@ fn data_folders(service: Service, settings: &Settings) -> Vec<String> {
     let has_used_default =
         !settings.0.is_empty() && Path::new("/tmp/kafka-logs/meta.properties").exists();
     let default = if has_used_default { "/tmp/kafka-logs" } else { "/opt/kafka_data" };
-    let list = settings.get("log.dirs").or(settings.get("log.dir")).unwrap_or(default);
-    list.split(',').map(str::trim).filter(|folder| !folder.is_empty()).map(Into::into).collect()
+    let folders = settings.broker().named_log_dirs().unwrap_or(vec![default]);
+    folders.into_iter().map(Into::into).collect()
 }
 
 /// Returns a file with znodes in the folders of a new `zoo.cfg`, unless they are those of the member `own_id`.
@@ -134,6 +134,7 @@ impl Found {
             .filter(|path| !is_same_file(path, service.default_config()))
             .unwrap_or(service.default_config().into());
         let mut settings = read_settings(&config)?;
+        settings.expand_places();
         if let Some(dynamic) = settings.get("dynamicConfigFile").map(read_settings) {
             settings.0.extend(dynamic?.0.into_iter().filter(|(key, _)| key.starts_with("server.")));
         }

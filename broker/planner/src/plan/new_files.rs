@@ -300,10 +300,8 @@ impl Layout<'_> {
         let differing = Vec::from_iter(differing).join(", ");
         for n in self.select(|n| self.part(n) != Part::Leaves && self.is_new(n, service)) {
             let own = self.new_settings(n, service);
-            let folder = own
-                .get(service.pick("dataDir", "log.dirs"))
-                .or(own.get("log.dir"))
-                .unwrap_or_default();
+            let key = service.pick(Some("dataDir"), own.broker().log_dirs_key());
+            let folder = key.and_then(|key| own.get(key)).unwrap_or_default();
             let mut note = format!(
                 "{} gets the settings of {service} from {}, and keeps its data in {folder}.",
                 self.name(n),

@@ -162,8 +162,7 @@ impl Preparation {
     fn restore_machine(&mut self, n: usize, saved: &SavedMachine) {
         let broker = self.apply_changes(Kafka, &complete_broker_settings(saved));
         let zookeeper = &self.apply_changes(ZooKeeper, &saved.zookeeper.settings);
-        let log_dirs = broker.get("log.dirs").or(broker.get("log.dir")).unwrap_or_default();
-        let mut folders = Vec::from_iter(log_dirs.split(',').map(|one| one.trim().to_owned()));
+        let mut folders = Vec::from_iter(broker.broker().log_dirs().into_iter().map(str::to_owned));
         folders.extend(
             ["dataDir", "dataLogDir"].iter().filter_map(|key| zookeeper.get(key)).map(Into::into),
         );
@@ -220,7 +219,7 @@ fn complete_broker_settings(saved: &SavedMachine) -> Settings {
         settings.set("broker.id", id);
         settings.set("broker.id.generation.enable", "false");
     }
-    if settings.get("log.dirs").or(settings.get("log.dir")).is_none() {
+    if settings.broker().log_dirs_key().is_none() {
         settings.set("log.dirs", "/opt/kafka_data");
     }
     settings

@@ -1,5 +1,6 @@
 //! The choice of `log.dirs`: existing data decides, then the volumes.
 
+use proto::kafka::broker_file::BrokerFile;
 use proto_container::{Host, Result};
 
 use super::aliases::Family;
@@ -36,8 +37,7 @@ pub(super) fn choose(
         }
     }
 
-    let list = config.get("log.dirs").or(config.get("log.dir"));
-    let folders = list.unwrap_or_default().split(',').map(str::trim);
+    let folders = BrokerFile::new(|key| config.get(key)).named_log_dirs().into_iter().flatten();
     // The broker fills in the variables of its providers.
     let folders = folders.filter(|folder| !folder.is_empty() && !folder.contains("${"));
     let mut folders: Vec<String> = folders.map(str::to_owned).collect();

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use proto::java::properties::Properties;
+use proto::kafka::broker_file::BrokerFile;
+pub use proto::kafka::broker_file::DEFAULT_LOG_DIR;
 use proto::kafka::listener::split_listeners;
 use proto::quorum::{QuorumConfig, Role};
 use proto_security::secrets::shown_value;
@@ -14,9 +16,6 @@ use super::Error;
 use super::node::{METADATA_DIR, ROLES};
 use super::process::ServerProcess;
 use crate::check::ProblemKind;
-
-/// Default of `log.dir`.
-pub const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
@@ -137,6 +136,10 @@ impl ConfigFile {
         }
     }
 
+    pub fn broker(&self) -> BrokerFile<'_> {
+        BrokerFile::new(|key| self.value(key))
+    }
+
     fn entry(&self, key: &str) -> Option<&(String, String, u32)> {
         self.entries.iter().rev().find(|(name, ..)| name == key)
     }
@@ -208,20 +211,15 @@ impl ConfigFile {
 
     /// Returns the data folders as the file names them. One may be there twice.
     fn named_folders(&self) -> Vec<(&'static str, String)> {
-        let keys: &[&'static str] = match self.kind {
-            Kind::ZooKeeper => &["dataDir", "dataLogDir"],
-            Kind::Broker => &["log.dirs", "log.dir"],
-            Kind::MyId => &[],
-        };
-        let set = keys.iter().filter_map(|key| Some((*key, self.value(key)?)));
-        let set = set.take(if self.kind == Kind::Broker { 1 } else { 2 });
-        let folders = set.flat_map(|(key, value)| {
-            let separator = if self.kind == Kind::Broker { ',' } else { '\n' };
-            let each = value.split(separator).map(str::trim);
-            each.filter(|folder| !folder.is_empty()).map(move |folder| (key, folder.to_owned()))
-        });
+        let mut folders = Vec::new();
+        if self.kind == Kind::ZooKeeper {
+            for key in ["dataDir", "dataLogDir"] {
+                folders.extend(self.value(key).map(|dir| (key, dir.to_owned())));
+            }
+        } else if let Some(key) = self.broker().log_dirs_key() {
+            folders.extend(self.broker().log_dirs().into_iter().map(|dir| (key, dir.to_owned())));
+        }
 
-        let mut folders: Vec<_> = folders.collect();
         if self.is_node() {
             folders.extend(self.value(METADATA_DIR).map(|dir| (METADATA_DIR, dir.to_owned())));
         }

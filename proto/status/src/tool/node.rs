@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use proto::kafka::listener::{address_of, split_listener};
+use proto::kafka::listener::address_of;
 
 use super::config_file::{ConfigFile, Kind};
 
@@ -35,12 +35,12 @@ impl ConfigFile {
 
     /// Returns the key with the id of the broker or node.
     pub fn id_key(&self) -> &'static str {
-        if self.is_node() { "node.id" } else { "broker.id" }
+        self.broker().id_key()
     }
 
     /// Returns the id of the broker or node, unless it is left to ZooKeeper.
     pub fn broker_id(&self) -> Option<i64> {
-        self.number(self.id_key()).filter(|id| *id >= 0)
+        self.broker().id()
     }
 
     /// Returns the key with the addresses of ZooKeeper or of the voters.
@@ -65,11 +65,7 @@ impl ConfigFile {
 
     /// Returns the entries of `listeners` or `advertised.listeners` without those of the controllers.
     pub fn broker_listeners(&self, key: &str) -> Vec<&str> {
-        let is_of_controller = |listener: &str| {
-            let name = split_listener(listener).map_or("", |(name, ..)| name.trim());
-            self.list("controller.listener.names").any(|other| other.eq_ignore_ascii_case(name))
-        };
-        self.list(key).filter(|listener| !(self.is_node() && is_of_controller(listener))).collect()
+        self.broker().listeners(key)
     }
 
     /// Returns `metadata.log.dir` of a node, or else its first log directory.

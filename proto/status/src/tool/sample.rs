@@ -4,9 +4,10 @@
 //! for a single node for as long as it names a folder with that mark. So the folder decides, and no program changes the file.
 
 use proto::java::properties::Properties;
+use proto::kafka::broker_file::BrokerFile;
 use proto::kafka::listener::split_listeners;
 
-use super::config_file::{DEFAULT_LOG_DIR, read_properties};
+use super::config_file::read_properties;
 use super::node::ROLES;
 
 /// The key of `meta.properties` that marks a folder.
@@ -42,14 +43,14 @@ pub fn resolve(file: Properties, overrides: &[String]) -> Properties {
         let given = pairs.rfind(|(name, _)| name.trim() == key);
         given.map(|(_, value)| value).or(file.trimmed_value(key))
     };
-    let folders = value("log.dirs").or(value("log.dir")).unwrap_or(DEFAULT_LOG_DIR);
+    let folders = BrokerFile::new(value).log_dirs();
 
     // An unreadable mark does no harm, because a broker with ZooKeeper refuses the folder of a node.
     let has_mark = |folder: &str| {
-        let meta = read_properties(&format!("{}/meta.properties", folder.trim()));
+        let meta = read_properties(&format!("{folder}/meta.properties"));
         meta.is_ok_and(|meta| meta.value(MARK).is_some())
     };
-    if folders.split(',').any(has_mark) { to_node(&file) } else { file }
+    if folders.into_iter().any(has_mark) { to_node(&file) } else { file }
 }
 
 /// Replaces the keys for ZooKeeper by those of Kafka 4's file. All other keys keep their values and their lines.

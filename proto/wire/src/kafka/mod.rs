@@ -14,6 +14,7 @@
 //! | [`types`] | text, ids, record data, unknown tagged fields |
 
 pub mod api_key;
+pub mod broker_file;
 pub mod decode;
 pub mod encode;
 pub mod error;

@@ -8,6 +8,8 @@ use nix::unistd::{Uid, User};
 use proto_runtime::process::java_options::{
     AFTER_COMMAND_LINE, BEFORE_COMMAND_LINE, kafka_variables,
 };
+use proto_status::tool::Kind;
+use proto_status::tool::process::{Invocation, ServerArguments, all_pids, read_file};
 
 use super::{is_same_file, output};
 use crate::Failure;
@@ -29,9 +31,9 @@ pub(super) struct Process {
 }
 
 pub(super) fn find_servers() -> Result<Vec<Process>, Failure> {
-    let pids =
-        fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    Ok(pids.filter_map(Process::read).collect())
+    // An unreadable list must not look like a machine without servers.
+    fs::read_dir("/proc")?;
+    Ok(all_pids().filter_map(Process::read).collect())
 }
 
 pub(super) fn user_name(uid: u32) -> String {
@@ -41,32 +43,11 @@ pub(super) fn user_name(uid: u32) -> String {
         .map_or_else(|| uid.to_string(), |user| user.name)
 }
 
-fn read_entry(pid: u32, name: &str) -> Option<String> {
-    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{name}")).ok()?).into_owned())
-}
-
-fn classify(program: &str, words: &[String]) -> Option<Service> {
-    let has = |ends: &[&str]| words.iter().any(|word| ends.iter().any(|end| word.ends_with(end)));
-    let is_other = words.len() < 2
-        || words[0].starts_with("zk-") && words[0] != "zk-server"
-        || has(&["--check", "--value", "--version", "four-letter-word"])
-        || words.iter().any(|word| word.contains("/target/quickstart/"));
-    match program {
-        _ if is_other => None,
-        "zk-server" => Some(Service::ZooKeeper),
-        "broker" => Some(Service::Kafka),
-        "java" if has(&[".QuorumPeerMain", ".ZooKeeperServerMain"]) => Some(Service::ZooKeeper),
-        "java" if words.iter().any(|word| word == "kafka.Kafka") => Some(Service::Kafka),
-        _ => None,
-    }
-}
-
 impl Process {
     /// Returns `None` for another program, for a server in a container, and for a process that has ended.
     fn read(pid: u32) -> Option<Self> {
-        let name = read_entry(pid, "comm")?;
-        let program =
-            ["java", "zk-server", "broker"].into_iter().find(|known| *known == name.trim_end())?;
+        let invocation = Invocation::read(pid)?;
+        let program = invocation.name.as_str();
 
         // With a link, any user can give this name to a program that runs as root.
         let file = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
@@ -75,16 +56,23 @@ impl Process {
             return None;
         }
 
-        let words =
-            Vec::from_iter(read_entry(pid, "cmdline")?.split_terminator('\0').map(str::to_owned));
-        let service = classify(program, &words)?;
-        let last = words.iter().take_while(|word| *word != "--override").last()?;
+        let words = invocation.words();
+        let arguments = ServerArguments::parse(program, &words)?;
+        let is_other =
+            |word: &&str| *word == "four-letter-word" || word.contains("/target/quickstart/");
+        if words.iter().any(is_other) {
+            return None;
+        }
+
+        let service =
+            if arguments.kind == Kind::Broker { Service::Kafka } else { Service::ZooKeeper };
+        let last = arguments.file.or(words[1..].last().map(Into::into))?;
         let mut config = fs::read_link(format!("/proc/{pid}/cwd")).ok()?.join(last);
         if config.components().any(|part| part == Component::ParentDir) {
             config = config.canonicalize().unwrap_or(config);
         }
 
-        let status = read_entry(pid, "status")?;
+        let status = read_file(pid, "status");
         let uid = status
             .lines()
             .find_map(|line| line.strip_prefix("Uid:"))?
@@ -99,7 +87,7 @@ impl Process {
             service,
             is_java: program == "java",
             uid,
-            words,
+            words: words.into_iter().map(str::to_owned).collect(),
             config,
             unit: find_unit(pid),
         })
@@ -114,7 +102,7 @@ impl Process {
 
     pub(super) fn java_variables(&self) -> Vec<String> {
         let names = ["KAFKA_OPTS=", "SERVER_JVMFLAGS=", "JVMFLAGS=", "JAVA_TOOL_OPTIONS="];
-        let all = read_entry(self.pid, "environ").unwrap_or_default();
+        let all = read_file(self.pid, "environ");
         let wanted = all.split('\0').filter(|line| names.iter().any(|name| line.starts_with(name)));
         wanted.map(|line| line.replace(['\n', '\t'], " ")).collect()
     }
@@ -122,7 +110,7 @@ impl Process {
     /// Returns the option that starts Prometheus' JMX exporter, with absolute paths.
     pub(super) fn exporter_option(&self) -> Option<String> {
         let folder = fs::read_link(format!("/proc/{}/cwd", self.pid)).ok()?;
-        let environment = read_entry(self.pid, "environ").unwrap_or_default();
+        let environment = read_file(self.pid, "environ");
         let names = [kafka_variables(), vec!["SERVER_JVMFLAGS", "JVMFLAGS"]].concat();
         let values = environment.split('\0').filter_map(|line| line.split_once('='));
 
@@ -141,7 +129,7 @@ impl Process {
     }
 
     pub(super) fn start_time(&self) -> Option<SystemTime> {
-        let ticks: u64 = read_entry(self.pid, "stat")?
+        let ticks: u64 = read_file(self.pid, "stat")
             .rsplit(')')
             .next()?
             .split_whitespace()
@@ -176,7 +164,7 @@ fn anchor_exporter(option: &str, folder: &Path) -> Option<String> {
 }
 
 fn find_unit(pid: u32) -> Option<String> {
-    let groups = read_entry(pid, "cgroup")?;
+    let groups = read_file(pid, "cgroup");
     // A user can create groups of any name below user.slice.
     let mut lines = groups.lines().filter(|line| !line.contains("/user.slice/"));
     let unit = lines.find_map(|line| {

@@ -15,7 +15,7 @@ pub(crate) mod arguments;
 pub(crate) mod config_file;
 pub(crate) mod installation;
 mod node;
-pub(crate) mod process;
+pub mod process;
 pub(crate) mod remote;
 pub mod sample;
 

@@ -43,13 +43,13 @@ impl CommandLine {
 
 /// The name and the command line of a process that may be a server.
 #[derive(Debug)]
-pub(crate) struct Invocation {
-    pub(crate) name: String,
+pub struct Invocation {
+    pub name: String,
     line: String,
 }
 
 impl Invocation {
-    pub(crate) fn read(pid: u32) -> Option<Self> {
+    pub fn read(pid: u32) -> Option<Self> {
         let name = read_file(pid, "comm").trim().to_owned();
         // The command line of another process may be unreadable for as long as its disk hangs.
         if !["broker", "zk-server", "java"].contains(&name.as_str()) {
@@ -58,23 +58,23 @@ impl Invocation {
         Some(Self { name, line: read_file(pid, "cmdline") })
     }
 
-    pub(crate) fn words(&self) -> Vec<&str> {
+    pub fn words(&self) -> Vec<&str> {
         self.line.split('\0').filter(|word| !word.is_empty()).collect()
     }
 }
 
 /// The arguments of a server's main class.
 #[derive(Debug)]
-pub(crate) struct ServerArguments {
-    pub(crate) kind: Kind,
-    pub(crate) file: Option<PathBuf>,
+pub struct ServerArguments {
+    pub kind: Kind,
+    pub file: Option<PathBuf>,
     /// `key=value` of each `--override`
-    pub(crate) overrides: Vec<String>,
+    pub overrides: Vec<String>,
 }
 
 impl ServerArguments {
     /// Returns `None` for a tool, and for `--check`. `name` is the name of the program.
-    pub(crate) fn parse(name: &str, words: &[&str]) -> Option<Self> {
+    pub fn parse(name: &str, words: &[&str]) -> Option<Self> {
         let kind_of_class = |word: &str| match word.rsplit_once('.')?.1 {
             "Kafka" | "SupportedKafka" => Some(Kind::Broker),
             "QuorumPeerMain" | "ZooKeeperServerMain" => Some(Kind::ZooKeeper),
@@ -120,7 +120,7 @@ impl ServerArguments {
     }
 }
 
-pub(crate) fn all_pids() -> impl Iterator<Item = u32> {
+pub fn all_pids() -> impl Iterator<Item = u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
@@ -185,7 +185,8 @@ impl ServerProcess {
     }
 }
 
-pub(crate) fn read_file(pid: u32, name: &str) -> String {
+/// Returns a file of a process in `/proc`, or no text if it cannot be read.
+pub fn read_file(pid: u32, name: &str) -> String {
     let bytes = fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -39,9 +39,7 @@ fn measure_dir(folder: &Path) -> io::Result<LogDir> {
     let space = nix::sys::statvfs::statvfs(folder)?;
     let disk_bytes = u128::from(space.blocks()) * u128::from(space.fragment_size());
 
-    let cuts = skip_deleted(fs::read_dir(folder.join(set_aside::FOLDER)))?;
-    let has_cut_records = cuts.is_some_and(|mut entries| entries.next().is_some());
-
+    let mut has_cut_records = false;
     let mut has_deleted_topics = false;
     let mut logs = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -51,6 +49,9 @@ fn measure_dir(folder: &Path) -> io::Result<LogDir> {
         let Some((topic, index)) = name.rsplit_once('-') else { continue };
         let Ok(index) = index.parse() else { continue };
         if entry.path().is_dir() {
+            let cuts = skip_deleted(fs::read_dir(entry.path().join(set_aside::FOLDER)))?;
+            has_cut_records |= cuts.is_some_and(|mut entries| entries.next().is_some());
+
             let segments = skip_deleted(measure_log(&entry.path()))?.unwrap_or_default();
             logs.push(PartitionLog { topic: topic.into(), index, segments });
         }

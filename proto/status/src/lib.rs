@@ -2,6 +2,7 @@
 #![warn(clippy::match_bool)]
 
 pub mod check;
+pub mod cluster;
 pub mod control;
 pub mod doctor;
 pub mod exporter;

@@ -87,6 +87,22 @@ fn running_servers_are_looked_at() {
 }
 
 #[test]
+fn address_at_its_limit_of_connections_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path()).line("maxClientCnxns=3");
+    let zookeeper = config.start_ours();
+    let zoo = dir.path().join("zoo.cfg");
+    let look = || doctor(&["--config", zoo.to_str().unwrap()]).stdout;
+    assert!(!look().contains("[client-limit]"));
+
+    wait_until("the finding", || {
+        let _held =
+            [(); 3].map(|()| std::net::TcpStream::connect(zookeeper.connect_string()).unwrap());
+        look().contains("refuses further clients from 127.0.0.1, which has the 3 connections")
+    });
+}
+
+#[test]
 fn options_in_java_env_count() {
     let dir = tempfile::tempdir().unwrap();
     let [zoo, jaas, env] = ["zoo.cfg", "jaas", "java.env"].map(|name| dir.path().join(name));
@@ -238,7 +254,7 @@ fn lagging_member_and_closed_port_are_found() {
     std::fs::write(&zoo, text).unwrap();
     std::fs::write(dir.path().join("myid"), "1").unwrap();
     let found = doctor(&["--config", zoo.to_str().unwrap()]).stdout;
-    let lag = format!("127.0.0.1:{} stays 4096 transactions behind", members[2].0);
+    let lag = format!("127.0.0.1:{} is 4,096 transactions behind", members[2].0);
     let port = format!("{} cannot be reached from here", closed.addr());
     assert_contains(&found, &[&lag, &port]);
     for id in ["[lag]", "[port]"] {

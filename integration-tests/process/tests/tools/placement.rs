@@ -139,7 +139,7 @@ fn growth_and_drain_lose_no_record_through_kills() {
     let doctor = format!("doctor --config {}", dir.join("broker1/server.properties").display());
     let Finished { stdout: advice, stderr, status } = tools.run(&doctor);
     assert!(
-        advice.contains("broker 2 has no replicas") && advice.contains(" --balance --execute"),
+        advice.contains("Broker 2 has no replicas") && advice.contains(" --balance --execute"),
         "{status}: {advice}{stderr}"
     );
 

@@ -173,8 +173,14 @@ pub struct Machine {
     pub unknown_hosts: Vec<String>,
     /// disks with errors of the ext4 file system, and how many
     pub disk_errors: Vec<(String, u64)>,
-    /// processes that the kernel has killed for memory since the machine started
+    /// servers that the kernel has killed for memory since the machine started
     pub oom_kills: u64,
+    /// killed processes whose names the doctor cannot read
+    pub unnamed_oom_kills: u64,
+    /// addresses that have reached `maxClientCnxns`, with that limit
+    pub limited_clients: Vec<(IpAddr, i64)>,
+    /// the reason why the notifier's last post has failed
+    pub failed_post: Option<String>,
     /// a Raspberry Pi has had too low a voltage since it started
     pub low_voltage: bool,
     pub last_backup: Option<LastBackup>,
@@ -246,6 +252,9 @@ pub struct Tree {
     /// all clients have all rights on `/`
     pub is_root_open: bool,
     pub largest: Vec<Znode>,
+    /// the last change of each partition's state, by its path below `/brokers/topics/`
+    #[serde(skip)]
+    pub state_times: BTreeMap<String, i64>,
     /// Whether the znodes that were read include those of Kafka. `None`: not even `/` was read.
     #[serde(default)]
     pub has_kafka: Option<bool>,
@@ -338,6 +347,10 @@ pub struct Kafka {
 }
 
 impl Kafka {
+    pub fn hides_topics(&self) -> bool {
+        self.is_cluster_forbidden || !self.forbidden_topics.is_empty()
+    }
+
     pub fn has_failed_probe(&self, id: i32) -> bool {
         self.unreachable.contains(&id) || self.silent.contains_key(&id)
     }

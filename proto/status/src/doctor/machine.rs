@@ -22,7 +22,7 @@ use super::facts::{
 };
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
-use super::{KafkaSupport, certificates, server_check, storage, unused, zookeeper};
+use super::{KafkaSupport, certificates, kernel, server_check, storage, unused, zookeeper};
 use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
 use crate::tool::process::ServerProcess;
 use crate::tool::{Error, QUORUM_FOLDER};
@@ -57,12 +57,15 @@ pub(super) async fn inspect(
     kafka: Option<&dyn KafkaSupport>,
 ) -> Result<Machine, Error> {
     let root = Path::new("/");
+    let (oom_kills, unnamed_oom_kills) = kernel::classify_kills(oom_kills(root));
     let mut machine = Machine {
         name: proto_runtime::net::names::host_name(),
         version: proto_runtime::version::line().to_owned(),
         installed_ms_ago: installed_ms_ago().unwrap_or(0),
         disk_errors: disk_errors(root),
-        oom_kills: oom_kills(root),
+        oom_kills,
+        unnamed_oom_kills,
+        failed_post: crate::findings::notifications::read_failure(),
         low_voltage: had_low_voltage(root),
         last_backup: crate::findings::backups::LastBackup::read(),
         link_mbits: storage::link_mbits(root),
@@ -101,6 +104,13 @@ pub(super) async fn inspect(
         let mut stores = Vec::new();
         match (file.kind, kafka) {
             (Kind::ZooKeeper, _) => {
+                if let Some(server) = &server {
+                    let id = machine.server_id(&file);
+                    machine
+                        .limited_clients
+                        .extend(kernel::find_limited_clients(&file, id, server.pid));
+                }
+
                 stores.extend(certificates::all_zookeeper_stores(&with_secrets));
                 if machine.ensemble.members.is_empty() {
                     machine.ensemble =

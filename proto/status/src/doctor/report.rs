@@ -7,6 +7,7 @@ use proto::escape;
 use serde_json::{Value, json};
 
 use super::facts::{ConfigFile, Machine};
+use crate::cluster::outage::group_by_cause;
 use crate::findings::{Finding, Level};
 
 impl Finding {
@@ -24,7 +25,11 @@ impl Finding {
 
     /// Two lines: what is wrong and where, and the command.
     pub fn text(&self) -> String {
-        let mut text = format!("{:8}", self.level.name());
+        self.format_lines(self.level.name(), "")
+    }
+
+    fn format_lines(&self, label: &str, indent: &str) -> String {
+        let mut text = format!("{label:8}");
         if !self.about.is_empty() {
             let _ = write!(text, "{}: ", self.about);
         }
@@ -41,7 +46,7 @@ impl Finding {
         let _ = write!(text, "{} [{id}]", self.sentence);
         let text = escape::line(&text);
         let command = escape::line(&self.command);
-        format!("{text}\n        {command}")
+        format!("{text}\n        {indent}{command}")
     }
 }
 
@@ -85,6 +90,7 @@ pub(super) fn to_json(findings: &[Finding]) -> Value {
             "line": finding.line,
             "sentence": finding.sentence,
             "command": finding.command,
+            "cause": finding.cause,
         })
     });
     each.collect()
@@ -104,12 +110,20 @@ pub(super) fn print(findings: &[Finding], as_json: bool) {
     }
 
     let findings = merge_equal(findings);
-    for finding in &findings {
-        println!("{}", finding.text());
+    let groups = group_by_cause(&findings);
+    for group in &groups {
+        let Some(cause) = &group[0].cause else {
+            println!("{}", group[0].text());
+            continue;
+        };
+        println!("{:8}{}", group[0].level.name(), escape::line(&cause.sentence));
+        for detail in group {
+            println!("{}", detail.format_lines("        - ", "  "));
+        }
     }
 
-    let count = |level| findings.iter().filter(|one| one.level == level).count();
-    match findings.len() - count(Level::Note) {
+    let count = |level| groups.iter().filter(|group| group[0].level == level).count();
+    match groups.len() - count(Level::Note) {
         0 => println!("Nothing found."),
         _ => println!("{} errors, {} warnings", count(Level::Error), count(Level::Warning)),
     }

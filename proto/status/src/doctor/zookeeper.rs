@@ -344,6 +344,12 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
             let ahead_ms = stat.mtime.saturating_sub(now_ms());
             tree.changed_ahead_ms = tree.changed_ahead_ms.max(Some(ahead_ms));
 
+            if let Some((_, below)) =
+                path.split_once("/brokers/topics/").filter(|(_, below)| below.ends_with("/state"))
+            {
+                tree.state_times.insert(below.to_owned(), stat.mtime);
+            }
+
             let is_kafka_root = names.iter().any(|name| name == "brokers");
             tree.has_kafka = tree.has_kafka.max(Some(is_kafka_root));
 

@@ -1,16 +1,18 @@
 //! Problems as the doctor and the status page report them. Both make the same [`Finding`]s by the same [`rules`]. Each has
-//! sentences and a JSON form of its own.
+//! a JSON form of its own.
 
 pub mod backups;
 pub mod certificates;
 pub mod damage;
 pub mod forecast;
 pub mod group_protocols;
+pub mod notifications;
 pub mod placement;
 pub mod rules;
 
 pub use rules::Rule;
 
+use crate::cluster::outage::Cause;
 use crate::history::Question;
 
 /// Severity of a finding, or the state of a cell of the page. A finding is a note, a warning or an error.
@@ -59,6 +61,8 @@ pub struct Finding {
     pub question: Option<Question>,
     pub why: Option<String>,
     pub href: Option<String>,
+    /// the outage of which this finding is a detail
+    pub cause: Option<Cause>,
 }
 
 impl Rule {
@@ -81,6 +85,7 @@ impl Rule {
             question: None,
             why: None,
             href: None,
+            cause: None,
         }
     }
 
@@ -94,6 +99,11 @@ impl Rule {
 }
 
 impl Finding {
+    /// Returns the sentence that a person reads first.
+    pub fn headline(&self) -> &str {
+        self.cause.as_ref().map_or(&self.sentence, |cause| &cause.sentence)
+    }
+
     #[must_use]
     pub fn about(mut self, name: &str) -> Self {
         name.clone_into(&mut self.about);

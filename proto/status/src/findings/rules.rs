@@ -61,6 +61,7 @@ rules! {
     FailingDisk: Some("failing-disk"), Some("failing-disk");
     Scrub: Some("scrub"), None;
     Backup: Some("backup"), Some("backup");
+    Notify: Some("notify"), Some("notify");
     Power: Some("power"), None;
     OpenFiles: Some("files"), None;
     Swap: Some("swap"), None;
@@ -84,6 +85,7 @@ rules! {
     ServerSilent: None, Some("server-silent");
     ServerNotServing: None, Some("server-not-serving");
     ServerBehind: Some("lag"), Some("server-behind");
+    ClientLimit: Some("client-limit"), None;
     InitLimit: Some("init"), None;
     LargeZnode: Some("znode"), None;
     OpenAdmin: Some("admin"), None;
@@ -110,7 +112,7 @@ rules! {
     MinIsrAll: Some("min-all"), None;
     MinIsrOne: Some("min-one"), None;
     Leaderless: Some("leaderless"), Some("no-leader");
-    BelowMinimum: None, Some("below-minimum");
+    BelowMinimum: Some("isr"), Some("below-minimum");
     UnderReplicated: Some("isr"), Some("under-replicated");
     GroupProtocol: Some("group-protocol"), Some("group-protocol");
     FutureRecord: Some("future"), None;

@@ -144,7 +144,7 @@ pub(super) fn render_charts(
                 @let top = chart.unit.axis_end(values.copied().fold(0.0, f32::max));
                 figure.card {
                     figcaption { (chart.title) }
-                    small { "scale: 0 to " (chart.unit.format(top)) }
+                    p.scale { @for value in [top, top / 2.0, 0.0] { small { (chart.unit.format(value)) } } }
                     svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none" role="img" aria-label=(chart.title) {
                         path.grid d={ "M0 0H" (WIDTH) "M0 " (HEIGHT / 2.0) "H" (WIDTH) "M0 " (HEIGHT) "H" (WIDTH) } {}
                         @for (x, text) in &marks {
@@ -185,12 +185,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn top_of_the_scale_is_labelled() {
+    fn value_axis_is_labelled() {
         let lines = vec![("broker 1".to_owned(), vec![Some(6.3)])];
         let html = render_charts(&[Chart { title: "Load", unit: Unit::Count, lines }], &[], "", 0)
             .into_string();
         assert!(
-            html.contains("<small>scale: 0 to 10</small>") && html.contains("<b>6.3</b>"),
+            html.contains("<small>10</small><small>5</small><small>0</small>")
+                && html.contains("<b>6.3</b>"),
             "{html}"
         );
     }

@@ -54,9 +54,9 @@ impl ToolAccess {
 
 /// The place of a server.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
-    pub(super) runner: &'a Runner,
-    pub(super) host: Option<&'a str>,
+pub(crate) struct Place<'a> {
+    pub(crate) runner: &'a Runner,
+    pub(crate) host: Option<&'a str>,
 }
 
 impl Place<'_> {
@@ -70,7 +70,7 @@ impl Place<'_> {
     }
 
     /// A command that runs next to the server.
-    pub(super) fn command(&self, command: &str) -> String {
+    pub(crate) fn command(&self, command: &str) -> String {
         match self.runner {
             Runner::Container => format!("in its container: {command}"),
             _ if self.is_local() => command.to_owned(),
@@ -81,14 +81,14 @@ impl Place<'_> {
     }
 
     /// A command that concerns the kernel or the disks.
-    pub(super) fn kernel_command(&self, command: &str) -> String {
+    pub(crate) fn kernel_command(&self, command: &str) -> String {
         match self.runner {
             Runner::Container => format!("on its container's host: {command}"),
             _ => self.command(command),
         }
     }
 
-    pub(super) fn start_command(&self, service: Service) -> String {
+    pub(crate) fn start_command(&self, service: Service) -> String {
         let command = self.runner.start_command(service);
         match self.runner {
             Runner::Systemd(_) => self.command(&format!("sudo {command}")),
@@ -99,7 +99,7 @@ impl Place<'_> {
     }
 
     /// The command for a server that does not answer. A stopped container has no address.
-    pub(super) fn ping_command(&self) -> String {
+    pub(crate) fn ping_command(&self) -> String {
         match self.runner {
             Runner::Container => "check that its container runs, and is in this network".to_owned(),
             _ => format!("ping -c 3 {}", self.host()),

@@ -3,34 +3,19 @@
 use std::time::Duration;
 
 use proto_client::four_letter::Srvr;
-use proto_runtime::format::text::format_thousands;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::runner::{Runner, Service};
 use proto_security::tls::Connector;
 
 use super::commands::Place;
 use super::{Cell, Query, Table};
+use crate::cluster::findings::lag_finding;
+use crate::cluster::{Server, State};
 use crate::findings::{Finding, Level, Rule, rules};
 use crate::probe::{Probe, Timeouts, probe_server};
 
 /// Time for one server to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum State {
-    Leader,
-    Follower,
-    Observer,
-    Standalone,
-    ReadOnly,
-    /// runs, and serves no clients: it has no leader, or is being synchronized
-    NotServing,
-    /// runs, in an unknown role
-    Running,
-    Down,
-    #[default]
-    Unknown,
-}
 
 impl State {
     /// Parses the mode that `srvr` prints.
@@ -60,29 +45,6 @@ impl State {
     }
 }
 
-#[derive(Debug, Clone, Default)]
-pub struct Server {
-    /// brokers do not know it
-    pub id: Option<i64>,
-    pub host: String,
-    /// it is the voter of a node, and has the node's id
-    pub is_of_node: bool,
-    /// host and port for `srvr`; `None`: the server is not asked
-    pub client: Option<(String, u16)>,
-    pub state: State,
-    /// `srvr` has timed out, as it does on an unplugged machine
-    pub is_silent: bool,
-    pub zxid: Option<i64>,
-    pub connections: Option<i64>,
-    pub znodes: Option<i64>,
-    /// beginning of a bad state, in milliseconds since 1970
-    pub since_ms: Option<i64>,
-    /// its last message in an election
-    pub heard_ms: Option<i64>,
-    /// the reason why the handshake or the login with this running server fails
-    pub refusal: Option<String>,
-}
-
 impl Server {
     /// The id, else the address.
     fn key(&self) -> String {
@@ -102,7 +64,7 @@ impl Server {
     }
 
     /// Whether this server is on `host`, and that machine does not answer.
-    pub(super) fn is_unreachable_on(&self, host: &str) -> bool {
+    pub(crate) fn is_unreachable_on(&self, host: &str) -> bool {
         self.state == State::Down && self.is_silent && self.host.eq_ignore_ascii_case(host)
     }
 
@@ -175,11 +137,12 @@ impl Server {
                 let problem = "leads, but does not answer".to_owned();
                 (Rule::ServerSilent, problem, String::new())
             }
-            _ if rules::is_behind(behind.unsigned_abs()) => {
-                let problem = format!("is {} transactions behind", format_thousands(behind));
-                (Rule::ServerBehind, problem, place.kernel_command("iostat -x 1"))
+            _ => {
+                let name = format!("{noun} {}", self.name());
+                let finding =
+                    lag_finding(&name, behind.unsigned_abs(), place.kernel_command("iostat -x 1"))?;
+                return Some(finding.about(&self.key()).with_since(self.since_ms));
             }
-            _ => return None,
         };
 
         let command = if self.is_silent { place.ping_command() } else { command };

@@ -12,6 +12,7 @@ use super::query::Sort;
 use super::records::render_records;
 use super::table::field_name;
 use super::{Branch, Cell, Page, Query, Site, Subject, Table};
+use crate::cluster::outage::group_by_cause;
 use crate::findings::{Finding, Level};
 
 /// Seconds between reloads in a browser without JavaScript.
@@ -161,6 +162,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
             }
         }
         @if let Some(root) = &page.tree { nav.card id="tree" aria-label="Znodes" { ul { (render_branch(root)) } } }
+        @let groups = group_by_cause(&page.findings);
         @if let Some((level, sentence)) = page.verdict() {
             section id="verdict" class=(level.name()) {
                 span.label { (level_label(level)) }
@@ -169,19 +171,20 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
                 } @else {
                     p.sentence { (escape::line(sentence)) }
                 }
-                @if let Some(worst) = page.findings.first() { (render_details(worst, now_ms)) }
+                @if let Some(worst) = groups.first() { (render_group(worst, now_ms)) }
             }
         }
-        @if page.findings.len() > 1 && is_selection {
-            a href="?" { (format_count(page.findings.len() - 1, "further finding")) }
-        } @else if page.findings.len() > 1 {
+        @if groups.len() > 1 && is_selection {
+            a href="?" { (format_count(groups.len() - 1, "further finding")) }
+        } @else if groups.len() > 1 {
             ul.findings {
-                @for finding in &page.findings[1..] {
+                @for group in &groups[1..] {
+                    @let finding = group[0];
                     li {
                         span class={ "state " (finding.level.name()) } { (level_label(finding.level)) }
                         div {
-                            p.sentence { (escape::line(&finding.sentence)) }
-                            (render_details(finding, now_ms))
+                            p.sentence { (escape::line(finding.headline())) }
+                            (render_group(group, now_ms))
                         }
                     }
                 }
@@ -221,6 +224,16 @@ fn render_details(finding: &Finding, now_ms: i64) -> Markup {
             }
             @if !finding.command.is_empty() { code { (escape::line(&finding.command)) } }
             @if let Some(href) = &finding.href { a href=(href) { "Details" } }
+        }
+    }
+}
+
+/// The part below a headline: the details of one finding, or all findings that have that cause.
+fn render_group(group: &[&Finding], now_ms: i64) -> Markup {
+    html! {
+        @for finding in group {
+            @if finding.cause.is_some() { p.effect { (escape::line(&finding.sentence)) } }
+            (render_details(finding, now_ms))
         }
     }
 }
@@ -330,6 +343,10 @@ fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
                 }
                 " "
             }
+        },
+        Cell::Total { own, internal } => html! {
+            (render_cell(&Cell::count(*own), now_ms))
+            @if *internal > 0 { " " small { "+ " (internal) " internal" } }
         },
         Cell::Disk { free, total } => html! {
             span.disk {

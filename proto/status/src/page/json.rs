@@ -57,6 +57,7 @@ fn finding_json(finding: &Finding) -> Value {
         "since_ms": finding.since_ms,
         "noticed_ms": finding.noticed_ms,
         "why": finding.why,
+        "cause": finding.cause,
     })
 }
 
@@ -73,6 +74,7 @@ fn field_json(name: &str, cell: &Cell) -> (String, Value) {
         Cell::Unknown => Value::Null,
         Cell::Text(text) | Cell::Code(text) | Cell::Link(text, _) => text.as_str().into(),
         Cell::Number(number) | Cell::Time(number) => (*number).into(),
+        Cell::Total { own, internal } => (own + internal).into(),
         Cell::Names(names) => names.as_slice().into(),
         Cell::Bytes(bytes) => (*bytes).into(),
         Cell::State(_, word) | Cell::LabelledState { value: word, .. } => (*word).into(),

@@ -1,46 +1,22 @@
-//! A Kafka cluster on the page: its findings, and the tables of brokers, topics and partitions. A broker fills it in from
-//! its metadata, zk-server from znodes.
+//! A Kafka cluster on the page: the tables of brokers, topics and partitions.
 
 mod forecast;
 mod scrub;
 mod tables;
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use proto_runtime::format::text::{format_count, format_first_names, format_size};
-use proto_runtime::process::disk_space::Shortage;
-use proto_runtime::process::runner::{Runner, Service};
+use proto_runtime::format::text::format_count;
 use proto_security::secrets::shown_value;
 
-use super::commands::Place;
-use super::ensemble::Server;
 use super::records::max_count_fact;
-use super::{Cell, Page, Query, Subject, Table};
-use crate::findings::damage::DirStatus;
-use crate::findings::forecast::Forecast;
-use crate::findings::rules::{Health, is_disk_low};
-use crate::findings::{Finding, Level, Rule};
-use crate::history::Question;
-use tables::{is_internal, partition_table};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum BrokerState {
-    Up,
-    /// registered, but it does not answer
-    Silent,
-    /// not registered in ZooKeeper, whether it runs or not
-    #[default]
-    Unregistered,
-}
-
-/// The result of a connection to the last address of a broker that is not registered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Port {
-    Open,
-    Closed,
-    Silent,
-}
+use super::{Cell, Page, Query, Table};
+use crate::cluster::findings::{broker_findings, partition_findings};
+use crate::cluster::{
+    Broker, BrokerState, Cluster, LogDir, Partition, Port, Rated, Server, Topic, is_internal,
+};
+use crate::findings::Level;
+use crate::findings::rules::Health;
+pub use tables::Contents;
+use tables::partition_table;
 
 impl Port {
     fn cell(self) -> Cell {
@@ -51,67 +27,6 @@ impl Port {
         })
     }
 }
-
-#[derive(Debug, Clone, Default)]
-pub struct Broker {
-    pub state: BrokerState,
-    /// host and port; the last known ones of a broker that is not registered
-    pub address: Option<(String, i32)>,
-    /// `None`: no connection was tried
-    pub port: Option<Port>,
-    pub rack: Option<String>,
-    /// beginning of the state, in milliseconds since 1970
-    pub since_ms: Option<i64>,
-    pub log_dirs: Vec<LogDir>,
-    /// the reason why the handshake or the login with a silent broker has failed
-    pub refusal: Option<String>,
-}
-
-#[derive(Debug, Clone)]
-pub struct LogDir {
-    pub path: String,
-    pub has_failed: bool,
-    /// the amount that ends the state of a full disk, as its broker names it
-    pub shortage: Option<Shortage>,
-    pub forecast: Option<Forecast>,
-    /// `None`: the broker has no scrub
-    pub scrub: Option<DirStatus>,
-    /// free and total bytes of its disk
-    pub space: Option<(u64, u64)>,
-    pub bytes: u64,
-}
-
-#[derive(Debug, Clone, Default)]
-pub struct Partition {
-    pub index: i32,
-    /// negative: none
-    pub leader: i32,
-    pub replicas: Vec<i32>,
-    pub in_sync: Vec<i32>,
-    /// last change of the leader or the ISR, in milliseconds since 1970
-    pub changed_ms: Option<i64>,
-    /// bytes of the log on each broker that has answered
-    pub sizes: Vec<(i32, u64)>,
-}
-
-#[derive(Debug, Clone, Default)]
-pub struct Topic {
-    pub min_in_sync: Option<usize>,
-    /// sorted by index
-    pub partitions: Vec<Partition>,
-}
-
-#[derive(Debug, Clone, Default)]
-pub struct Cluster {
-    pub controller: Option<i32>,
-    pub brokers: BTreeMap<i32, Broker>,
-    pub topics: BTreeMap<String, Topic>,
-    /// the probable runner of the brokers
-    pub runner: Runner,
-}
-
-/// A partition with its topic's name and its state.
-type Rated<'a> = (&'a str, &'a Partition, Health);
 
 impl Health {
     fn cell(self) -> Cell {
@@ -141,10 +56,6 @@ impl Partition {
 }
 
 impl Topic {
-    pub fn health(&self, partition: &Partition) -> Health {
-        Health::of(partition.leader, &partition.replicas, &partition.in_sync, self.min_in_sync)
-    }
-
     fn worst_health(&self) -> Health {
         let each = self.partitions.iter().map(|one| self.health(one));
         each.max().unwrap_or(Health::InSync)
@@ -160,18 +71,6 @@ impl Topic {
 }
 
 impl Broker {
-    fn host(&self) -> Option<&str> {
-        self.address.as_ref().map(|(host, _)| host.as_str())
-    }
-
-    /// `3 (pi-node15)`
-    fn name(&self, id: i32) -> String {
-        match self.host() {
-            Some(host) => format!("{id} ({host})"),
-            None => id.to_string(),
-        }
-    }
-
     fn address_cell(&self) -> Cell {
         let address = self.address.as_ref();
         address.map_or(Cell::Unknown, |(host, port)| Cell::Text(format!("{host}:{port}")))
@@ -193,33 +92,6 @@ fn disk_cell(space: Option<(u64, u64)>) -> Cell {
 }
 
 impl Cluster {
-    /// Adds the brokers that have replicas and are not registered.
-    pub fn add_missing_brokers(&mut self) {
-        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
-        for id in partitions.flat_map(|partition| &partition.replicas) {
-            self.brokers.entry(*id).or_default();
-        }
-    }
-
-    /// Returns the address of a broker for a command, if possible of one that answers.
-    pub fn bootstrap_address(&self) -> String {
-        let best = self
-            .brokers
-            .values()
-            .min_by_key(|one| (one.address.is_none(), one.state != BrokerState::Up));
-        scrub::servers(best.unwrap_or(&Broker::default()))
-    }
-
-    /// All partitions: the worst first, and of these the internal ones last.
-    fn partitions_by_health(&self) -> Vec<Rated<'_>> {
-        let mut all = Vec::new();
-        for (name, topic) in &self.topics {
-            all.extend(topic.partitions.iter().map(|one| (name.as_str(), one, topic.health(one))));
-        }
-        all.sort_by_key(|(topic, _, health)| (Reverse(*health), is_internal(topic)));
-        all
-    }
-
     fn state_cell(&self, id: i32, broker: &Broker) -> Cell {
         match broker.state {
             BrokerState::Unregistered if broker.port == Some(Port::Closed) => {
@@ -239,35 +111,34 @@ impl Cluster {
 
     /// The sentence about a cluster without findings.
     pub fn summary(&self) -> String {
-        let partitions = self.topics.values().map(|topic| topic.partitions.len());
-        format!(
-            "Kafka has {} up and {} in sync.",
-            format_count(self.brokers.len(), "broker"),
-            format_count(partitions.sum(), "partition")
-        )
+        let (own, internal) = self.count_apart(|topic| topic.partitions.len());
+        let brokers = format_count(self.brokers.len(), "broker");
+        let rest =
+            if internal == 0 { String::new() } else { format!(", plus {internal} internal") };
+        format!("Kafka has {brokers} up and {} in sync{rest}.", format_count(own, "partition"))
+    }
+
+    /// Returns a sum over the user's topics, and one over the internal ones.
+    fn count_apart(&self, count: fn(&Topic) -> usize) -> (usize, usize) {
+        let internal = self.topics.iter().filter(|(name, _)| is_internal(name));
+        let internal = internal.map(|(_, topic)| count(topic)).sum();
+        (self.topics.values().map(count).sum::<usize>() - internal, internal)
     }
 
     /// Adds the findings, the facts and the table of brokers to an overview. `servers` are those of ZooKeeper.
     pub fn add_brokers(&self, query: &Query, servers: &[Server], page: &mut Page) {
         let rated = self.partitions_by_health();
+        page.findings.extend(self.findings(servers));
         for (id, broker) in &self.brokers {
-            page.findings.extend(broker_findings(*id, broker, &rated, servers, &self.runner));
+            page.findings.extend(scrub::broker_findings(*id, broker));
         }
 
-        page.findings.extend(super::placement::empty_broker_findings(self));
-        let is_up = |broker: &&Broker| broker.state == BrokerState::Up;
-        let up = self.brokers.values().filter(is_up).count();
-        let is_registered = |broker: &Broker| broker.state != BrokerState::Unregistered;
-        if self.controller.is_none() && self.brokers.values().any(is_registered) {
-            let sentence = "Kafka has no controller: no partition gets a new leader.";
-            page.findings.push(Rule::NoController.error(sentence, "kafka-doctor.sh"));
-        }
-
-        page.findings.extend(partition_findings(&rated, Some("?table=trouble&page=1")));
+        let up = self.brokers.values().filter(|broker| broker.state == BrokerState::Up).count();
+        let total = |(own, internal)| Cell::Total { own, internal };
         page.facts.extend([
             ("Brokers up", Cell::Text(format!("{up} of {}", self.brokers.len()))),
-            ("Topics", Cell::count(self.topics.len())),
-            ("Partitions", Cell::count(rated.len())),
+            ("Topics", total(self.count_apart(|_| 1))),
+            ("Partitions", total(self.count_apart(|topic| topic.partitions.len()))),
         ]);
 
         let brokers: Vec<_> = self.brokers.iter().collect();
@@ -326,6 +197,7 @@ impl Cluster {
         let mut page = Page::titled(title);
         page.summary = Some(format!("Broker {} is up.", broker.name(id)));
         page.findings = broker_findings(id, broker, &rated, servers, &self.runner);
+        page.findings.extend(scrub::broker_findings(id, broker));
         for finding in &mut page.findings {
             finding.href = None;
         }
@@ -442,128 +314,12 @@ fn replica_counts(id: i32, rated: &[Rated<'_>]) -> [Cell; 3] {
     [leads, own.count(), out_of_sync.count()].map(Cell::count)
 }
 
-fn broker_findings(
-    id: i32,
-    broker: &Broker,
-    rated: &[Rated<'_>],
-    servers: &[Server],
-    runner: &Runner,
-) -> Vec<Finding> {
-    let name = broker.name(id);
-    let host = broker.host();
-    let place = Place { runner, host };
-    let mut findings = Vec::new();
-    let mut add = |level, rule: Rule, sentence: String, command: String| {
-        let finding = rule.finding(level, sentence, command).about(&id.to_string());
-        findings.push(finding.with_link(Subject::Broker(id.to_string()).href()));
-    };
-    match broker.state {
-        BrokerState::Up => {}
-        BrokerState::Silent if broker.refusal.is_some() => {
-            let sentence = format!("Broker {name} runs, but the handshake or the login fails.");
-            let command = "kafka-doctor.sh".to_owned();
-            add(Level::Warning, Rule::BrokerSilent, sentence, command);
-        }
-        BrokerState::Silent => {
-            let sentence = format!("Broker {name} is registered, but does not answer.");
-            add(Level::Warning, Rule::BrokerSilent, sentence, place.ping_command());
-        }
-        BrokerState::Unregistered => {
-            let own = rated.iter().filter(|(_, one, _)| one.replicas.contains(&id));
-            let stopped = own.filter(|(.., health)| health.level() == Level::Error).count();
-            let (level, effect) = match stopped {
-                0 => (Level::Warning, String::new()),
-                _ => (
-                    Level::Error,
-                    format!(": producers cannot write to {}", format_count(stopped, "partition")),
-                ),
-            };
-
-            let is_unreachable = |host: &str| servers.iter().any(|one| one.is_unreachable_on(host));
-            let port = broker.port.or(host.is_some_and(is_unreachable).then_some(Port::Silent));
-            let start = place.start_command(Service::Kafka);
-            let (state, command) = match port {
-                Some(Port::Open) => (
-                    "accepts connections, but is not registered in ZooKeeper",
-                    place.command("kafka-doctor.sh"),
-                ),
-                Some(Port::Closed) => ("is down", start),
-                Some(Port::Silent) => {
-                    ("does not answer, and is not registered in ZooKeeper", place.ping_command())
-                }
-                None => ("is stopped, or has no connection to ZooKeeper", start),
-            };
-            let sentence = format!("Broker {name} {state}{effect}.");
-            add(level, Rule::BrokerDown, sentence, command);
-        }
-    }
-    for dir in &broker.log_dirs {
-        let path = &dir.path;
-        let (free, total) = dir.space.unwrap_or_default();
-        if dir.has_failed {
-            let sentence = format!("The log directory {path} of broker {name} has failed.");
-            add(Level::Error, Rule::LogDirFailed, sentence, place.kernel_command("sudo dmesg"));
-        } else if let Some(shortage) = &dir.shortage {
-            let sentence = format!("The disk of broker {name} is full at {path}: {shortage}.");
-            let command = place.command(shortage.command());
-            add(Level::Error, Rule::DiskFull, sentence, command);
-        } else if is_disk_low(free, total) {
-            let free = format_size(free);
-            let total = format_size(total);
-            let sentence = format!("Broker {name} has only {free} of {total} free for {path}.");
-            add(Level::Warning, Rule::DiskLow, sentence, place.command("df -h"));
-        }
-    }
-    if broker.state == BrokerState::Unregistered {
-        findings[0].since_ms = broker.since_ms;
-    } else if broker.state == BrokerState::Silent {
-        findings[0].why.clone_from(&broker.refusal);
-    }
-
-    findings.extend(scrub::broker_findings(id, broker));
-    findings
-}
-
-/// One finding for each bad state that partitions have.
-fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
-    let kinds = [
-        (Health::Leaderless, Rule::Leaderless, "without a leader"),
-        (
-            Health::BelowMinimum,
-            Rule::BelowMinimum,
-            "below min.insync.replicas, where acks=all is refused",
-        ),
-        (Health::UnderReplicated, Rule::UnderReplicated, "with replicas out of sync"),
-    ];
-
-    let mut findings = Vec::new();
-    for (kind, rule, words) in kinds {
-        let all = rated.iter().filter(|(.., health)| *health == kind);
-        let count = all.clone().count();
-        if count == 0 {
-            continue;
-        }
-
-        let names = all.clone().map(|(topic, one, _)| format!("{topic}-{}", one.index));
-        let count = format_count(count, "partition");
-        let names = format_first_names(names);
-        let sentence = format!("{count} {words}: {names}.");
-        let dated = all.filter(|(_, one, _)| one.changed_ms.is_some());
-        let oldest = dated.min_by_key(|(_, one, _)| one.changed_ms);
-        let since_ms = oldest.and_then(|(_, one, _)| one.changed_ms);
-        let mut finding = rule.finding(kind.level(), sentence, "").with_since(since_ms);
-        finding.href = href.map(str::to_owned);
-        finding.question =
-            oldest.map(|(topic, one, _)| Question::Topic((*topic).to_owned(), Some(one.index)));
-        findings.push(finding);
-    }
-    findings
-}
-
 #[cfg(test)]
 mod tests {
+    use proto_runtime::process::runner::Runner;
+
     use super::*;
-    use crate::page::ensemble::State;
+    use crate::cluster::State;
 
     #[test]
     fn commands_fit_the_machine_and_silent_brokers_are_not_up() {

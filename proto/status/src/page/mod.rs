@@ -21,7 +21,7 @@
 
 pub mod chart;
 pub mod clients;
-mod commands;
+pub(crate) mod commands;
 pub mod curves;
 pub mod ensemble;
 pub mod events;
@@ -31,7 +31,6 @@ mod json;
 pub mod kafka;
 mod model;
 mod neighbour;
-mod placement;
 mod query;
 pub mod records;
 mod shared;

@@ -16,6 +16,11 @@ pub enum Cell {
     Code(String),
     Names(Vec<String>),
     Number(i64),
+    /// a count of the user's things and one of internal things; JSON has their sum
+    Total {
+        own: usize,
+        internal: usize,
+    },
     Bytes(u64),
     /// milliseconds since 1970
     Time(i64),
@@ -145,7 +150,7 @@ impl Page {
     /// The first finding, else the summary.
     pub(super) fn verdict(&self) -> Option<(Level, &str)> {
         match self.findings.first() {
-            Some(worst) => Some((worst.level, &worst.sentence)),
+            Some(worst) => Some((worst.level, worst.headline())),
             None => Some((Level::Ok, self.summary.as_deref()?)),
         }
     }

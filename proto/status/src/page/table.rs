@@ -122,6 +122,7 @@ fn sort_key(cell: &Cell) -> Option<SortKey> {
             text.parse().map_or_else(|_| SortKey::Text(text.to_lowercase()), SortKey::Number)
         }
         Cell::Number(number) | Cell::Time(number) => SortKey::Number((*number).into()),
+        Cell::Total { own, .. } => SortKey::Number(*own as i128),
         Cell::Bytes(bytes) | Cell::Disk { free: bytes, .. } => SortKey::Number((*bytes).into()),
         Cell::State(level, word) | Cell::LabelledState { level, label: word, .. } => {
             SortKey::State(*level, word)

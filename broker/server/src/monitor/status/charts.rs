@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use proto_runtime::format::text::format_first_names;
+use proto_status::cluster::Cluster;
 use proto_status::page::chart::{Chart, MAX_LINES, Unit};
 use proto_status::page::curves::{self, Curve, Measure};
 use proto_status::page::inquiry::Inquiry;
-use proto_status::page::kafka::Cluster;
 use proto_status::page::{Page, Shared, Subject};
 
 use super::cluster::Asker;

@@ -2,8 +2,8 @@
 
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
+use proto_status::cluster::Cluster;
 use proto_status::page::clients::{Absence, ClientList, Report};
-use proto_status::page::kafka::Cluster;
 use proto_status::page::{Page, Query, Shared};
 use tokio::time::timeout;
 

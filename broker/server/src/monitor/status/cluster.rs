@@ -16,10 +16,10 @@ use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
+use proto_status::cluster::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
 use proto_status::findings::damage::DirStatus;
 use proto_status::findings::forecast::Forecast;
 use proto_status::findings::rules::Health;
-use proto_status::page::kafka::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -82,10 +82,10 @@ impl Asker {
 
 /// Brokers with their addresses and the time when they joined or left. The metadata forgets a broker that has left.
 #[derive(Default)]
-pub(super) struct Memberships(Mutex<BTreeMap<i32, kafka::Broker>>);
+pub(super) struct Memberships(Mutex<BTreeMap<i32, cluster::Broker>>);
 
 impl Memberships {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, kafka::Broker>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, cluster::Broker>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -4,6 +4,7 @@
 mod charts;
 mod clients;
 mod cluster;
+mod contents;
 mod groups;
 mod peers;
 mod reasons;
@@ -17,17 +18,17 @@ use std::time::Duration;
 use broker_common::config::SecurityProtocol;
 use broker_common::names::TopicPartition;
 use proto::zk::client::ConnectString;
-use proto_runtime::format::text::format_size;
+use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
-use proto_status::findings::{Rule, certificates};
+use proto_status::cluster::{BrokerState, Cluster, Server, State, outage};
+use proto_status::findings::{Rule, certificates, notifications};
 use proto_status::history::{Answer, NoteKind, Question};
 use proto_status::http::{Request, Response};
 use proto_status::page::clients::ClientList;
-use proto_status::page::ensemble::{self, Server, State};
+use proto_status::page::ensemble;
 use proto_status::page::events::{self, Answers};
-use proto_status::page::kafka::{BrokerState, Cluster};
 use proto_status::page::records::Records;
-use proto_status::page::{Address, Cell, Page, Query, Route, Shared, Site, Subject};
+use proto_status::page::{Address, Page, Query, Route, Shared, Site, Subject};
 
 use crate::service::{Broker, Connections, inquiry, why};
 use charts::Charts;
@@ -60,6 +61,7 @@ pub(super) struct StatusPage {
     groups: Shared<groups::Groups>,
     zookeeper: Shared<Vec<Server>>,
     clients: Shared<ClientList>,
+    contents: Shared<contents::Stock>,
     answers: Answers,
     charts: Charts,
     records: Records,
@@ -102,6 +104,7 @@ impl StatusPage {
             groups: Shared::new(LIFETIME),
             zookeeper: Shared::new(LIFETIME),
             clients: Shared::new(LIFETIME),
+            contents: Shared::new(contents::LIFETIME),
             answers: Answers::default(),
             charts: Charts::default(),
             records: Records::default(),
@@ -226,7 +229,8 @@ impl StatusPage {
     async fn overview_page(&self, query: &Query) -> Page {
         let broker = &self.asker.broker;
         let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
-        let groups = self.cached_groups(&cluster).await;
+        let stock = self.contents.get(contents::Stock::query(&self.asker, &cluster));
+        let (groups, stock) = tokio::join!(self.cached_groups(&cluster), stock);
         let mut page = Page::default();
         page.summary = Some(cluster.summary());
         if !broker.zk.is_connected() {
@@ -239,6 +243,8 @@ impl StatusPage {
             let service = if server.is_of_node { Service::Kafka } else { Service::ZooKeeper };
             server.finding(&servers, "", self.site.runner(service))
         }));
+        outage::explain(&mut page.findings, Some(&cluster), &servers, now_ms());
+        page.findings.extend(notifications::own_finding());
         page.findings.extend(groups.protocol_finding(broker));
 
         let listeners = &broker.metrics.listeners;
@@ -250,7 +256,8 @@ impl StatusPage {
         page.add(ensemble::server_table(query, &servers));
         page.add(cluster.unhealthy_table(query));
         groups.add_to(query, &mut page, None);
-        page.add(cluster.topic_table(query));
+        page.add(cluster.topic_table(query, &stock.topics));
+        page.add(stock.deleted_table(query));
         page
     }
 
@@ -280,7 +287,7 @@ impl StatusPage {
         }
 
         if !page.is_missing {
-            page.facts.push(("Retention", retention_cell(&self.asker.broker, name)));
+            page.facts.push(("Retention", contents::retention_cell(&self.asker.broker, name)));
             self.cached_groups(&cluster).await.add_to(query, &mut page, Some(name));
         }
         page
@@ -292,23 +299,6 @@ type Offsets = HashMap<TopicPartition, (i64, i64)>;
 
 fn is_up(cluster: &Cluster, id: i32) -> bool {
     cluster.brokers.get(&id).is_some_and(|broker| broker.state == BrokerState::Up)
-}
-
-/// `168 h, 1.0 GiB`
-fn retention_cell(broker: &Broker, topic: &str) -> Cell {
-    let config = broker.topic_config(topic);
-    let mut limits = Vec::new();
-    if config.cleanup_delete {
-        limits.extend(match config.retention_ms {
-            ..0 => None,
-            ms @ 0..7_200_000 => Some(format!("{} s", ms / 1000)),
-            ms => Some(format!("{} h", ms / 3_600_000)),
-        });
-        limits.extend(u64::try_from(config.retention_bytes).ok().map(format_size));
-    }
-
-    limits.extend(config.cleanup_compact.then(|| "compacted".to_owned()));
-    if limits.is_empty() { Cell::text("unlimited") } else { Cell::Text(limits.join(", ")) }
 }
 
 /// Probes the servers of `zookeeper.connect` or the voters, with the TLS of the broker's session.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use broker_common::recovery::COMMAND;
 use proto_runtime::process::clock::now_ms;
+use proto_status::cluster::Cluster;
 use proto_status::findings::{Finding, Rule};
 use proto_status::history::{Answer, Entry, Kind, NoteKind, Question};
 use proto_status::page::events::{self, Answers};
 use proto_status::page::inquiry::Inquiry;
-use proto_status::page::kafka::Cluster;
 
 use super::cluster::Asker;
 use super::{is_up, peers};

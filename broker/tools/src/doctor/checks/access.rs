@@ -21,22 +21,6 @@ pub(super) fn check_reachable_brokers(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// Registered brokers that take a connection, and do not answer.
-pub(super) fn check_silent_brokers(facts: &Facts) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for (id, refusal) in facts.kafka().into_iter().flat_map(|kafka| &kafka.silent) {
-        let sentence = match refusal {
-            Some(reason) => {
-                format!("broker {id} runs, but the handshake or the login fails: {reason}")
-            }
-            None => format!("broker {id} is registered, but does not answer"),
-        };
-        let command = "read its log: it may hang, or refuse this client's certificate or login";
-        found.push(Rule::BrokerSilent.warning(sentence, command));
-    }
-    found
-}
-
 /// A finding if the ACLs of the brokers hide a part of the cluster from the doctor.
 pub(super) fn check_kafka_rights(facts: &Facts, kafka: &Kafka) -> Option<Finding> {
     let hidden = if kafka.is_cluster_forbidden {

@@ -22,9 +22,5 @@ pub(super) fn check_damage(facts: &Facts) -> Vec<Finding> {
         }
     }
 
-    // The doctor's sentences have no full stop.
-    for finding in &mut findings {
-        finding.sentence = finding.sentence.trim_end_matches('.').to_owned();
-    }
     findings
 }

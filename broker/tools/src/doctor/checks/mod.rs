@@ -16,7 +16,6 @@ use proto_status::doctor::checks::Check;
 
 pub(super) const CHECKS: &[Check] = &[
     access::check_reachable_brokers,
-    access::check_silent_brokers,
     storage::check_remote_disks,
     storage::check_disk_plan,
     forecast::check_forecasts,
@@ -34,7 +33,6 @@ pub(super) const CHECKS: &[Check] = &[
     brokers::check_single_server,
     brokers::check_unclean_election,
     topics::check_brokers,
-    topics::check_log_dirs,
     settings::check_factors,
     settings::check_retention,
     settings::check_sizes,
@@ -42,12 +40,8 @@ pub(super) const CHECKS: &[Check] = &[
     differences::check_differences,
     topics::check_offsets_topic,
     topics::check_single_replica,
-    topics::check_empty_brokers,
     topics::check_min_isr_all,
     topics::check_min_isr_one,
-    topics::check_missing_logs,
-    topics::check_leaderless,
-    topics::check_isr,
     super::group_protocols::check_group_protocols,
     topics::check_future_timestamps,
     topics::check_stuck_deletions,

@@ -8,8 +8,6 @@ use proto::escape::name_or;
 use proto_runtime::format::text::format_first_names;
 use proto_status::doctor::checks::{check_own_clock, start_command, unprivileged_finding};
 use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, Unanswered};
-use proto_status::findings::placement::{balance_command, find_empty_brokers};
-use proto_status::findings::rules::Health;
 use proto_status::findings::{Finding, Rule};
 
 /// Minimum number of brokers with which a topic's replicas can survive a loss and still have a majority.
@@ -62,7 +60,7 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
     }
 }
 
-/// No broker answers, or one that has replicas is away.
+/// Returns the findings of the cluster's model, or the reason why no broker answers.
 pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     let kafka = match &facts.kafka {
         None => return Vec::new(),
@@ -75,17 +73,45 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
         Some(Ok(kafka)) => kafka,
     };
 
-    let known = known_brokers(kafka);
-    let away = known.iter().filter(|id| !kafka.brokers.contains_key(id));
-    let start = start_command(facts, Kind::Broker);
-    let command = &format!(
-        "if it runs, read in its log why it does not reach {}. Else {start}",
-        name_quorum(facts)
-    );
-    away.map(|id| {
-        Rule::BrokerDown.error(format!("broker {id} has replicas and is not registered"), command)
-    })
-    .collect()
+    let findings = facts.cluster().unwrap_or_default().findings(&[]);
+    findings.into_iter().filter_map(|finding| add_remedy(facts, kafka, finding)).collect()
+}
+
+/// Returns `None` for a finding that the doctor's facts do not support.
+fn add_remedy(facts: &Facts, kafka: &Kafka, mut finding: Finding) -> Option<Finding> {
+    // The doctor's findings are about machines, and the sentence names the broker.
+    let broker = std::mem::take(&mut finding.about).parse().unwrap_or(-1);
+    finding.command = match finding.rule {
+        Rule::BrokerDown => format!(
+            "if it runs, read in its log why it does not reach {}. Else {}",
+            name_quorum(facts),
+            start_command(facts, Kind::Broker)
+        ),
+        // A broker that takes no connection has the finding `port`.
+        Rule::BrokerSilent if kafka.silent.contains_key(&broker) => {
+            "read its log: it may hang, or refuse this client's certificate or login".into()
+        }
+        Rule::LogDirFailed => {
+            "look at the log of that broker and at the disk (dmesg), then restart the broker".into()
+        }
+        Rule::EmptyBroker if !kafka.hides_topics() => finding.command,
+        Rule::Leaderless => {
+            let (why, command) = explain_leaderless(facts, kafka)?;
+            finding.why = Some(why);
+            command
+        }
+        Rule::BelowMinimum | Rule::UnderReplicated => format!(
+            "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: {}",
+            facts.broker_address(),
+            isr_advice(kafka)
+        ),
+        _ => return None,
+    };
+
+    if let Some(why) = finding.why.take() {
+        finding.sentence = format!("{} {why}", finding.sentence);
+    }
+    Some(finding)
 }
 
 /// Returns the brokers that are registered or have replicas.
@@ -93,17 +119,6 @@ pub(super) fn known_brokers(kafka: &Kafka) -> BTreeSet<i32> {
     let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|one| &one.replicas);
     replicas.chain(kafka.brokers.keys()).copied().collect()
-}
-
-pub(super) fn check_log_dirs(facts: &Facts) -> Vec<Finding> {
-    let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
-    let failed = dirs.filter(|dir| dir.has_failed).map(|dir| {
-        let sentence = format!("{} of broker {} has failed", dir.path, dir.broker);
-        let command =
-            "look at the log of that broker and at the disk (dmesg), then restart the broker";
-        Rule::LogDirFailed.error(sentence, command)
-    });
-    failed.collect()
 }
 
 fn replication_factor(topic: &Topic) -> usize {
@@ -133,25 +148,6 @@ pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
         "kafka-topics.sh --bootstrap-server {} --alter --topic {pattern} --replication-factor {factor}",
         facts.broker_address()
     )
-}
-
-pub(super) fn check_empty_brokers(facts: &Facts) -> Vec<Finding> {
-    // Hidden topics may have replicas anywhere.
-    let sees_all =
-        |kafka: &&Kafka| !kafka.is_cluster_forbidden && kafka.forbidden_topics.is_empty();
-    let Some(kafka) = facts.kafka().filter(sees_all) else {
-        return Vec::new();
-    };
-
-    let partitions = kafka.topics.iter().flat_map(|topic| &topic.partitions);
-    let replicas = partitions.flat_map(|one| &one.replicas).copied();
-    let empty = find_empty_brokers(kafka.brokers.keys().copied(), replicas);
-    let findings = empty.into_iter().map(|id| {
-        let sentence =
-            format!("broker {id} has no replicas: stop it if it was drained, or give it its share");
-        Rule::EmptyBroker.warning(sentence, balance_command(facts.broker_address()))
-    });
-    findings.collect()
 }
 
 pub(super) fn check_offsets_topic(facts: &Facts) -> Vec<Finding> {
@@ -240,13 +236,9 @@ pub(super) fn partition_names(
     (!names.is_empty()).then(|| format_first_names(names.into_iter()))
 }
 
-fn health(partition: &Partition) -> Health {
-    Health::of(partition.leader, &partition.replicas, &partition.in_sync, None)
-}
-
 /// Returns the broker that has the only replica of a partition without a leader, and runs without its records.
 fn broker_without_log(facts: &Facts, topic: &Topic, partition: &Partition) -> Option<i32> {
-    let (&[id], Health::Leaderless) = (&partition.replicas[..], health(partition)) else {
+    let [id] = partition.replicas[..] else {
         return None;
     };
     let mut dirs = facts.kafka()?.log_dirs.iter().filter(|dir| dir.broker == id).peekable();
@@ -261,59 +253,37 @@ pub(in crate::doctor) fn recover_command(facts: &Facts) -> String {
     format!("{COMMAND} --bootstrap-server {}", facts.broker_address())
 }
 
-pub(super) fn check_missing_logs(facts: &Facts) -> Vec<Finding> {
-    let command = format!(
-        "stop that broker, mount its disk or correct log.dirs, and start it. If the records are lost for good: {}",
-        recover_command(facts)
-    );
-    let brokers = facts.kafka().into_iter().flat_map(|kafka| kafka.brokers.keys());
-    let found = brokers.filter_map(|id| {
-        let names = partition_names(facts, |topic, one| broker_without_log(facts, topic, one) == Some(*id))?;
-        let sentence = format!("no leader: {names}. Broker {id} has the only replica, and runs without its records: the disk is new or not mounted");
-        Some(Rule::Leaderless.error(sentence, command.clone()))
-    });
-    found.collect()
-}
-
-pub(super) fn check_leaderless(facts: &Facts) -> Vec<Finding> {
-    let waits = |topic: &Topic, one: &Partition| {
-        health(one) == Health::Leaderless && broker_without_log(facts, topic, one).is_none()
-    };
-    let mut topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
-    let first = topics.find_map(|topic| topic.partitions.iter().find(|one| waits(topic, one)));
-    let names = partition_names(facts, waits);
-    let found = names.zip(first).map(|(names, first)| {
-        if first.in_sync.is_empty() {
-            let sentence = format!(
-                "no leader: {names}. No replica is known to have all records, so the election waits for a broker or its disk"
-            );
-            let command = format!("start the awaited broker with its own disk. This names it: {}", recover_command(facts));
-            return Rule::Leaderless.error(sentence, command);
-        }
-
-        let sentence =
-            format!("no leader: {names}. The last replicas in sync are on {:?}", first.in_sync);
-        let start = start_command(facts, Kind::Broker);
-        Rule::Leaderless
-            .error(sentence, format!("{} shows the choices; for each of these brokers that is stopped, {start}", recover_command(facts)))
-    });
-    found.into_iter().collect()
-}
-
-pub(super) fn check_isr(facts: &Facts) -> Vec<Finding> {
-    let is_behind = |_: &Topic, one: &Partition| {
-        matches!(health(one), Health::UnderReplicated | Health::BelowMinimum)
-    };
-    let found = partition_names(facts, is_behind).map(|names| {
-        let sentence = format!("not all replicas are in sync: {names}");
-        let command = format!(
-            "kafka-topics.sh --bootstrap-server {} --describe --under-replicated-partitions: {}",
-            facts.broker_address(),
-            facts.kafka().map(isr_advice).unwrap_or_default()
+/// Returns the reason why the first partition has no leader, and the remedy. A missing log comes first.
+fn explain_leaderless(facts: &Facts, kafka: &Kafka) -> Option<(String, String)> {
+    let recover = recover_command(facts);
+    let all =
+        kafka.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)));
+    let mut leaderless = all.filter(|(_, one)| one.leader < 0);
+    for (topic, one) in leaderless.clone() {
+        let Some(id) = broker_without_log(facts, topic, one) else { continue };
+        let why = format!(
+            "Broker {id} has the only replica of {}-{}, and runs without its records: the disk is new or not mounted",
+            topic.name, one.index
         );
-        Rule::UnderReplicated.warning(sentence, command)
-    });
-    found.into_iter().collect()
+        let remedy = "stop that broker, mount its disk or correct log.dirs, and start it";
+        return Some((why, format!("{remedy}. If the records are lost for good: {recover}")));
+    }
+
+    let (_, first) = leaderless.next()?;
+    if first.in_sync.is_empty() {
+        let why = "No replica is known to have all records, so the election waits for a broker or its disk";
+        return Some((
+            why.into(),
+            format!("start the awaited broker with its own disk. This names it: {recover}"),
+        ));
+    }
+
+    let why = format!("The last replicas in sync are on {:?}", first.in_sync);
+    let start = start_command(facts, Kind::Broker);
+    Some((
+        why,
+        format!("{recover} shows the choices; for each of these brokers that is stopped, {start}"),
+    ))
 }
 
 /// Says what each broker needs that is missing from an ISR.

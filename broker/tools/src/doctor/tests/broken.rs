@@ -203,6 +203,12 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "may open 1024 files, and needs up to 4276",
     ),
     ("swap", |f| f.machines[0].servers[1].swapped_kb = 80 << 10, "80 MiB of broker"),
+    ("notify", |f| f.machines[0].failed_post = Some("HTTP status 404".into()), "do not reach you"),
+    (
+        "client-limit",
+        |f| f.machines[0].limited_clients = vec![([10, 0, 0, 7].into(), 60)],
+        "from 10.0.0.7",
+    ),
     ("oom", |f| f.machines[0].oom_kills = 1, "memory ran out"),
     (
         "owner",
@@ -278,12 +284,12 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "brokers",
         |f| drop(kafka(f).brokers.remove(&3)),
-        "broker 3 has replicas and is not registered",
+        "Broker 3 is stopped, or has no connection to ZooKeeper",
     ),
     (
         "log-dir",
         |f| kafka(f).log_dirs[1].has_failed = true,
-        "/opt/kafka_data of broker 2 has failed",
+        "/opt/kafka_data of broker 2 (pi2) has failed",
     ),
     (
         "offsets",
@@ -304,11 +310,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "empty-broker",
         |f| drop(kafka(f).brokers.insert(4, "pi4:9092".into())),
-        "broker 4 has no replicas",
+        "Broker 4 has no replicas",
     ),
     ("min-all", |f| settings(f).min_in_sync = 3, "all 3 replicas"),
     ("min-one", |f| settings(f).min_in_sync = 1, "one disk alone"),
-    ("leaderless", |f| test_topic(f).partitions[0].leader = -1, "no leader: test-0"),
+    ("leaderless", |f| test_topic(f).partitions[0].leader = -1, "without a leader: test-0"),
     (
         "leaderless",
         |f| {
@@ -320,7 +326,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "isr",
         |f| test_topic(f).partitions[0].in_sync = vec![1, 2],
-        "not all replicas are in sync: test-0",
+        "with replicas out of sync: test-0",
     ),
     ("name-differs", |f| resolve(f, 2, "pi3", [127, 0, 1, 1]), "pi3 is 127.0.1.1 here"),
     (
@@ -344,7 +350,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "broker-silent",
         |f| kafka(f).silent = [(2, None)].into(),
-        "broker 2 is registered, but does not answer",
+        "Broker 2 (pi2) is registered, but does not answer",
     ),
     ("port", |f| kafka(f).unreachable = [2].into(), "pi2:9092 cannot be reached from here"),
     (
@@ -402,7 +408,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "lag",
         |f| f.machines[0].ensemble.members[1].lag = 5000,
-        "pi2:2181 stays 5000 transactions behind",
+        "pi2:2181 is 5,000 transactions behind",
     ),
     (
         "init",

@@ -71,6 +71,7 @@ fn ensemble() -> Ensemble {
         tree: Some(Tree {
             is_root_open: true,
             largest: vec![znode],
+            state_times: BTreeMap::new(),
             has_kafka: Some(true),
             changed_ahead_ms: Some(-1000),
         }),

@@ -218,6 +218,29 @@ fn records_are_found_on_any_leader_and_stay_text() {
     });
 }
 
+#[test]
+fn overview_shows_records_retention_and_kept_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = ["deleted.topic.retention.ms=86400000"];
+    let broker = Broker::start(dir.path(), 1, &zookeeper.connect_string(), &lines);
+    for topic in ["orders", "former", "__own"] {
+        broker.create(topic, &[&[1]]);
+        broker.append((topic, 0), Compression::None, &[(0, b"a"), (1, b"b")]);
+    }
+    harness::proc::run(broker.tool("kafka-topics --delete --topic former"), b"").success();
+
+    wait_until("the tables", || {
+        let page = status(broker.page(), "");
+        let orders = &page["tables"]["topics"]["rows"][0];
+        column(&page, "deleted", "topic") == ["former"]
+            && orders["records_at_most"] == 2
+            && orders["retention"] == "unlimited"
+            && page["facts"]["partitions"] == 2
+    });
+    assert!(html(broker.page(), "/").contains("1 <small>+ 1 internal</small>"));
+}
+
 /// The sum of a line's values, times the seconds of a step.
 fn area(page: &Value, chart: &str, line: &str) -> f64 {
     let values = page["curves"][chart]["lines"][line].as_array().into_iter().flatten();

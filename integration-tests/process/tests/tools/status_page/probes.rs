@@ -84,7 +84,7 @@ fn page_and_doctor_both_report_a_broker_that_hangs() {
 
     wait_finding(first.page(), "broker-silent", |one| one["about"] == "2");
     for (line, finding) in [
-        ("kafka-doctor", "broker 2 is registered, but does not answer"),
+        ("kafka-doctor", "Broker 2 (127.0.0.1) is registered, but does not answer"),
         ("kafka-doctor --restart 1", "stopping broker 1 now stops acks=all on orders-0"),
     ] {
         wait_until(finding, || run(first.tool(line), b"").stdout.contains(finding));

@@ -9,10 +9,10 @@ use proto_runtime::format::text::format_size;
 use proto_runtime::net::listen::is_every_interface;
 
 use super::service::start_command;
+use crate::cluster::findings::lag_finding;
 use crate::doctor::facts::{
     ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Member, host_of, is_local,
 };
-use crate::findings::rules::is_behind;
 use crate::findings::{Finding, Level, Rule};
 
 /// Default of `jute.maxbuffer`.
@@ -331,14 +331,10 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {
+    let command = "on that machine: iostat -x 1";
     let members = facts.members().iter();
-    let lagging = members.filter(|member| is_behind(member.lag));
-    lagging
-        .map(|member| {
-            let name = member.name_at(&member.address);
-            let sentence = format!("{name} stays {} transactions behind its leader", member.lag);
-            Rule::ServerBehind.warning(sentence, "on that machine: iostat -x 1")
-        })
+    members
+        .filter_map(|one| lag_finding(&one.name_at(&one.address), one.lag, command.into()))
         .collect()
 }
 

@@ -6,7 +6,7 @@ use proto_runtime::net::port_holder::Holder;
 
 use super::service::restart_command;
 use crate::doctor::facts::{ConfigFile, DAY_MS, Facts, Folder, Kind, Machine};
-use crate::findings::{Finding, Rule};
+use crate::findings::{Finding, Level, Rule};
 
 /// Less in swap is what the system has put aside unused.
 const SWAP_LIMIT_KB: u64 = 16 << 10;
@@ -160,17 +160,34 @@ pub(super) fn check_power(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn check_oom(facts: &Facts) -> Vec<Finding> {
-    let is_set = |machine: &Machine| machine.oom_kills > 0;
+    let is_set = |machine: &Machine| machine.oom_kills > 0 || machine.unnamed_oom_kills > 0;
     findings_where(facts, is_set, |machine| {
-        let kills = machine.oom_kills;
-        let sentence = format!("memory ran out, and the kernel killed {kills} processes");
+        let (level, killed) = match machine.oom_kills {
+            0 => (Level::Note, format!("{} unknown process(es)", machine.unnamed_oom_kills)),
+            kills => (Level::Warning, format!("{kills} server(s)")),
+        };
+        let sentence = format!("memory ran out, and the kernel killed {killed}");
         let command = if machine.units.is_empty() {
             "dmesg | grep -i 'out of memory'"
         } else {
             "journalctl -k --grep 'Out of memory'"
         };
-        Rule::Oom.warning(sentence, machine.kernel_command(command))
+        Rule::Oom.finding(level, sentence, machine.kernel_command(command))
     })
+}
+
+pub(super) fn check_client_limit(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.limited_clients.clone(),
+        |_, (address, limit)| {
+            let sentence = format!(
+                "ZooKeeper refuses further clients from {address}, which has the {limit} connections of maxClientCnxns"
+            );
+            let command = "if many clients share that address, raise maxClientCnxns in zoo.cfg, and restart the server";
+            Some(Rule::ClientLimit.warning(sentence, command))
+        },
+    )
 }
 
 pub(super) fn check_swap(facts: &Facts) -> Vec<Finding> {

@@ -11,8 +11,11 @@ mod storage;
 
 use std::cmp::Reverse;
 
+use proto_runtime::process::clock::now_ms;
+
 use super::KafkaSupport;
-use super::facts::Facts;
+use super::facts::{Facts, Kafka};
+use crate::cluster::outage;
 use crate::findings::{Finding, Rule};
 
 pub use access::unprivileged_finding;
@@ -42,6 +45,8 @@ const CHECKS: &[Check] = &[
     machines::check_fs_errors,
     storage::check_scrub,
     crate::findings::backups::check,
+    crate::findings::notifications::check,
+    machines::check_client_limit,
     machines::check_power,
     machines::check_swap,
     machines::check_oom,
@@ -72,6 +77,11 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
     let mut findings: Vec<Finding> = checks.flat_map(|check| check(facts)).collect();
     findings.extend(settings::check_warnings(facts, &findings));
 
+    // Hidden topics may be in any state.
+    let cluster =
+        if facts.kafka().is_some_and(Kafka::hides_topics) { None } else { facts.cluster() };
+    outage::explain(&mut findings, cluster.as_ref(), &facts.servers(), now_ms());
+
     if let Some(file) = &facts.command_config {
         let servers = format!("--bootstrap-server {} ", facts.broker_address());
         let with_file = format!("{servers}--command-config {} ", proto::escape::shell_word(file));
@@ -79,6 +89,11 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
             let command = finding.command.replace("--command-config admin.properties ", "");
             finding.command = command.replace(&servers, &with_file);
         }
+    }
+
+    // The doctor's lines end with an id, and have no full stop.
+    for finding in &mut findings {
+        finding.sentence.truncate(finding.sentence.trim_end_matches('.').len());
     }
 
     // An edit of the file that an image's entry point has written would not outlast the restart.
@@ -92,6 +107,6 @@ pub fn run(facts: &Facts, kafka: Option<&dyn KafkaSupport>) -> Vec<Finding> {
 
     // The exit code of `--restart` answers that question alone.
     findings.retain(|finding| facts.restart.is_none() || finding.rule == Rule::Restart);
-    findings.sort_by_key(|finding| (Reverse(finding.level), finding.rule));
+    findings.sort_by_key(|finding| (Reverse(finding.level), finding.cause.is_none(), finding.rule));
     findings
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use proto::escape::shell_word;
 use proto_runtime::format::text::format_size;
-use proto_runtime::process::disk_space::{Shortage, Volume, format_megabytes};
+use proto_runtime::process::disk_space::{Shortage, Volume};
 
 use super::machines::{findings_per_folder, findings_per_item};
+use crate::cluster::findings::space_finding;
 use crate::doctor::facts::{
     BROKER_MIN_FREE, ConfigFile, Facts, Folder, Kind, SLOW_SYNC_MS, ZOOKEEPER_MIN_FREE,
 };
-use crate::findings::rules::is_disk_low;
 use crate::findings::{Finding, Rule};
 
 /// Writes a day that wear an SD card out.
@@ -64,11 +64,7 @@ pub(super) fn check_scrub(facts: &Facts) -> Vec<Finding> {
     findings_per_item(
         facts,
         |machine| machine.folders.iter().flat_map(of_folder).collect(),
-        |_, mut finding| {
-            // The doctor's sentences have no full stop.
-            finding.sentence = finding.sentence.trim_end_matches('.').to_owned();
-            Some(finding)
-        },
+        |_, finding| Some(finding),
     )
 }
 
@@ -114,6 +110,9 @@ pub fn low_space_finding(
     let total = folder.total_bytes;
     let mount_point = format!("\"$(stat -c %m {})\"", shell_word(&folder.path));
     let command = match kind {
+        _ if shortage.as_ref().is_some_and(|one| one.needs_inodes()) => {
+            format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
+        }
         Kind::ZooKeeper => format!(
             "zkCleanup.sh -n 3 removes old snapshots and logs, du -x -d 1 {mount_point} shows all other files"
         ),
@@ -124,19 +123,7 @@ pub fn low_space_finding(
     };
 
     let shortage = if total > 0 { shortage } else { None };
-    if let Some(shortage) = shortage {
-        let free = format_megabytes(free);
-        let sentence = format!("{free} are free for {name}: the disk is full, and {shortage}");
-        let command = if shortage.needs_inodes() {
-            format!("du -x -d 1 --inodes {mount_point} shows the folders with the most files")
-        } else {
-            command
-        };
-        return Some(Rule::DiskFull.error(sentence, command));
-    }
-
-    let sentence = format!("{} of {} are free for {name}", format_size(free), format_size(total));
-    is_disk_low(free, total).then(|| Rule::DiskLow.warning(sentence, command))
+    space_finding(name, free, total, shortage.as_ref(), command)
 }
 
 pub(super) fn check_disk_space(facts: &Facts) -> Vec<Finding> {

@@ -1,19 +1,10 @@
 //! The findings about a broker's damaged data, and the tables of its scrub and its repairs.
 
-use proto::escape;
 use proto_runtime::process::clock::now_ms;
 
 use super::{Broker, LogDir};
 use crate::findings::Finding;
 use crate::page::{Cell, Query, Subject, Table};
-
-/// Returns the address that commands get as `--bootstrap-server`.
-pub(super) fn servers(broker: &Broker) -> String {
-    match &broker.address {
-        Some((host, port)) => format!("{}:{port}", escape::name_or(host, "HOST")),
-        None => "HOST:9092".to_owned(),
-    }
-}
 
 fn link_to_broker(finding: Finding, id: i32) -> Finding {
     let id = id.to_string();
@@ -21,7 +12,7 @@ fn link_to_broker(finding: Finding, id: i32) -> Finding {
 }
 
 pub(super) fn broker_findings(id: i32, broker: &Broker) -> Vec<Finding> {
-    let servers = servers(broker);
+    let servers = broker.command_address();
     let mut findings = Vec::new();
     for dir in &broker.log_dirs {
         if let Some(status) = &dir.scrub {
@@ -33,7 +24,7 @@ pub(super) fn broker_findings(id: i32, broker: &Broker) -> Vec<Finding> {
 
 /// Returns a finding for each damaged range of one topic on this broker.
 pub(super) fn topic_findings(id: i32, broker: &Broker, topic: &str) -> Vec<Finding> {
-    let servers = servers(broker);
+    let servers = broker.command_address();
     let statuses = broker.log_dirs.iter().filter_map(|dir| dir.scrub.as_ref());
     statuses
         .flat_map(|status| &status.ranges)

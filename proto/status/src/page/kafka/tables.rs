@@ -1,16 +1,16 @@
 //! The tables of topics, and of partitions of several topics. One row stands for those of internal topics.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use proto_runtime::format::text::format_count;
 
-use super::{Cluster, Partition, Rated, Topic};
+use super::{Cluster, Partition, Rated, Topic, is_internal};
 use crate::findings::rules::Health;
 use crate::page::{Cell, Query, Table};
 
-pub(super) fn is_internal(topic: &str) -> bool {
-    topic.starts_with("__")
-}
+/// The number of records and the retention, by topic. Only a broker knows them.
+pub type Contents = BTreeMap<String, [Cell; 2]>;
 
 /// The link that gives each internal topic its own rows in a table.
 fn unfold_cell(query: &Query, table: &str, text: String) -> Cell {
@@ -20,7 +20,8 @@ fn unfold_cell(query: &Query, table: &str, text: String) -> Cell {
 }
 
 /// One row for these topics together.
-fn topic_row(name: Cell, topics: &[&Topic]) -> Vec<Cell> {
+fn topic_row(name: Cell, topics: &[&Topic], content: Option<&[Cell; 2]>) -> Vec<Cell> {
+    let [records, retention] = content.cloned().unwrap_or([Cell::Unknown, Cell::Unknown]);
     let health = topics.iter().map(|topic| topic.worst_health()).max();
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.clone().map(|one| one.replicas.len()).min();
@@ -31,6 +32,8 @@ fn topic_row(name: Cell, topics: &[&Topic]) -> Vec<Cell> {
         health.unwrap_or(Health::InSync).cell(),
         Cell::count(partitions.count()),
         replicas.map_or(Cell::Unknown, Cell::count),
+        records,
+        retention,
         Cell::bytes(sum(once)),
         Cell::bytes(sum(all)),
     ]
@@ -38,7 +41,7 @@ fn topic_row(name: Cell, topics: &[&Topic]) -> Vec<Cell> {
 
 impl Cluster {
     /// All topics: those with problems first, internal ones last.
-    pub fn topic_table(&self, query: &Query) -> Table {
+    pub fn topic_table(&self, query: &Query, contents: &Contents) -> Table {
         let is_folded = |name: &str| query.folds_internal_topics() && is_internal(name);
         let (folded, mut topics): (Vec<_>, Vec<_>) =
             self.topics.iter().partition(|(name, _)| is_folded(name));
@@ -46,12 +49,21 @@ impl Cluster {
         topics
             .sort_by_cached_key(|(name, topic)| (Reverse(topic.worst_health()), is_internal(name)));
 
-        let columns = &["Topic", "State", "Partitions", "Replicas", "Size", "With replicas"];
+        let columns = &[
+            "Topic",
+            "State",
+            "Partitions",
+            "Replicas",
+            "Records at most",
+            "Retention",
+            "Size",
+            "With replicas",
+        ];
         let row = |at: usize| match topics.get(at) {
-            Some((name, topic)) => topic_row(Cell::topic(name), &[topic]),
+            Some((name, topic)) => topic_row(Cell::topic(name), &[topic], contents.get(*name)),
             None => {
                 let text = format_count(folded.len(), "internal topic");
-                topic_row(unfold_cell(query, "topics", text), &folded)
+                topic_row(unfold_cell(query, "topics", text), &folded, None)
             }
         };
         let total = topics.len() + folded.len().min(1);

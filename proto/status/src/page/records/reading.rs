@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::decode::{Cut, Filter};
 use super::reader::{Reader, Turn};
 use super::{Listing, Start, Wanted};
-use crate::page::kafka::Topic;
+use crate::cluster::Topic;
 use crate::page::{Cell, Page, Query};
 
 /// Partitions of a topic whose offsets are asked for.

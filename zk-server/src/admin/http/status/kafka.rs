@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::kafka::listener::split_listener;
-use proto_status::page::kafka::{Broker, BrokerState, Cluster, Partition, Topic};
+use proto_status::cluster::{Broker, BrokerState, Cluster, Partition, Topic};
 use serde_json::Value;
 
 use super::tree::PublicTree;

@@ -12,10 +12,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use proto_runtime::process::runner::Service;
-use proto_status::findings::{Rule, certificates};
+use proto_status::cluster::outage;
+use proto_status::findings::{Rule, certificates, notifications};
 use proto_status::http::{Request, Response};
 use proto_status::page::curves::Curves;
 use proto_status::page::events::{self, Answers};
+use proto_status::page::kafka::Contents;
 use proto_status::page::{
     Address, Audience, Cell, Page, Query, Route, Shared, Site, Subject, ensemble,
 };
@@ -206,11 +208,15 @@ impl StatusPage {
             cluster.add_brokers(query, &servers.all, &mut page);
             self.explain_brokers(&mut page, net, kafka).await;
             page.add(cluster.unhealthy_table(query));
-            page.add(cluster.topic_table(query));
+            page.add(cluster.topic_table(query, &Contents::new()));
             if !chroot.is_empty() {
                 page.facts.push(("Kafka in", znodes::link_cell(chroot, chroot)));
             }
         }
+
+        let cluster = (*kafka).as_ref().map(|kafka| &kafka.cluster);
+        let now_ms = proto_runtime::process::clock::now_ms();
+        outage::explain(&mut page.findings, cluster, &servers.all, now_ms);
 
         events::add_recent(query, &mut page, &recent);
         page.summary = Some(summary);
@@ -244,6 +250,7 @@ fn add_own_state(net: &Net, page: &mut Page) {
     }
 
     proto_status::findings::backups::add_to_page(page);
+    page.findings.extend(notifications::own_finding());
 
     let scrub = net.scrub.report();
     page.facts.extend(scrub.last_pass_ms.map(|ms| ("Last scrub", Cell::Time(ms))));

@@ -1,9 +1,9 @@
 //! The reasons on the status page, from the history and the transaction log.
 
+use proto_status::cluster::Server;
 use proto_status::findings::Finding;
 use proto_status::history::{Entry, Kind, Question};
 use proto_status::http::Response;
-use proto_status::page::ensemble::Server;
 use proto_status::page::events::{self, Answers};
 use proto_status::page::{Page, Query, Site};
 

@@ -7,8 +7,9 @@ use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::runner::Runner;
 use proto_security::tls::{Connector, Settings};
+use proto_status::cluster::{Server, State};
 use proto_status::findings::{Finding, Rule};
-use proto_status::page::ensemble::{self, Server, State};
+use proto_status::page::ensemble;
 
 use crate::admin::monitor::ServerStats;
 use crate::config::QuorumServer;

@@ -8,7 +8,7 @@ use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto_client::kafka_client::Connection;
-use proto_status::page::kafka::{Cluster, Topic};
+use proto_status::cluster::{Cluster, Topic};
 use proto_status::page::records::{Leaders, Records};
 use proto_status::page::{Page, Query, Site};
 use tokio::time::timeout;

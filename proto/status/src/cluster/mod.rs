@@ -1,0 +1,197 @@
+//! The model of a cluster's health. A broker fills it in from its metadata, zk-server from znodes, and the doctor from the
+//! servers' answers. All three get their verdict from `findings` and `outage`, and the notifier posts that of the doctor.
+
+pub mod findings;
+pub mod outage;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use proto::escape::name_or;
+use proto_runtime::process::disk_space::Shortage;
+use proto_runtime::process::runner::Runner;
+
+use crate::findings::damage::DirStatus;
+use crate::findings::forecast::Forecast;
+use crate::findings::rules::Health;
+
+/// The role of a ZooKeeper server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum State {
+    Leader,
+    Follower,
+    Observer,
+    Standalone,
+    ReadOnly,
+    /// runs, and serves no clients: it has no leader, or is being synchronized
+    NotServing,
+    /// runs, in an unknown role
+    Running,
+    Down,
+    #[default]
+    Unknown,
+}
+
+/// A ZooKeeper server, or the voter of a node.
+#[derive(Debug, Clone, Default)]
+pub struct Server {
+    /// brokers do not know it
+    pub id: Option<i64>,
+    pub host: String,
+    /// it is the voter of a node, and has the node's id
+    pub is_of_node: bool,
+    /// host and port for `srvr`; `None`: the server is not asked
+    pub client: Option<(String, u16)>,
+    pub state: State,
+    /// `srvr` has timed out, as it does on an unplugged machine
+    pub is_silent: bool,
+    pub zxid: Option<i64>,
+    pub connections: Option<i64>,
+    pub znodes: Option<i64>,
+    /// beginning of a bad state, in milliseconds since 1970
+    pub since_ms: Option<i64>,
+    /// its last message in an election
+    pub heard_ms: Option<i64>,
+    /// the reason why the handshake or the login with this running server fails
+    pub refusal: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum BrokerState {
+    Up,
+    /// registered, but it does not answer
+    Silent,
+    /// not registered in ZooKeeper, whether it runs or not
+    #[default]
+    Unregistered,
+}
+
+/// The result of a connection to the last address of a broker that is not registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Port {
+    Open,
+    Closed,
+    Silent,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Broker {
+    pub state: BrokerState,
+    /// host and port; the last known ones of a broker that is not registered
+    pub address: Option<(String, i32)>,
+    /// `None`: no connection was tried
+    pub port: Option<Port>,
+    pub rack: Option<String>,
+    /// beginning of the state, in milliseconds since 1970
+    pub since_ms: Option<i64>,
+    pub log_dirs: Vec<LogDir>,
+    /// the reason why the handshake or the login with a silent broker has failed
+    pub refusal: Option<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct LogDir {
+    pub path: String,
+    pub has_failed: bool,
+    /// the amount that ends the state of a full disk, as its broker names it
+    pub shortage: Option<Shortage>,
+    pub forecast: Option<Forecast>,
+    /// `None`: the broker has no scrub
+    pub scrub: Option<DirStatus>,
+    /// free and total bytes of its disk
+    pub space: Option<(u64, u64)>,
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Partition {
+    pub index: i32,
+    /// negative: none
+    pub leader: i32,
+    pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    /// last change of the leader or the ISR, in milliseconds since 1970
+    pub changed_ms: Option<i64>,
+    /// bytes of the log on each broker that has answered
+    pub sizes: Vec<(i32, u64)>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Topic {
+    pub min_in_sync: Option<usize>,
+    /// sorted by index
+    pub partitions: Vec<Partition>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Cluster {
+    pub controller: Option<i32>,
+    pub brokers: BTreeMap<i32, Broker>,
+    pub topics: BTreeMap<String, Topic>,
+    /// the probable runner of the brokers
+    pub runner: Runner,
+}
+
+/// A partition with its topic's name and its state.
+pub(crate) type Rated<'a> = (&'a str, &'a Partition, Health);
+
+pub fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__")
+}
+
+impl Topic {
+    pub fn health(&self, partition: &Partition) -> Health {
+        Health::of(partition.leader, &partition.replicas, &partition.in_sync, self.min_in_sync)
+    }
+}
+
+impl Broker {
+    pub(crate) fn host(&self) -> Option<&str> {
+        self.address.as_ref().map(|(host, _)| host.as_str())
+    }
+
+    /// `3 (pi-node15)`
+    pub(crate) fn name(&self, id: i32) -> String {
+        match self.host() {
+            Some(host) => format!("{id} ({host})"),
+            None => id.to_string(),
+        }
+    }
+
+    /// Returns the address that commands get as `--bootstrap-server`.
+    pub(crate) fn command_address(&self) -> String {
+        match &self.address {
+            Some((host, port)) => format!("{}:{port}", name_or(host, "HOST")),
+            None => "HOST:9092".to_owned(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Adds the brokers that have replicas and are not registered.
+    pub fn add_missing_brokers(&mut self) {
+        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
+        for id in partitions.flat_map(|partition| &partition.replicas) {
+            self.brokers.entry(*id).or_default();
+        }
+    }
+
+    /// Returns the address of a broker for a command, if possible of one that answers.
+    pub fn bootstrap_address(&self) -> String {
+        let best = self
+            .brokers
+            .values()
+            .min_by_key(|one| (one.address.is_none(), one.state != BrokerState::Up));
+        best.unwrap_or(&Broker::default()).command_address()
+    }
+
+    /// All partitions: the worst first, and of these the internal ones last.
+    pub(crate) fn partitions_by_health(&self) -> Vec<Rated<'_>> {
+        let mut all = Vec::new();
+        for (name, topic) in &self.topics {
+            all.extend(topic.partitions.iter().map(|one| (name.as_str(), one, topic.health(one))));
+        }
+        all.sort_by_key(|(topic, _, health)| (Reverse(*health), is_internal(topic)));
+        all
+    }
+}

@@ -1,0 +1,314 @@
+//! Joins the findings that follow from lost servers and disks, under a sentence that says what still works.
+//!
+//! That sentence uses only the facts that the doctor and both pages have, so all of them print the same one. The findings
+//! stay as its details, because scripts read their ids.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use proto_runtime::format::text::{format_clock, format_count};
+use serde::{Deserialize, Serialize};
+
+use super::{BrokerState, Cluster, Partition, Server, State};
+use crate::findings::rules::Health;
+use crate::findings::{Finding, Level, Rule};
+
+/// The common cause of several findings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cause {
+    /// stays the same until other servers fail, or the effect on clients changes
+    pub id: String,
+    pub sentence: String,
+    /// the sentence for its end
+    pub recovery: String,
+}
+
+/// The effect on clients, the worst last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    None,
+    NoReserve,
+    /// The znodes do not have the brokers' default of `min.insync.replicas`.
+    UnknownMinimum,
+    NoWrites,
+    NoReads,
+    NoQuorum,
+}
+
+struct Outage<'a> {
+    cluster: &'a Cluster,
+    servers: &'a [Server],
+    /// hosts on which both servers are down
+    machines: BTreeSet<&'a str>,
+    /// all other ZooKeeper servers that are down
+    lone_servers: Vec<&'a Server>,
+    /// with those of `machines`
+    brokers: BTreeSet<i32>,
+    lone_brokers: BTreeSet<i32>,
+    /// brokers with a failed log directory
+    disks: BTreeSet<i32>,
+}
+
+/// Sets the cause of the findings that follow from an outage. `cluster` is `None` if the partitions are unknown.
+pub fn explain(
+    findings: &mut [Finding],
+    cluster: Option<&Cluster>,
+    servers: &[Server],
+    now_ms: i64,
+) {
+    // Without a quorum no session ends, so the list of brokers is outdated.
+    let has_quorum = may_have_quorum(servers);
+    let unknown = Cluster::default();
+    let outage =
+        Outage::new(if has_quorum { cluster.unwrap_or(&unknown) } else { &unknown }, servers);
+    let Some((failure, recovery)) = outage.describe() else { return };
+
+    let mut details = Vec::from_iter(findings.iter_mut().filter(|one| outage.causes(one)));
+    let since_ms = details
+        .iter()
+        .filter(|one| one.rule == Rule::BrokerDown)
+        .filter_map(|one| one.since_ms)
+        .max();
+    let since = match since_ms.or_else(|| outage.first_change_ms()) {
+        Some(ms) if !outage.brokers.is_empty() => {
+            let clock = format_clock(ms, now_ms);
+            format!(" since {}", clock.rsplit_once(':').unwrap_or_default().0)
+        }
+        _ => String::new(),
+    };
+
+    let (effect, meaning) = outage.describe_effect();
+    let cause = Cause {
+        id: format!("{failure}: {effect:?}"),
+        sentence: format!("{failure}{since}. {meaning}"),
+        recovery: format!("{recovery}."),
+    };
+    for finding in &mut details {
+        finding.cause = Some(cause.clone());
+        if !has_quorum && finding.rule == Rule::ServerDown {
+            finding.level = Level::Error;
+        }
+    }
+}
+
+/// Returns the findings as a person gets them: those with a cause together, at the place of the first one.
+pub fn group_by_cause(findings: &[Finding]) -> Vec<Vec<&Finding>> {
+    let (caused, others): (Vec<_>, Vec<_>) = findings.iter().partition(|one| one.cause.is_some());
+    let mut groups = Vec::from_iter(others.into_iter().map(|one| vec![one]));
+    if let Some(at) = findings.iter().position(|one| one.cause.is_some()) {
+        groups.insert(at, caused);
+    }
+    groups
+}
+
+fn may_have_quorum(servers: &[Server]) -> bool {
+    let may_serve =
+        |one: &Server| !matches!(one.state, State::Down | State::NotServing | State::ReadOnly);
+    servers.is_empty() || servers.iter().any(may_serve)
+}
+
+/// A broker advertises its full name, and `zoo.cfg` often has the short one.
+fn is_same_host(one: &str, other: &str) -> bool {
+    let is_short_for = |short: &str, full: &str| {
+        full.parse::<IpAddr>().is_err()
+            && full.split_once('.').is_some_and(|(first, _)| first.eq_ignore_ascii_case(short))
+    };
+    one.eq_ignore_ascii_case(other) || is_short_for(one, other) || is_short_for(other, one)
+}
+
+fn join<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
+    let names = Vec::from_iter(names.into_iter().map(|name| name.to_string()));
+    match &names[..] {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+impl<'a> Outage<'a> {
+    fn new(cluster: &'a Cluster, servers: &'a [Server]) -> Self {
+        let (mut lone_servers, running): (Vec<_>, Vec<_>) =
+            servers.iter().partition(|one| one.state == State::Down);
+        let brokers_on = |server: &'a Server| {
+            cluster
+                .brokers
+                .iter()
+                .filter(|(_, one)| one.host().is_some_and(|host| is_same_host(host, &server.host)))
+        };
+        let is_alive = |server: &'a Server| {
+            running.iter().any(|other| other.host == server.host)
+                || brokers_on(server).any(|(_, one)| one.state == BrokerState::Up)
+        };
+
+        let unregistered =
+            cluster.brokers.iter().filter(|(_, one)| one.state == BrokerState::Unregistered);
+        let mut brokers = BTreeSet::from_iter(unregistered.map(|(id, _)| *id));
+        let mut lone_brokers = brokers.clone();
+        let mut machines = BTreeSet::new();
+        let mut unmatched = BTreeSet::new();
+        for server in lone_servers.iter().filter(|server| !is_alive(server)) {
+            for (id, _) in brokers_on(server) {
+                machines.insert(server.host.as_str());
+                brokers.insert(*id);
+                lone_brokers.remove(id);
+            }
+            if brokers_on(server).next().is_none() {
+                unmatched.insert(server.host.as_str());
+            }
+        }
+
+        // The address of a broker goes with its registration. If all other servers have a broker, so had these.
+        let are_paired = running.iter().all(|server| brokers_on(server).next().is_some());
+        let have_no_address = lone_brokers.iter().all(|id| cluster.brokers[id].address.is_none());
+        if are_paired && have_no_address && unmatched.len() == lone_brokers.len() {
+            machines.append(&mut unmatched);
+            lone_brokers.clear();
+        }
+        lone_servers.retain(|server| !machines.contains(server.host.as_str()));
+
+        let failed =
+            cluster.brokers.iter().filter(|(_, one)| one.log_dirs.iter().any(|dir| dir.has_failed));
+        let disks = failed.map(|(id, _)| *id).collect();
+        Self { cluster, servers, machines, lone_servers, brokers, lone_brokers, disks }
+    }
+
+    /// Returns the sentences about the failure and about its end, or `None` if nothing has failed.
+    fn describe(&self) -> Option<(String, String)> {
+        let mut failures = Vec::new();
+        let mut recoveries = Vec::new();
+        let mut add = |count: usize, subject: String, state: &str| {
+            let verb = if count == 1 { "is" } else { "are" };
+            if count > 0 {
+                failures.push(format!("{subject} {verb} {state}"));
+                recoveries.push(format!("{subject} {verb} back"));
+            }
+        };
+
+        let hosts = BTreeSet::from_iter(self.lone_servers.iter().map(|server| &server.host));
+        let service = if self.is_of_nodes() { "The voter" } else { "ZooKeeper" };
+        add(hosts.len().min(1), format!("{service} on {}", join(&hosts)), "down");
+        for id in &self.disks {
+            add(1, format!("A disk of broker {id}"), "out of service");
+        }
+
+        // A broker that has lost its session may still run.
+        let noun = if self.lone_brokers.len() == 1 { "Broker" } else { "Brokers" };
+        add(
+            self.lone_brokers.len(),
+            format!("{noun} {}", join(&self.lone_brokers)),
+            "out of service",
+        );
+        add(self.machines.len(), join(&self.machines), "down");
+        (!failures.is_empty()).then(|| (failures.join(". "), recoveries.join(". ")))
+    }
+
+    fn is_of_nodes(&self) -> bool {
+        self.servers.iter().any(|server| server.is_of_node)
+    }
+
+    fn affects(&self, partition: &Partition) -> bool {
+        partition.replicas.iter().any(|id| self.brokers.contains(id) || self.disks.contains(id))
+    }
+
+    fn causes(&self, finding: &Finding) -> bool {
+        let has_quorum = may_have_quorum(self.servers);
+        let affects_all = |wanted| {
+            let rated = self.cluster.partitions_by_health();
+            rated.iter().all(|(_, one, health)| *health != wanted || self.affects(one))
+        };
+        match finding.rule {
+            Rule::NoQuorum | Rule::NoZooKeeper | Rule::NoController | Rule::ServerNotServing => {
+                !has_quorum
+            }
+            Rule::ServerDown => !self.machines.is_empty() || !self.lone_servers.is_empty(),
+            Rule::BrokerDown => !has_quorum || !self.brokers.is_empty(),
+            Rule::BrokerSilent => {
+                !has_quorum || finding.about.parse().is_ok_and(|id| self.brokers.contains(&id))
+            }
+            Rule::LogDirFailed => !self.disks.is_empty(),
+            Rule::Leaderless => affects_all(Health::Leaderless),
+            Rule::BelowMinimum => affects_all(Health::BelowMinimum),
+            Rule::UnderReplicated => affects_all(Health::UnderReplicated),
+            // These sentences begin with a host. A name from mDNS or DHCP goes with its machine.
+            Rule::PortClosed | Rule::UnknownHost => {
+                let host = finding.sentence.split([':', ',']).next().unwrap_or_default();
+                self.servers
+                    .iter()
+                    .any(|one| one.state == State::Down && is_same_host(&one.host, host))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the time at which the controller has taken the brokers out of their partitions.
+    fn first_change_ms(&self) -> Option<i64> {
+        let rated = self.cluster.partitions_by_health();
+        let changed =
+            rated.iter().filter(|(_, one, health)| *health != Health::InSync && self.affects(one));
+        changed.filter_map(|(_, one, _)| one.changed_ms).min()
+    }
+
+    fn judge(&self, partition: &Partition, min_in_sync: Option<usize>) -> Effect {
+        let in_sync = partition.in_sync.iter().filter(|id| !self.brokers.contains(id)).count();
+        let needed = min_in_sync.map(|count| count.min(partition.replicas.len()));
+        match needed {
+            _ if partition.leader < 0 || in_sync == 0 => Effect::NoReads,
+            Some(needed) if in_sync < needed => Effect::NoWrites,
+            _ if in_sync == partition.replicas.len() => Effect::None,
+            Some(needed) if in_sync == needed => Effect::NoReserve,
+            None if in_sync == 1 => Effect::UnknownMinimum,
+            _ => Effect::None,
+        }
+    }
+
+    fn judge_quorum(&self) -> Effect {
+        let voters = self.servers.iter().filter(|one| one.state != State::Observer).count();
+        let down = self.servers.iter().filter(|one| one.state == State::Down).count();
+
+        // With an even number, the lost server may be an observer.
+        let is_at_limit = down > 0 && voters == 2 * down + 1;
+        if !may_have_quorum(self.servers) {
+            Effect::NoQuorum
+        } else if is_at_limit {
+            Effect::NoReserve
+        } else {
+            Effect::None
+        }
+    }
+
+    fn describe_effect(&self) -> (Effect, String) {
+        let mut effects = vec![self.judge_quorum()];
+        for topic in self.cluster.topics.values() {
+            effects.extend(topic.partitions.iter().map(|one| self.judge(one, topic.min_in_sync)));
+        }
+        let worst = effects.iter().copied().fold(Effect::None, Effect::max);
+        let count = |effect| effects.iter().filter(|one| **one == effect).count();
+        let partitions = format_count(count(worst), "partition");
+
+        let quorum = if self.is_of_nodes() { "The quorum" } else { "ZooKeeper" };
+        let works = if self.cluster.brokers.is_empty() {
+            format!("{quorum} still serves reads and writes.")
+        } else {
+            "Clients can still read and write.".to_owned()
+        };
+        let sentence = match worst {
+            Effect::None => works,
+            Effect::NoReserve => format!("{works} One more failure stops writes."),
+            Effect::UnknownMinimum => {
+                "Clients can still read. Writes depend on min.insync.replicas.".to_owned()
+            }
+            Effect::NoWrites => {
+                format!("Clients can still read, but cannot write to {partitions} with acks=all.")
+            }
+            Effect::NoReads => match count(Effect::NoWrites) {
+                0 => format!("Clients can neither read nor write {partitions}."),
+                more => format!(
+                    "Clients can neither read nor write {partitions}, and cannot write to {more} more with acks=all."
+                ),
+            },
+            Effect::NoQuorum => {
+                format!("{quorum} has no leader, so clients cannot rely on reads or writes.")
+            }
+        };
+        (worst, sentence)
+    }
+}

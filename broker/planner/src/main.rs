@@ -43,6 +43,8 @@ enum Failure {
     NoAddress,
     #[error("the message was not posted: {0}")]
     NotPosted(String),
+    #[error("the message was not posted: the server has answered with HTTP status {0}")]
+    Refused(String),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]

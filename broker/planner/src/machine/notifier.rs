@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 
 use proto_runtime::process::files::{self, Access};
 use proto_status::doctor::SKIP_SYNCS_VARIABLE;
+use proto_status::findings::notifications::FAILURE_FILE;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -23,6 +24,7 @@ const RUNTIME: &str = "/run/zookeeper-kafka-notify";
 const DOCTOR: &str = "/opt/kafka/bin/kafka-doctor.sh";
 const PROGRAMS: [&str; 3] = [DOCTOR, "/opt/kafka/libs/kafka-tools", "/opt/zookeeper/lib/zk-server"];
 const DOCTOR_TIMEOUT_S: &str = "120";
+const STATUSES_OF_BAD_TEXT: [&str; 4] = ["400", "403", "413", "422"];
 const POST_TIMEOUT_S: &str = "20";
 
 fn read_json<T: DeserializeOwned>(path: &str) -> Option<T> {
@@ -55,10 +57,29 @@ pub(crate) fn run_round() -> Result<(), Failure> {
     write_private(&recent, &serde_json::to_vec(&watch)?)?;
 
     let Some(message) = watch.compose(&config.machine) else { return Ok(()) };
-    post(&config, &message)?;
+    if let Err(failure) = post_news(&config, &message) {
+        fs::write(FAILURE_FILE, failure.to_string())?;
+        return Err(failure);
+    }
+
+    let _ = fs::remove_file(FAILURE_FILE);
     watch.mark_posted();
     write_private(&recent, &serde_json::to_vec(&watch)?)?;
     write_private(&posted, &serde_json::to_vec(&watch.keep_posted())?)
+}
+
+/// A text that the server refuses would block all later news, so a shorter one takes its place.
+fn post_news(config: &NotifierConfig, message: &str) -> Result<(), Failure> {
+    let advice =
+        format!("For the state of the cluster, run on {}: sudo kafka-doctor.sh", config.machine);
+    let first_line = message.lines().next().unwrap_or_default();
+    for text in [message, &format!("{first_line}\n{advice}")] {
+        match post(config, text) {
+            Err(Failure::Refused(status)) if STATUSES_OF_BAD_TEXT.contains(&status.as_str()) => {}
+            result => return result,
+        }
+    }
+    post(config, &advice)
 }
 
 pub(crate) fn send_test_message(config: &NotifierConfig) -> Result<(), Failure> {
@@ -88,7 +109,7 @@ fn post(config: &NotifierConfig, text: &str) -> Result<(), Failure> {
     let status = String::from_utf8_lossy(&done.stdout);
     Err(Failure::NotPosted(match done.status.code() {
         _ if status.starts_with('2') => return Ok(()),
-        Some(0) => format!("the server has answered with HTTP status {status}"),
+        Some(0) => return Err(Failure::Refused(status.into_owned())),
         Some(6) => "the server's name has no address".into(),
         Some(7 | 28) => "the server does not answer".into(),
         Some(60) => "the server's certificate is not trusted".into(),

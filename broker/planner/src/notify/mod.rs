@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape;
 use proto_runtime::format::text::shorten;
+use proto_status::cluster::outage::Cause;
 use proto_status::findings::Rule;
 use serde::{Deserialize, Serialize};
 
@@ -20,10 +21,21 @@ const LASTING_ROUNDS: u32 = 4;
 const CLEAR_ROUNDS: u32 = 2;
 const MAX_ALERTS: usize = 10_000;
 const MAX_LINE_CHARS: usize = 300;
-/// ntfy turns a message of more than 4,096 bytes into an attachment.
-const MAX_MESSAGE_BYTES: usize = 3500;
+/// Discord takes 2,000 characters. The rest is for the last two lines.
+const MAX_MESSAGE_BYTES: usize = 1600;
+const MAX_DETAILS: usize = 3;
 /// Faults of a broker that stays registered. Its machine may be unable to post, so all machines post them.
 const FAULTS_OF_SPEAKER: [Rule; 3] = [Rule::BrokerSilent, Rule::LogDirFailed, Rule::PortClosed];
+/// With one of these errors, some clients may be unable to read or write.
+const STOPPING_FAULTS: [Rule; 7] = [
+    Rule::ServerDown,
+    Rule::BrokerDown,
+    Rule::PortClosed,
+    Rule::Leaderless,
+    Rule::BelowMinimum,
+    Rule::DiskFull,
+    Rule::Damage,
+];
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct NotifierConfig {
@@ -49,6 +61,7 @@ pub(crate) struct Observation {
     pub machine: Option<String>,
     pub sentence: String,
     pub command: String,
+    pub cause: Option<Cause>,
 }
 
 impl Observation {
@@ -58,14 +71,40 @@ impl Observation {
 
     /// Returns a text that stays the same while the finding lasts. A sentence begins with its subject, and its amounts change.
     fn identify(&self) -> String {
+        if let Some(cause) = &self.cause {
+            return cause.id.clone();
+        }
+
         let words = self.sentence.split(' ');
         let is_amount = |word: &str| word.replace([',', '%'], "").parse::<f64>().is_ok();
         let subject: Vec<&str> = match words.clone().next() {
-            Some("broker") => words.take(2).collect(),
+            Some("broker" | "Broker") => words.take(2).collect(),
             Some("ZooKeeper") => words.take(3).collect(),
             _ => words.take(2).take_while(|word| !is_amount(word)).collect(),
         };
         format!("{} {} {}", self.id, self.machine.as_deref().unwrap_or_default(), subject.join(" "))
+    }
+
+    fn format_line(&self) -> String {
+        let place = self.machine.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+        format!("{} [{}]", clean(&format!("{place}{}", self.sentence)), self.id)
+    }
+
+    /// Returns the line for the end of this finding, which begins with what works again.
+    fn describe_end(&self) -> String {
+        let works = match Rule::ALL.iter().find(|rule| self.has_rule(**rule)) {
+            Some(Rule::DiskFull) => "The disk has room again",
+            Some(Rule::Backup) => "Backups run again",
+            Some(Rule::Leaderless) => "Clients can use these partitions again",
+            Some(Rule::BelowMinimum) => "These replicas are in sync again",
+            Some(Rule::BrokerDown | Rule::BrokerSilent | Rule::ServerDown | Rule::PortClosed) => {
+                "The server answers again"
+            }
+            Some(Rule::ServerBehind) => "The server has caught up",
+            Some(Rule::ClientLimit) => "ZooKeeper accepts these clients again",
+            _ => "This check passes again",
+        };
+        format!("{works}. The problem was: {}", self.format_line())
     }
 
     /// Returns the brokers that the remedy names.
@@ -76,11 +115,15 @@ impl Observation {
 
     /// Whether the doctor's broker has failed, so that the state of the topics is unknown.
     fn hides_cluster(&self) -> bool {
-        let is_of_other = self.sentence.starts_with("broker ");
+        let is_of_other = self.sentence.to_lowercase().starts_with("broker ");
         // A login that the doctor does not have is missing in each round.
         let is_unasked = self.sentence.starts_with("not asked");
         self.has_rule(Rule::BrokerDown) && !is_of_other && !is_unasked
     }
+}
+
+fn clean(text: &str) -> String {
+    shorten(&escape::line(text), MAX_LINE_CHARS)
 }
 
 pub(crate) struct Round {
@@ -94,6 +137,11 @@ pub(crate) struct Round {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Alert {
     text: String,
+    /// `None` in the state of an older version.
+    end: Option<String>,
+    /// The findings that follow from an outage.
+    #[serde(default)]
+    details: Vec<String>,
     brokers: BTreeSet<i64>,
     seen_rounds: u32,
     /// The rounds in a row that have seen it as an error.
@@ -111,6 +159,19 @@ enum News {
 }
 
 impl Alert {
+    fn is_outage(&self) -> bool {
+        !self.details.is_empty()
+    }
+
+    fn format_lines(&self, news: News) -> Vec<String> {
+        if news == News::Over {
+            return vec![format!("Over: {}", self.end.as_ref().unwrap_or(&self.text))];
+        }
+        let mut lines = vec![format!("{news:?}: {}", self.text)];
+        lines.extend(self.details.iter().map(|detail| format!("- {detail}")));
+        lines
+    }
+
     fn find_news(&self) -> Option<News> {
         match self.posted {
             None if self.seen_rounds < LASTING_ROUNDS => None,
@@ -127,6 +188,9 @@ impl Alert {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Watch {
     alerts: BTreeMap<String, Alert>,
+    /// The last round has found no error that stops clients.
+    #[serde(skip)]
+    serves_clients: bool,
 }
 
 impl Watch {
@@ -136,14 +200,14 @@ impl Watch {
             level: "error".into(),
             machine: Some(round.host_name.clone()),
             sentence: "the doctor fails, so this machine is not checked".into(),
-            command: String::new(),
+            ..Observation::default()
         }];
         let findings = round.findings.as_deref().unwrap_or(&failure);
         let is_blind = round.findings.is_none() || findings.iter().any(Observation::hides_cluster);
 
         // The doctor lists errors first, so the worst finding of a subject counts.
         let mut seen = BTreeSet::new();
-        for finding in findings {
+        for finding in findings.iter().filter(|one| !one.has_rule(Rule::Notify)) {
             let key = finding.identify();
             let known = self.alerts.get(&key);
             let is_responsible = round.is_speaker
@@ -152,14 +216,26 @@ impl Watch {
                 || known.is_some_and(|alert| alert.seen_rounds >= LASTING_ROUNDS);
             let has_room = known.is_some() || self.alerts.len() < MAX_ALERTS;
             if is_responsible && has_room && seen.insert(key.clone()) {
-                self.count(key, finding);
+                self.count(key, finding, findings);
             }
         }
+
+        // An outage hides other findings among its details, and a greater outage hides a smaller one.
+        let has_outage = findings.iter().any(|one| one.cause.is_some());
+        let details = findings.iter().filter(|one| one.cause.is_some());
+        let hidden = BTreeSet::from_iter(
+            details.map(|one| Observation { cause: None, ..one.clone() }.identify()),
+        );
+        let stops_clients = |one: &Observation| {
+            one.level == "error" && STOPPING_FAULTS.iter().any(|rule| one.has_rule(*rule))
+        };
+        self.serves_clients = !is_blind && !findings.iter().any(stops_clients);
 
         // A finding that has lasted stays until its end is known and posted.
         self.alerts.retain(|key, alert| {
             let has_lasted = alert.seen_rounds >= LASTING_ROUNDS;
-            let may_continue = seen.contains(key) || (is_blind && has_lasted);
+            let is_hidden = is_blind || hidden.contains(key) || (has_outage && alert.is_outage());
+            let may_continue = seen.contains(key) || (is_hidden && has_lasted);
             if !may_continue {
                 alert.clear_rounds = alert.clear_rounds.saturating_add(1);
             }
@@ -167,11 +243,7 @@ impl Watch {
         });
     }
 
-    fn count(&mut self, key: String, finding: &Observation) {
-        let Observation { id, level, machine, sentence, .. } = finding;
-        let place = machine.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-        let line = shorten(&escape::line(&format!("{place}{sentence}")), MAX_LINE_CHARS);
-
+    fn count(&mut self, key: String, finding: &Observation, all: &[Observation]) {
         // In a rolling restart replicas are behind all the time, but on one broker after the other.
         let alert = self.alerts.entry(key).or_default();
         let brokers = finding.list_brokers();
@@ -181,38 +253,67 @@ impl Watch {
         }
 
         alert.brokers = brokers;
-        alert.text = format!("{line} [{id}]");
+        if let Some(cause) = &finding.cause {
+            let details = all.iter().filter(|one| one.cause.is_some()).take(MAX_DETAILS);
+            alert.text = clean(&cause.sentence);
+            alert.end = Some(clean(&cause.recovery));
+            alert.details = details.map(Observation::format_line).collect();
+        } else {
+            alert.text = finding.format_line();
+            alert.end = Some(finding.describe_end());
+        }
+
         alert.seen_rounds = alert.seen_rounds.saturating_add(1);
         alert.error_rounds =
-            if level == "error" { alert.error_rounds.saturating_add(1) } else { 0 };
+            if finding.level == "error" { alert.error_rounds.saturating_add(1) } else { 0 };
         alert.clear_rounds = 0;
     }
 
     /// Returns the message that is due. It stays due until [`Self::mark_posted`].
     pub(crate) fn compose(&self, machine: &str) -> Option<String> {
-        let due = self.alerts.values().filter_map(|alert| Some((alert.find_news()?, &alert.text)));
-        let due = BTreeSet::from_iter(due);
-        let (worst, _) = due.first()?;
+        let mut due = Vec::from_iter(
+            self.alerts.values().filter_map(|alert| Some((alert.find_news()?, alert))),
+        );
+        if due.is_empty() {
+            return None;
+        }
+        due.sort_by_key(|(news, alert)| (!alert.is_outage(), *news, &alert.text));
 
-        let mut lines = vec![format!("ZooKeeper and Kafka, seen from {machine}:")];
-        let mut bytes = 0;
-        for (at, (news, text)) in due.iter().enumerate() {
-            let line = format!("{news:?}: {text}");
-            bytes += line.len() + 1;
-            if bytes > MAX_MESSAGE_BYTES {
-                lines.push(format!("And {} more.", due.len() - at));
-                break;
+        // A phone shows only the first lines.
+        let mut lines = Vec::new();
+        for (news, alert) in &due {
+            let mut own = alert.format_lines(*news);
+            if *news == News::Over && alert.is_outage() && self.serves_clients {
+                own[0] += " Clients can read and write.";
             }
-            lines.push(line);
+            lines.append(&mut own);
         }
 
-        if *worst != News::Over {
+        let mut bytes = 0;
+        let overflow = lines.iter().position(|line| {
+            bytes += request::escape_markup(line).len() + 1;
+            bytes > MAX_MESSAGE_BYTES
+        });
+        if let Some(at) = overflow {
+            let rest = lines.drain(at..).count();
+            lines.push(format!("And {rest} more."));
+        }
+
+        if due.iter().all(|(news, _)| *news == News::Over) {
+            lines.push(format!("Seen from {machine}."));
+        } else {
             lines.push(format!("For the remedies, run on {machine}: sudo kafka-doctor.sh"));
         }
         Some(lines.join("\n"))
     }
 
     pub(crate) fn mark_posted(&mut self) {
+        // The message about an outage describes all servers, so it replaces the previous one.
+        let is_new = |alert: &Alert| alert.posted.is_none() && alert.find_news().is_some();
+        if self.alerts.values().any(|alert| alert.is_outage() && is_new(alert)) {
+            self.alerts.retain(|_, alert| !alert.is_outage() || alert.posted.is_none());
+        }
+
         self.alerts.retain(|_, alert| {
             alert.posted = alert.find_news().or(alert.posted);
             alert.posted != Some(News::Over)

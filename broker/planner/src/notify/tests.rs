@@ -15,6 +15,7 @@ fn finding(id: &str, level: &str, sentence: &str) -> Observation {
 }
 
 /// A digit is a broker that is down, `w` and `e` are this machine's disk, `b` is its dead broker, and `?` a failed doctor.
+/// A capital is an outage.
 fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
     let disk = |level| Observation {
         machine: Some("pi".into()),
@@ -23,6 +24,17 @@ fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
     Some(match state {
         '?' => return None,
         '.' => Vec::new(),
+        'A' | 'B' => {
+            let cause = Cause {
+                id: state.into(),
+                sentence: format!("{state} is down."),
+                recovery: format!("{state} is back."),
+            };
+            vec![Observation {
+                cause: Some(cause),
+                ..finding("quorum", "error", "ZooKeeper does not answer")
+            }]
+        }
         'w' => vec![disk("warning")],
         'e' => vec![disk("error")],
         'b' => vec![finding("brokers", "error", "no broker answers: refused")],
@@ -44,7 +56,7 @@ fn play(watch: &mut Watch, states: &str, is_speaker: bool, online_from: usize) -
         match watch.compose("pi") {
             Some(message) if minute >= online_from => {
                 watch.mark_posted();
-                message.lines().nth(1).unwrap().chars().next().unwrap()
+                message.chars().next().unwrap()
             }
             _ => '.',
         }
@@ -56,6 +68,7 @@ fn play(watch: &mut Watch, states: &str, is_speaker: bool, online_from: usize) -
 fn lasting_finding_is_posted_once_and_so_is_its_end() {
     for (case, states, expected) in [
         ("a dead machine", "2222222....", "...E....O.."),
+        ("an outage that grows and shrinks", "AAAABBBBAAAA..", "...E...E...E.O"),
         ("two restarts", "222..222...", "..........."),
         ("a rolling restart", "111222333..", "..........."),
         ("a broker that ends again and again", "2.2.2.2.2..", "......E...O"),
@@ -65,7 +78,7 @@ fn lasting_finding_is_posted_once_and_so_is_its_end() {
     ] {
         let mut watch = Watch::default();
         assert_eq!(play(&mut watch, states, true, 0), expected, "{case}");
-        assert_eq!(watch, Watch::default(), "{case}");
+        assert!(watch.alerts.is_empty(), "{case}");
     }
 }
 
@@ -105,7 +118,7 @@ fn one_machine_speaks_with_any_one_or_two_off() {
 #[test]
 fn many_findings_fit_one_message() {
     let findings = (0..500)
-        .map(|n| finding("one-copy", "warning", &format!("t{n} has\nOver: {}", "é".repeat(900))));
+        .map(|n| finding("one-copy", "warning", &format!("t{n} has\nOver: {}", "é&".repeat(900))));
     let round =
         Round { findings: Some(findings.collect()), host_name: "pi".into(), is_speaker: true };
     let mut watch = Watch::default();
@@ -113,7 +126,9 @@ fn many_findings_fit_one_message() {
 
     let message = watch.compose("pi").unwrap();
     assert!(
-        message.len() < 4096 && message.contains(" more.") && !message.contains("\nOver"),
+        request::escape_markup(&message).len() < 2000
+            && message.contains(" more.")
+            && !message.contains("\nOver"),
         "{message}"
     );
 }
@@ -132,6 +147,20 @@ fn address_decides_the_style() {
         ("https://host.invalid/a\nb", None),
     ] {
         assert_eq!(Webhook::parse(address).map(|webhook| webhook.style), style, "{address}");
+    }
+}
+
+#[test]
+fn address_is_completed_as_its_service_needs_it() {
+    for (address, url) in [
+        ("ntfy.sh/topic", "https://ntfy.sh/topic"),
+        (
+            "https://discord.invalid/api/webhooks/1/x?a=b",
+            "https://discord.invalid/api/webhooks/1/x/slack?a=b",
+        ),
+    ] {
+        assert_eq!(Webhook::parse(address).unwrap().url, url);
+        assert_eq!(Webhook::parse(url).unwrap().url, url);
     }
 }
 

@@ -78,6 +78,7 @@ fn dead_machines_and_their_return_are_posted_once() {
     pis.deploy(&format!("--packages 1 --secure --notify {}/hooks/hidden", inbox.url), 0);
     let test: Value = serde_json::from_str(&inbox.bodies.try_recv().unwrap()).unwrap();
     assert!(test["text"].as_str().unwrap().contains("This is a test"));
+    assert_eq!(inbox.bodies.try_iter().count(), 2);
     create_topic(&pis, Some(super::producer::ADMIN));
 
     pis.on_each(&format!("systemctl is-enabled {NOTIFIER}.timer; systemctl is-active {NOTIFIER}.timer; systemctl stop {NOTIFIER}.timer"));
@@ -88,22 +89,116 @@ fn dead_machines_and_their_return_are_posted_once() {
     pis.on(0, cut);
     inbox.status.store(500, Ordering::SeqCst);
     inbox.run_rounds(&pis, &[1, 2], 4);
+    assert!(pis.try_on(1, "kafka-doctor.sh").stdout.contains("HTTP status 500 [notify]"));
     inbox.status.store(200, Ordering::SeqCst);
-    assert_eq!(
-        inbox.run_rounds(&pis, &[1, 2], 1).matches("Error: broker 1 has replicas").count(),
-        1
-    );
+    assert_eq!(inbox.run_rounds(&pis, &[1, 2], 1).matches("Error: pi-node13 is down").count(), 1);
 
     pis.on(1, cut);
-    assert!(inbox.run_rounds(&pis, &[2], 4).contains("there is no majority"));
+    assert!(inbox.run_rounds(&pis, &[2], 4).contains("ZooKeeper has no leader"));
 
     pis.on_each("nft flush ruleset; systemctl start zookeeper kafka");
     wait_until("all brokers", || !pis.try_on(1, "kafka-doctor.sh").stdout.contains("[brokers]"));
-    assert!(inbox.run_rounds(&pis, &[0, 1, 2], 2).contains("Over: broker 1 has replicas"));
+    assert!(inbox.run_rounds(&pis, &[0, 1, 2], 2).contains("Over: pi-node13 is back"));
 
     pis.deploy("--packages 1 --notify off", 0);
     pis.on_each(&format!("! systemctl cat {NOTIFIER}.timer && ! journalctl | grep hooks/hidden"));
     assert!(!fs::read_to_string(pis.path("logs/deploy.log")).unwrap().contains("hidden"));
+}
+
+/// Each tool knows the beginning of an outage from another event, so their minutes may differ.
+fn remove_time(sentence: &str) -> String {
+    match sentence.split_once(" since ") {
+        Some((start, rest)) => format!("{start} since T{}", rest.trim_start_matches(|c| c != '.')),
+        None => sentence.to_owned(),
+    }
+}
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn page_doctor_and_notification_agree_in_ten_states() {
+    const LAST_RESERVE: &str = "Clients can still read and write. One more failure stops writes.";
+    const NO_WRITES: &str =
+        "Clients can still read, but cannot write to 3 partitions with acks=all.";
+    const NO_QUORUM: &str = "ZooKeeper has no leader, so clients cannot rely on reads or writes.";
+    const NO_READS: &str = "Clients can neither read nor write 1 partition.";
+    const SINGLE: &str = "kafka-topics.sh --bootstrap-server pi-node13:9092 --create --topic single --replica-assignment 3";
+
+    let Some(pis) = Pis::boot() else { return };
+    pis.pack();
+    let inbox = Inbox::open();
+    pis.deploy(&format!("--packages 1 --notify <{}/topic>", inbox.url), 0);
+    pis.on_each(&format!("systemctl stop {NOTIFIER}.timer {NOTIFIER}.service"));
+    create_topic(&pis, None);
+
+    let read = |command| serde_json::from_str::<Value>(&pis.try_on(0, command).stdout).unwrap();
+    let find_outage = |report: &Value| {
+        let first = report["findings"].as_array()?.iter().find(|one| one["cause"].is_object())?;
+        Some(format!(
+            "{}: {}",
+            first["level"].as_str()?,
+            remove_time(first["cause"]["sentence"].as_str()?)
+        ))
+    };
+    let stop_with_single = format!("{SINGLE}; systemctl stop kafka");
+    for (n, command, news, effect) in [
+        (2, "systemctl stop kafka", "Error: Broker 3 is out of service since T", LAST_RESERVE),
+        (2, "systemctl stop zookeeper", "Error: pi-node15 is down since T", LAST_RESERVE),
+        (2, "systemctl start kafka", "Warning: ZooKeeper on pi-node15 is down", LAST_RESERVE),
+        (
+            1,
+            "systemctl stop zookeeper",
+            "Error: ZooKeeper on pi-node14 and pi-node15 is down",
+            NO_QUORUM,
+        ),
+        (2, "systemctl start zookeeper", "Warning: ZooKeeper on pi-node14 is down", LAST_RESERVE),
+        (
+            2,
+            "systemctl stop kafka",
+            "Error: ZooKeeper on pi-node14 is down. Broker 3 is out of service since T",
+            LAST_RESERVE,
+        ),
+        (
+            1,
+            "systemctl start zookeeper; systemctl stop kafka",
+            "Error: Brokers 2 and 3 are out of service since T",
+            NO_WRITES,
+        ),
+        (2, "systemctl start kafka", "Error: Broker 2 is out of service since T", LAST_RESERVE),
+        (1, "systemctl start kafka", "Over: Broker 2 is back", "Clients can read and write."),
+        (2, &stop_with_single, "Error: Broker 3 is out of service since T", NO_READS),
+    ] {
+        pis.on(n, command);
+        let (level, failure) = news.split_once(": ").unwrap();
+        let expected =
+            (level != "Over").then(|| format!("{}: {failure}. {effect}", level.to_lowercase()));
+        for tool in ["curl -s localhost:7071/status.json", "kafka-doctor.sh --json"] {
+            let mut last = None;
+            wait_until(&format!("{news} from {tool}"), || {
+                let found = find_outage(&read(tool));
+                if found != last {
+                    println!("{tool}: {found:?}");
+                }
+                last = found;
+                last == expected
+            });
+        }
+
+        let messages = inbox.run_rounds(&pis, &[0], 4);
+        let line = format!("{news}. {effect}");
+        assert_eq!(messages.lines().filter(|one| remove_time(one) == line).count(), 1, "{line}");
+    }
+}
+
+#[test]
+fn pasted_address_loses_the_marks_around_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = format!(
+        r#"source <(sed -n '/^set_notified_address/,/^}}/p' '{}')
+        for text in 'a/b\r\n' '\xef\xbb\xbfa/b' ' "a/b" \n' '<a/b>'; do set_notified_address - < <(printf "$text"); done
+        printf '%s\n' "${{wishes[@]}}""#,
+        repo_root().join("scripts/deploy.sh").display()
+    );
+    assert_eq!(shell(&script, dir.path()), "--notify a/b\n".repeat(4));
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod apache;
 mod backups;
 mod days;
 mod guide;
+mod nights;
 mod owner;
 mod pis;
 mod producer;

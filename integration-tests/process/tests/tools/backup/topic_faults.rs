@@ -267,6 +267,60 @@ fn pruning_removes_only_what_no_run_needs_and_survives_an_interruption() {
 }
 
 #[test]
+fn run_after_a_restore_has_the_offsets_that_an_earlier_run_found_deleted() {
+    let mut single = Single::start();
+    single.create("t", &numbers(0..10));
+    single.tool("backup --to backup").success();
+    single.produce("t", &numbers(90..100));
+    single.delete_records("t", 20);
+    assert_refused(single.tool("backup --to backup"), "deleted before a backup had them");
+
+    single.replace_logs(|single| {
+        single.tool("backup --from backup --run 1 --restore-logs broker/logs --execute").success();
+    });
+    assert_eq!(single.consume("t"), numbers(0..10));
+    single.produce("t", &numbers(10..20));
+    single.produce("t", &numbers(20..25));
+    single.tool("backup --to backup").success();
+    single.tool("backup --from backup --restore t --as r --execute").success();
+    assert_eq!(single.consume("r"), numbers(0..25));
+}
+
+#[test]
+fn short_retention_does_not_end_the_pruning_and_can_be_left_out() {
+    let single = Single::start();
+    single.create("t", &numbers(0..10));
+    single.create("short", "1\n");
+    single.tool("backup --to backup").success();
+    let pass_night = |night: usize, options: &str| {
+        single.delete_records("t", 10 * night as i64);
+        single.produce("t", &numbers(10 * night..10 * night + 10));
+        single.produce("short", "1\n");
+        single.delete_records("short", -1);
+        single.tool(&format!("backup --to backup {options}"))
+    };
+    for night in 1..4 {
+        assert_refused(pass_night(night, "--keep 1"), "--skip-records");
+    }
+
+    // The first run is the newest complete one.
+    let log = single.path("backup/logs/t-0");
+    let segment = |base: u32| log.join(format!("{base:020}.log"));
+    assert_eq!([0, 10, 20, 30].map(|base| segment(base).exists()), [true, false, false, true]);
+    single.tool("backup --from backup --run 1 --restore t --as r --execute").success();
+    assert_eq!(single.consume("r"), numbers(0..10));
+
+    pass_night(4, "--skip-records short,r").success();
+    single.tool("backup --to backup").success();
+    single.tool("backup --from backup --restore r --as again --execute").success();
+    assert_eq!(single.consume("again"), numbers(0..10));
+
+    single.tool("backup --from backup --verify").success();
+    fs::write(segment(0), "").unwrap();
+    assert_refused(single.tool("backup --from backup --verify"), "t-0");
+}
+
+#[test]
 fn released_backup_continues_and_stays_a_run() {
     let dir = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");

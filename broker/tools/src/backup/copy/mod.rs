@@ -49,6 +49,8 @@ struct Source {
     replicas: Vec<Replicas>,
     /// first offset to high watermark; `None` for a partition that has failed
     ranges: Vec<Option<Range<i64>>>,
+    /// partitions with records below the backup's end that the backup does not have
+    with_missed: BTreeSet<usize>,
 }
 
 impl Source {
@@ -483,6 +485,7 @@ impl Run<'_> {
                 })
                 .collect(),
             ranges: Vec::new(),
+            with_missed: BTreeSet::new(),
         };
 
         let mut min_in_sync = 1;

@@ -54,7 +54,7 @@ impl Run<'_> {
         Ok(topic)
     }
 
-    /// Begins a new edition of each log that is damaged, or that has records which compaction has removed since.
+    /// Begins a new edition of each log that is damaged or incomplete, or that has records which compaction has removed since.
     async fn renew_logs(
         &mut self,
         source: &mut Source,
@@ -84,6 +84,10 @@ impl Run<'_> {
     ) -> Result<bool, BackupError> {
         let Some(range) = &source.ranges[index] else { return Ok(false) };
         let known = &topic.partitions[index];
+
+        if source.with_missed.contains(&index) {
+            return Ok(true);
+        }
 
         // An interrupted run may have moved the log already.
         if known.is_damaged || self.backup.former_dir(topic, index).exists() {
@@ -150,9 +154,13 @@ impl Run<'_> {
                     ));
                 }
                 Some(Continuation::HasMissedRecords) => {
-                    return Some(format!(
-                        "has records of partition {index} that earlier runs could not read, so it is copied again"
-                    ));
+                    let name = &known.name;
+                    progress::suspend(|| {
+                        println!(
+                            "{name} has records of partition {index} that earlier runs could not read, so it is copied again."
+                        )
+                    });
+                    source.with_missed.insert(index);
                 }
                 None => source.ranges[index] = None,
             }

@@ -20,6 +20,7 @@ _kafka-backup.sh() {
 '*--timeout=[Time to wait for a leader or coordinator (default\: 60000)]:MS:' \
 '*--to=[Add the new records to the backup in this folder]:DIR:_files -/' \
 '*--topic=[Back up only these topics]:REGEX:' \
+'*--skip-records=[Back up these topics without their records]:REGEX:' \
 '*--from=[Backup to read]:DIR:_files -/' \
 '*--run=[Run to list, verify or restore (default\: the newest). With --to\: the lowest number for the new run]:NUMBER:' \
 '*--keep=[Remove all runs but the newest COUNT and the newest complete one]:COUNT:' \

@@ -170,7 +170,7 @@ pub enum Usage {
     ForVoter,
     /// A server finds its data or the other servers by it.
     Locating,
-    /// It may change while a broker runs, and is read at the start.
+    /// The key may change while a broker runs, and is read at the start.
     AtStart,
 }
 

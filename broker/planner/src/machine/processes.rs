@@ -58,9 +58,7 @@ impl Process {
 
         let words = invocation.words();
         let arguments = ServerArguments::parse(program, &words)?;
-        let is_other =
-            |word: &&str| *word == "four-letter-word" || word.contains("/target/quickstart/");
-        if words.iter().any(is_other) {
+        if words.iter().any(|word| word.contains("/target/quickstart/")) {
             return None;
         }
 

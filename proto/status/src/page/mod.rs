@@ -8,7 +8,6 @@
 //! | `model`, `table` | facts, and tables with search and order |
 //! | `html`, `json` | the two forms of a page |
 //! | `commands` | the commands of findings |
-//! | `placement` | the finding of a broker without replicas |
 //! | `shared` | one computation for all viewers |
 //! | `neighbour` | the page of the other service on this machine |
 //! | [`curves`], [`chart`] | the values of the last hour, and their drawing |

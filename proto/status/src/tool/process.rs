@@ -96,11 +96,15 @@ impl ServerArguments {
         let mut overrides = Vec::new();
         let mut rest = words[start + 1..].iter().copied();
         while let Some(word) = rest.next() {
+            // The command of `zkServer.sh print-cmd` has all options for Java.
+            let is_for_java = word.starts_with("-D")
+                || word.starts_with("-X")
+                || (kind == Kind::ZooKeeper && !word.starts_with("--"));
             if !word.starts_with('-') {
                 files.push(word);
             } else if word == "--as-java" {
                 rest.next();
-            } else if !word.starts_with("-D") && !word.starts_with("-X") {
+            } else if !is_for_java {
                 let text = word.trim_start_matches('-');
                 let (option, value) = text
                     .split_once('=')
@@ -212,7 +216,8 @@ mod tests {
             assert_eq!(found.overrides, ["a=1", "b=2"], "{line}");
         }
         let found =
-            parse("zk-server", "zk-server -Da=1 -Xmx1g --as-java a.QuorumPeerMain f").unwrap();
+            parse("zk-server", "zk-server -Da=1 -Xmx1g -server --as-java a.QuorumPeerMain f")
+                .unwrap();
         assert_eq!((found.kind, found.properties), (Kind::ZooKeeper, vec!["-Da=1".to_owned()]));
     }
 

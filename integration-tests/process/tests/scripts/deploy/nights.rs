@@ -15,9 +15,9 @@ const NIGHTS: usize = 30;
 const BACKUP: &str = "--backup stick/backup";
 const RECORD_BYTES: usize = 20_000;
 /// The brokers hold one night of this topic, and it has nearly all bytes.
-const LARGE: &str = "large";
+const LARGE_TOPIC: &str = "large";
 /// The records of this topic live less than a night.
-const SHORT: &str = "short";
+const SHORT_TOPIC: &str = "short";
 const ORDERS: &str = "orders";
 const PASSING: &str = "passing";
 
@@ -100,11 +100,11 @@ impl Owner {
     }
 
     fn pass_day(&mut self) {
-        self.expire(LARGE);
-        self.write(LARGE, 20, RECORD_BYTES);
+        self.expire(LARGE_TOPIC);
+        self.write(LARGE_TOPIC, 20, RECORD_BYTES);
         self.write(ORDERS, 5, 1);
-        self.write(SHORT, 2, 1);
-        self.expire(SHORT);
+        self.write(SHORT_TOPIC, 2, 1);
+        self.expire(SHORT_TOPIC);
 
         if self.random.chance(20) && self.topics.remove(PASSING).is_some() {
             self.tool(&format!("topics --delete --topic {PASSING}"), "").success();

@@ -53,8 +53,8 @@ fn unfit_machines_are_refused_before_any_change() {
     // Any user can run a program with the broker's name, and with a file and a folder of its own.
     pis.on(
         2,
-        "cp /usr/bin/tail /tmp/broker; install -d -o nobody /tmp/own; echo log.dirs=/tmp/own > /tmp/file
-         systemd-run --quiet --unit login --uid nobody -p Type=oneshot --remain-after-exit sh -c '/tmp/broker -f /tmp/file &'
+        "cp /usr/bin/cat /tmp/broker; mkfifo -m 644 /tmp/pipe; install -d -o nobody /tmp/own; echo log.dirs=/tmp/own > /tmp/file
+         systemd-run --quiet --unit login --uid nobody -p Type=oneshot --remain-after-exit sh -c '/tmp/broker /tmp/file /tmp/pipe > /dev/null &'
          until pgrep -x broker; do sleep 0.1; done",
     );
     harness::proc::wait_until("the other program to listen", || {

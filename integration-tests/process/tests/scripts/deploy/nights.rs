@@ -177,7 +177,9 @@ impl Owner {
         for (number, saved) in &self.runs {
             for (topic, values) in &saved.topics {
                 let copy = format!("copy-{night}-{number}-{topic}");
-                self.tool(&format!("backup --from stick/backup/kafka --run {number} --restore {topic} --as {copy} --execute"), "").success();
+                let options = format!("--run {number} --restore {topic} --as {copy} --execute");
+                let done = self.tool(&format!("backup --from stick/backup/kafka {options}"), "");
+                assert_eq!(done.status.success(), saved.is_complete, "{}", done.stderr);
                 self.assert_values(&copy, values);
             }
         }

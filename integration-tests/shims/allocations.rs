@@ -19,7 +19,7 @@ static COUNTER: AtomicPtr<AtomicU64> = AtomicPtr::new(std::ptr::null_mut());
 
 fn count() {
     if let Some(counter) = unsafe { COUNTER.load(Ordering::Acquire).as_ref() } {
-        counter.fetch_add(1, Ordering::Relaxed);
+        counter.fetch_add(1, Ordering::AcqRel);
     }
 }
 

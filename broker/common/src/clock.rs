@@ -33,7 +33,7 @@ impl Clock {
     pub fn uptime_ms(&self) -> u64 {
         match &self.0 {
             Source::System(started) => started.elapsed().as_millis() as u64,
-            Source::ByHand(ms) => ms.load(Ordering::Relaxed),
+            Source::ByHand(ms) => ms.load(Ordering::Acquire),
         }
     }
 }

@@ -27,7 +27,7 @@ pub struct Net {
 
 fn next_name() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    let next = NEXT.fetch_add(1, Ordering::Relaxed);
+    let next = NEXT.fetch_add(1, Ordering::AcqRel);
     format!("{PREFIX}{}n{next}", std::process::id())
 }
 

@@ -27,7 +27,7 @@ impl Progress {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = last.replace(now) {
             let gap = now.duration_since(last).as_micros() as u64;
-            self.longest_gap.fetch_max(gap, Ordering::Relaxed);
+            self.longest_gap.fetch_max(gap, Ordering::AcqRel);
         }
         self.acknowledged.fetch_add(1, Ordering::Release);
     }
@@ -77,7 +77,7 @@ impl AllProgress {
         // One that waits now waits for what was before.
         self.wait_for_each(1, check);
         let gaps = self.0.iter();
-        let gaps = gaps.map(|one| one.longest_gap.swap(0, Ordering::Relaxed));
+        let gaps = gaps.map(|one| one.longest_gap.swap(0, Ordering::AcqRel));
         Duration::from_micros(gaps.max().unwrap_or_default())
     }
 }

@@ -127,7 +127,7 @@ pub fn main<S: Simulator>() -> ExitCode {
         for _ in 0..options.jobs.max(1) {
             scope.spawn(|| {
                 loop {
-                    let n = next.fetch_add(1, Ordering::Relaxed);
+                    let n = next.fetch_add(1, Ordering::AcqRel);
                     let Some((seed, scenario)) = nth(n, &options, &scenarios, until) else {
                         return;
                     };

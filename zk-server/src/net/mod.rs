@@ -144,7 +144,7 @@ pub struct WrongPort {
 
 impl WrongPort {
     fn warn_of_http(&self, peer: SocketAddr, admin_port: Option<u16>) {
-        if !self.http.swap(true, Ordering::Relaxed) {
+        if !self.http.swap(true, Ordering::AcqRel) {
             let advice = admin_port.map_or_else(String::new, |port| {
                 format!("; the AdminServer answers on port {port}")
             });
@@ -153,7 +153,7 @@ impl WrongPort {
     }
 
     fn warn_of_tls(&self, peer: SocketAddr) {
-        if !self.tls.swap(true, Ordering::Relaxed) {
+        if !self.tls.swap(true, Ordering::AcqRel) {
             tracing::warn!(
                 "{peer} sent a TLS hello to the client port, which serves plain text: take TLS off in \
                  the client, or use the secureClientPort. Said once."
@@ -162,7 +162,7 @@ impl WrongPort {
     }
 
     fn warn_of_kafka(&self, peer: SocketAddr) {
-        if !self.kafka.swap(true, Ordering::Relaxed) {
+        if !self.kafka.swap(true, Ordering::AcqRel) {
             tracing::warn!(
                 "{peer} sent a Kafka request to ZooKeeper's client port: its bootstrap.servers or \
                  --broker-list should name a broker. Said once."

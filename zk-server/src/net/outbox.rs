@@ -41,8 +41,8 @@ struct Counts {
 
 impl Backlog {
     fn bytes(&self) -> usize {
-        let repeated = self.0.repeated_bytes.load(Ordering::Relaxed);
-        self.0.bytes.load(Ordering::Relaxed).saturating_sub(repeated)
+        let repeated = self.0.repeated_bytes.load(Ordering::Acquire);
+        self.0.bytes.load(Ordering::Acquire).saturating_sub(repeated)
     }
 
     fn hold(&self, piece: &Bytes) {
@@ -54,7 +54,7 @@ impl Backlog {
         let count = holders.entry(piece.as_ptr().addr()).or_default();
         *count += 1;
         if *count > 1 {
-            self.0.repeated_bytes.fetch_add(piece.len() - UNCOUNTED_BYTES, Ordering::Relaxed);
+            self.0.repeated_bytes.fetch_add(piece.len() - UNCOUNTED_BYTES, Ordering::AcqRel);
         }
     }
 
@@ -67,7 +67,7 @@ impl Backlog {
         let address = piece.as_ptr().addr();
         if let Some(count) = holders.remove(&address).filter(|count| *count > 1) {
             holders.insert(address, count - 1);
-            self.0.repeated_bytes.fetch_sub(piece.len() - UNCOUNTED_BYTES, Ordering::Relaxed);
+            self.0.repeated_bytes.fetch_sub(piece.len() - UNCOUNTED_BYTES, Ordering::AcqRel);
         }
     }
 }
@@ -205,27 +205,27 @@ impl Conn {
     }
 
     pub fn pause(&self) {
-        self.paused.store(true, Ordering::Relaxed);
+        self.paused.store(true, Ordering::Release);
     }
 
     pub fn resume(&self) {
-        self.paused.store(false, Ordering::Relaxed);
+        self.paused.store(false, Ordering::Release);
         self.wake.notify_one();
     }
 
     pub fn apply_backpressure(&self) {
-        self.has_backpressure.store(true, Ordering::Relaxed);
+        self.has_backpressure.store(true, Ordering::Release);
         self.wake.notify_one();
     }
 
     /// Whether the core must be notified that the bytes it waited for have left.
     pub fn take_drained(&self) -> bool {
         let few = self.out().bytes < HIGH_WATER;
-        few && self.has_backpressure.swap(false, Ordering::Relaxed)
+        few && self.has_backpressure.swap(false, Ordering::AcqRel)
     }
 
     pub fn is_paused(&self) -> bool {
-        self.paused.load(Ordering::Relaxed)
+        self.paused.load(Ordering::Acquire)
     }
 
     /// Writes as much as the socket takes now.
@@ -285,7 +285,7 @@ impl Conn {
         let out = self.out();
         Todo {
             read: !self.is_paused()
-                && !self.has_backpressure.load(Ordering::Relaxed)
+                && !self.has_backpressure.load(Ordering::Acquire)
                 && out.bytes < HIGH_WATER
                 && !out.closing,
             write: out.blocked,
@@ -308,7 +308,7 @@ impl Outbox {
         // Wraps around zero where this part of the backlog shrinks.
         let change = self.counted_backlog().wrapping_sub(before);
         if change != 0 {
-            self.backlog.0.bytes.fetch_add(change, Ordering::Relaxed);
+            self.backlog.0.bytes.fetch_add(change, Ordering::AcqRel);
         }
     }
 

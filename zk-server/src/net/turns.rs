@@ -28,19 +28,19 @@ struct Ticket<'a>(&'a AtomicUsize);
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
 impl Turns {
     /// Whether a client waits. A client that comes later must not overtake it.
     pub(super) fn has_queue(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > 0
+        self.waiting.load(Ordering::Acquire) > 0
     }
 
     /// Does `work` after the work of all earlier clients, and calls `keep_alive` at intervals until then.
     pub(super) async fn run(&self, keep_alive: impl Fn(), work: impl FnOnce()) {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
+        self.waiting.fetch_add(1, Ordering::AcqRel);
         let _ticket = Ticket(&self.waiting);
         let mut next_in_line = std::pin::pin!(self.queue.lock());
         let mut yielded_at = loop {

@@ -76,7 +76,7 @@ impl SnapshotUpload {
     /// `expected`: how many bytes are announced.
     pub fn begin(&self, expected: Option<u64>) -> Result<Incoming, SnapshotUploadError> {
         self.check_free_space(expected.unwrap_or(0))?;
-        let name = self.names.fetch_add(1, Ordering::Relaxed);
+        let name = self.names.fetch_add(1, Ordering::AcqRel);
         let path = self.dir.join(format!("{WRITING}restore.{name}"));
         let file = self.disk.create(&path);
         Ok(Incoming {

@@ -473,10 +473,10 @@ mod tests {
 
     impl FullDisk {
         fn set(&self, is_full: bool) {
-            self.0.store(is_full, std::sync::atomic::Ordering::Relaxed);
+            self.0.store(is_full, std::sync::atomic::Ordering::Release);
         }
         fn check(&self) -> io::Result<()> {
-            if self.0.load(std::sync::atomic::Ordering::Relaxed) {
+            if self.0.load(std::sync::atomic::Ordering::Acquire) {
                 Err(io::ErrorKind::StorageFull.into())
             } else {
                 Ok(())

@@ -238,7 +238,7 @@ impl Core {
     /// Whether other work keeps the runtime from the timer, and so from the other servers.
     pub fn is_timer_late(&self) -> bool {
         const LATE_US: u64 = 50_000;
-        self.clock.mono_us() > self.armed_us.load(Ordering::Relaxed) + LATE_US
+        self.clock.mono_us() > self.armed_us.load(Ordering::Acquire) + LATE_US
     }
 
     /// Few bytes wait to be written to a connection that is under backpressure.
@@ -485,7 +485,7 @@ impl Core {
     }
 
     fn arm_timer(&self, deadline: Option<u64>) {
-        if deadline.is_some_and(|at| at < self.armed_us.load(Ordering::Relaxed)) {
+        if deadline.is_some_and(|at| at < self.armed_us.load(Ordering::Acquire)) {
             self.rearm.notify_one();
         }
     }
@@ -626,7 +626,7 @@ impl Core {
                     Machine::Restoring(_) | Machine::Idle => None,
                 };
                 let at = wanted.unwrap_or(u64::MAX).clamp(now, now + LONGEST_US);
-                self.armed_us.store(at, Ordering::Relaxed);
+                self.armed_us.store(at, Ordering::Release);
                 at
             };
 

@@ -263,13 +263,13 @@ impl LogQueue {
     fn take_batch(&self, batch: &mut Vec<Order>, arrivals: &mut Vec<(Instant, u64)>) -> bool {
         let mut orders = self.lock();
         orders.is_cutting = false;
-        let ends = self.stop.load(Ordering::Relaxed);
+        let ends = self.stop.load(Ordering::Acquire);
         if ends && std::mem::replace(&mut orders.is_last, true) {
             return false;
         }
 
         while orders.waiting.is_empty() {
-            if self.stop.load(Ordering::Relaxed) {
+            if self.stop.load(Ordering::Acquire) {
                 return false;
             }
             orders.idle = true;
@@ -344,7 +344,7 @@ impl LogThread {
 
     /// Writes and syncs what is queued, then ends the thread.
     pub fn stop(self) {
-        self.queue.stop.store(true, Ordering::Relaxed);
+        self.queue.stop.store(true, Ordering::Release);
         // Under the lock, so that the thread is either before its check or already waiting.
         drop(self.queue.lock());
         self.queue.came.notify_one();
@@ -544,7 +544,7 @@ impl JobRunner for Reports {
     }
 
     fn wait_for_free_space(&mut self, full: &StoreError) -> bool {
-        if self.jobs.space.is_ignored() || self.queue.stop.load(Ordering::Relaxed) {
+        if self.jobs.space.is_ignored() || self.queue.stop.load(Ordering::Acquire) {
             return false;
         }
 

@@ -112,15 +112,15 @@ impl<M: Machine> Coordinator<M> {
     /// Returns the machine's time. After [`Self::stop_clock_for`], its monotonic part stands still and never goes back.
     pub fn now(&self) -> Now {
         let now = now_since(self.started);
-        let mono_ms = now.mono_ms.saturating_sub(self.stopped_ms.load(Ordering::Relaxed));
-        let shown_ms = self.shown_ms.fetch_max(mono_ms, Ordering::Relaxed);
+        let mono_ms = now.mono_ms.saturating_sub(self.stopped_ms.load(Ordering::Acquire));
+        let shown_ms = self.shown_ms.fetch_max(mono_ms, Ordering::AcqRel);
         Now { mono_ms: shown_ms.max(mono_ms), ..now }
     }
 
     /// Stops the machine's monotonic clock for a while, so that each of its deadlines is that much later.
     pub fn stop_clock_for(&self, time: Duration) {
-        self.shown_ms.fetch_max(self.now().mono_ms, Ordering::Relaxed);
-        self.stopped_ms.fetch_add(time.as_millis() as u64, Ordering::Relaxed);
+        self.shown_ms.fetch_max(self.now().mono_ms, Ordering::AcqRel);
+        self.stopped_ms.fetch_add(time.as_millis() as u64, Ordering::AcqRel);
     }
 
     /// Calls the machine under its lock, and then carries out the effects of that call.

@@ -136,7 +136,7 @@ fn warn_of_missing_topic(broker: &Broker, kind: Kind, why: &str) -> String {
     let live = broker.metadata.load().nodes.len();
 
     // clients ask again and again
-    if !kind.is_logged(broker).swap(true, Ordering::Relaxed) {
+    if !kind.is_logged(broker).swap(true, Ordering::AcqRel) {
         warn!(
             "{topic} cannot be created, so no {word} can work: {why} Live brokers: {live}; start more brokers or set \
              {key}={} ({place}, now {factor})",

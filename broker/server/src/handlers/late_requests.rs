@@ -47,7 +47,7 @@ impl Call {
             return 0;
         }
         let now_ms = self.broker.uptime_ms();
-        now_ms.saturating_sub(self.peer.last_txn_request_ms.swap(now_ms, Ordering::Relaxed))
+        now_ms.saturating_sub(self.peer.last_txn_request_ms.swap(now_ms, Ordering::AcqRel))
     }
 
     fn lock_connections(&self) -> MutexGuard<'_, ProducerConnections> {

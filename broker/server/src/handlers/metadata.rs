@@ -74,12 +74,12 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
 fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
     let was_logged = &broker.logged_why_topics_wait;
     if error == ErrorCode::LEADER_NOT_AVAILABLE {
-        was_logged.store(false, Ordering::Relaxed);
+        was_logged.store(false, Ordering::Release);
     }
 
     if error != ErrorCode::INVALID_REPLICATION_FACTOR
         || topics::is_internal(name)
-        || was_logged.swap(true, Ordering::Relaxed)
+        || was_logged.swap(true, Ordering::AcqRel)
     {
         return;
     }

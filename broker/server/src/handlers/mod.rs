@@ -515,7 +515,7 @@ fn needs_cluster(key: ApiKey) -> bool {
 async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handled {
     let broker = &call.broker;
     if tokio::time::timeout(CLUSTER_WAIT, broker.cluster_known.wait()).await.is_err() {
-        if !broker.logged_unknown_cluster.swap(true, Ordering::Relaxed) {
+        if !broker.logged_unknown_cluster.swap(true, Ordering::AcqRel) {
             warn!(
                 "This broker closes the connections of clients until it has registered and a controller has sent it the \
                  cluster's metadata. If that takes longer than zookeeper.session.timeout.ms, run kafka-doctor.sh"

@@ -51,7 +51,7 @@ pub struct Peer {
 impl Peer {
     pub fn new(address: SocketAddr, listener: Arc<str>, uptime_ms: u64) -> Self {
         Self {
-            connection: ConnectionId(NEXT_CONNECTION.fetch_add(1, Ordering::Relaxed)),
+            connection: ConnectionId(NEXT_CONNECTION.fetch_add(1, Ordering::AcqRel)),
             last_txn_request_ms: AtomicU64::new(uptime_ms),
             address,
             listener,
@@ -80,11 +80,11 @@ impl Peer {
     }
 
     pub(super) fn may_request_tokens(&self) -> bool {
-        self.may_request_tokens.load(Ordering::Relaxed)
+        self.may_request_tokens.load(Ordering::Acquire)
     }
 
     pub(crate) fn allow_token_requests(&self, is_allowed: bool) {
-        self.may_request_tokens.store(is_allowed, Ordering::Relaxed);
+        self.may_request_tokens.store(is_allowed, Ordering::Release);
     }
 
     /// The permissions of this client that are known already.
@@ -100,11 +100,11 @@ impl Peer {
 
     /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.
     pub fn mute_until(&self, ms: u64) -> bool {
-        self.held_until_ms.fetch_max(ms, Ordering::Relaxed) < ms
+        self.held_until_ms.fetch_max(ms, Ordering::AcqRel) < ms
     }
 
     pub fn muted_until(&self) -> u64 {
-        self.held_until_ms.load(Ordering::Relaxed)
+        self.held_until_ms.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_muted(&self) -> bool {
@@ -113,18 +113,18 @@ impl Peer {
 
     /// The time is over, unless it is another by now.
     pub(crate) fn unmute(&self, ms: u64) {
-        let exchanged = Ordering::Relaxed;
-        let failed = Ordering::Relaxed;
+        let exchanged = Ordering::AcqRel;
+        let failed = Ordering::Acquire;
         let _ = self.held_until_ms.compare_exchange(ms, 0, exchanged, failed);
     }
 
     pub fn add_thread_time(&self, time: Duration) {
         let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        self.spent_ns.fetch_add(ns, Ordering::Relaxed);
+        self.spent_ns.fetch_add(ns, Ordering::AcqRel);
     }
 
     /// Returns the thread time spent since the last call.
     pub fn take_thread_time(&self) -> Duration {
-        Duration::from_nanos(self.spent_ns.swap(0, Ordering::Relaxed))
+        Duration::from_nanos(self.spent_ns.swap(0, Ordering::AcqRel))
     }
 }

@@ -372,13 +372,13 @@ impl Produce {
     /// the first batch again although it may be committed. Java's broker reports the gap.
     fn hide_gaps_behind_unacknowledged(&mut self, done: &[Appended]) {
         let behind = &self.call.peer.behind_unacknowledged;
-        let left = behind.load(Ordering::Relaxed);
+        let left = behind.load(Ordering::Acquire);
         let next = if done.iter().any(|appended| appended.uncommitted.is_some()) {
             MAX_IN_FLIGHT - 1
         } else {
             left.saturating_sub(1)
         };
-        behind.store(next, Ordering::Relaxed);
+        behind.store(next, Ordering::Release);
         if left == 0 {
             return;
         }

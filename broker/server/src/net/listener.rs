@@ -568,14 +568,14 @@ impl Shared {
     /// Closes a connection after `delay`. A client that is refused at once reconnects at once.
     fn refuse_after(self: &Arc<Self>, stream: std::net::TcpStream, delay: Duration) {
         let shared = self.clone();
-        if shared.refused.fetch_add(1, Ordering::Relaxed) < MAX_REFUSED {
+        if shared.refused.fetch_add(1, Ordering::AcqRel) < MAX_REFUSED {
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
                 drop(stream);
-                shared.refused.fetch_sub(1, Ordering::Relaxed);
+                shared.refused.fetch_sub(1, Ordering::AcqRel);
             });
         } else {
-            shared.refused.fetch_sub(1, Ordering::Relaxed);
+            shared.refused.fetch_sub(1, Ordering::AcqRel);
         }
     }
 

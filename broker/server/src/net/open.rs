@@ -44,11 +44,11 @@ const MIN_BYTES_PER_SECOND: u64 = 256 * 1024;
 impl Activity {
     /// Something was read or written.
     pub(super) fn touch(&self, now: Instant) {
-        self.last_us.store(self.age_us(now), Ordering::Relaxed);
+        self.last_us.store(self.age_us(now), Ordering::Release);
     }
 
     fn last_active(&self) -> Instant {
-        let us = self.last_us.load(Ordering::Relaxed);
+        let us = self.last_us.load(Ordering::Acquire);
         self.opened + Duration::from_micros(us)
     }
 
@@ -61,17 +61,17 @@ impl Activity {
     pub(super) fn set_body_deadline(&self, bytes: usize, now: Instant) {
         let time = Duration::from_micros(bytes as u64 * 1_000_000 / MIN_BYTES_PER_SECOND);
         let due = self.age_us(now + REPORT_INTERVAL + time);
-        self.due_us.store(due, Ordering::Relaxed);
+        self.due_us.store(due, Ordering::Release);
     }
 
     /// The awaited bytes are here.
     pub(super) fn clear_body_deadline(&self) {
-        self.due_us.store(0, Ordering::Relaxed);
+        self.due_us.store(0, Ordering::Release);
     }
 
     /// Holds memory without sending what it is for, or sends it drop by drop.
     fn is_stalling(&self, now: Instant) -> bool {
-        let due = self.due_us.load(Ordering::Relaxed);
+        let due = self.due_us.load(Ordering::Acquire);
         due > 0
             && (now.saturating_duration_since(self.last_active()) >= REPORT_INTERVAL
                 || self.age_us(now) > due)
@@ -80,7 +80,7 @@ impl Activity {
     /// Returns when this connection has to go.
     pub(super) async fn wait_for_eviction(&self) -> Eviction {
         self.evict.notified().await;
-        if self.is_slow.load(Ordering::Relaxed) { Eviction::TooSlow } else { Eviction::TooMany }
+        if self.is_slow.load(Ordering::Acquire) { Eviction::TooSlow } else { Eviction::TooMany }
     }
 }
 
@@ -114,20 +114,20 @@ impl OpenConnections {
     /// Closes connections that hold memory for requests which they do not send. Other connections wait for that memory.
     pub(super) fn evict_slow(&self, now: Instant) {
         for activity in self.open.values().filter(|a| a.is_stalling(now)) {
-            activity.is_slow.store(true, Ordering::Relaxed);
-            activity.going.store(true, Ordering::Relaxed);
+            activity.is_slow.store(true, Ordering::Release);
+            activity.going.store(true, Ordering::Release);
             activity.evict.notify_one();
         }
     }
 
     /// Closes `excess` connections, counting those that are already signalled to close.
     pub(super) fn evict(&self, excess: usize) {
-        let going = |a: &&Arc<Activity>| a.going.load(Ordering::Relaxed);
+        let going = |a: &&Arc<Activity>| a.going.load(Ordering::Acquire);
         let more = excess.saturating_sub(self.open.values().filter(going).count());
         let mut stay: Vec<_> = self.open.values().filter(|a| !a.protected && !going(a)).collect();
         stay.sort_unstable_by_key(|activity| activity.last_active());
         for activity in stay.into_iter().take(more) {
-            activity.going.store(true, Ordering::Relaxed);
+            activity.going.store(true, Ordering::Release);
             activity.evict.notify_one();
         }
     }
@@ -150,7 +150,7 @@ mod tests {
         for activity in [&slow, &sends] {
             activity.touch(later - Duration::from_secs(1));
         }
-        let is_slow = |a: &Arc<Activity>| a.is_slow.load(Ordering::Relaxed);
+        let is_slow = |a: &Arc<Activity>| a.is_slow.load(Ordering::Acquire);
         all.evict_slow(now);
         assert!(!is_slow(&silent));
         all.evict_slow(later);
@@ -170,7 +170,7 @@ mod tests {
             activity.touch(now + Duration::from_secs(100 - age));
         }
         let going = || -> Vec<bool> {
-            connections.iter().map(|a| a.going.load(Ordering::Relaxed)).collect()
+            connections.iter().map(|a| a.going.load(Ordering::Acquire)).collect()
         };
         all.evict(1);
         assert_eq!(going(), [false, true, false, false]);
@@ -181,6 +181,6 @@ mod tests {
         all.evict(1);
         assert_eq!(going(), [false, true, false, true]);
         all.evict(99);
-        assert!(!broker.going.load(Ordering::Relaxed));
+        assert!(!broker.going.load(Ordering::Acquire));
     }
 }

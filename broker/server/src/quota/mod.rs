@@ -45,7 +45,7 @@ impl Quotas {
 
     /// Whether clients have to be counted at all.
     pub fn are_set(&self) -> bool {
-        self.are_set.load(Ordering::Relaxed)
+        self.are_set.load(Ordering::Acquire)
     }
 
     pub fn with_usage<T>(&self, with: impl FnOnce(&mut Usage) -> T) -> T {
@@ -56,7 +56,7 @@ impl Quotas {
     pub fn set(&self, path: &str, config: &BTreeMap<String, String>) -> Vec<String> {
         self.with_usage(|usage| {
             let wrong = usage.set(path, config);
-            self.are_set.store(usage.has_limits(), Ordering::Relaxed);
+            self.are_set.store(usage.has_limits(), Ordering::Release);
             wrong
         })
     }

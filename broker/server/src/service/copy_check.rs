@@ -88,8 +88,8 @@ impl CopyChecker {
 
     fn warn_of_wait(&self, tp: &TopicPartition) {
         let now_ms = self.broker.uptime_ms();
-        if now_ms >= self.next_warning_ms.load(Ordering::Relaxed) {
-            self.next_warning_ms.store(now_ms + WARNING_INTERVAL_MS, Ordering::Relaxed);
+        if now_ms >= self.next_warning_ms.load(Ordering::Acquire) {
+            self.next_warning_ms.store(now_ms + WARNING_INTERVAL_MS, Ordering::Release);
             warn!(
                 "The reassignment of {tp} keeps its former replicas until a remaining one is known to be intact. Start all \
                  their brokers. kafka-log-dirs.sh --damage shows the state of the repairs"

@@ -50,18 +50,18 @@ impl ProducerIds {
 
     /// Returns an unused id. `None`: no block can be had at the moment.
     pub async fn next_id(&self) -> Option<i64> {
-        let failures = self.failures.load(Ordering::Relaxed);
+        let failures = self.failures.load(Ordering::Acquire);
         let mut left = self.left.lock().await;
         if let Some(id) = left.next() {
             return Some(id);
         }
 
         // Others wait here meanwhile: one block serves them all, and one failure is that of all.
-        if self.failures.load(Ordering::Relaxed) != failures {
+        if self.failures.load(Ordering::Acquire) != failures {
             return None;
         }
         let Some(block) = self.source.reserve().await else {
-            self.failures.fetch_add(1, Ordering::Relaxed);
+            self.failures.fetch_add(1, Ordering::AcqRel);
             return None;
         };
 
@@ -81,7 +81,7 @@ mod tests {
 
     impl BlockSource for Counted {
         fn reserve(&self) -> Pin<Box<dyn Future<Output = Option<Block>> + Send + '_>> {
-            let n = self.0.fetch_add(1, Ordering::Relaxed);
+            let n = self.0.fetch_add(1, Ordering::AcqRel);
             // every second call fails
             Box::pin(std::future::ready((n % 2 == 1).then_some(n * 10..=n * 10 + 1)))
         }
@@ -113,7 +113,7 @@ mod tests {
 
     impl BlockSource for Slow {
         fn reserve(&self) -> Pin<Box<dyn Future<Output = Option<Block>> + Send + '_>> {
-            self.0.fetch_add(1, Ordering::Relaxed);
+            self.0.fetch_add(1, Ordering::AcqRel);
             Box::pin(async {
                 tokio::task::yield_now().await;
                 None
@@ -127,8 +127,8 @@ mod tests {
         let ids = ProducerIds::new(Box::new(source.clone()));
         let three = tokio::join!(ids.next_id(), ids.next_id(), ids.next_id());
         assert_eq!(three, (None, None, None));
-        assert_eq!(source.0.load(Ordering::Relaxed), 1);
+        assert_eq!(source.0.load(Ordering::Acquire), 1);
         assert_eq!(ids.next_id().await, None);
-        assert_eq!(source.0.load(Ordering::Relaxed), 2);
+        assert_eq!(source.0.load(Ordering::Acquire), 2);
     }
 }

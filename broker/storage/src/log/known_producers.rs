@@ -31,7 +31,7 @@ impl KnownProducers {
     }
 
     fn count(&self) -> usize {
-        self.count.load(Ordering::Relaxed)
+        self.count.load(Ordering::Acquire)
     }
 
     /// Whether a partition may get to know one more.
@@ -72,9 +72,9 @@ impl Share {
 
     pub(super) fn set(&mut self, own: usize) {
         if own > self.own {
-            self.all.count.fetch_add(own - self.own, Ordering::Relaxed);
+            self.all.count.fetch_add(own - self.own, Ordering::AcqRel);
         } else if own < self.own {
-            self.all.count.fetch_sub(self.own - own, Ordering::Relaxed);
+            self.all.count.fetch_sub(self.own - own, Ordering::AcqRel);
         }
         self.own = own;
     }

@@ -130,7 +130,7 @@ impl Segment {
         let log = DataFile::at_path(path(".log"))?;
         Ok(Self {
             base_offset,
-            serial: NEXT_SERIAL.fetch_add(1, Ordering::Relaxed),
+            serial: NEXT_SERIAL.fetch_add(1, Ordering::AcqRel),
             damage: None,
             checked: Vec::new(),
             offsets: OffsetIndex::at_path(path(".index"), base_offset)?,

@@ -128,7 +128,7 @@ pub struct ControllerMeters {
 
 impl ControllerMeters {
     pub fn begin_task(&self, task: ControllerTask) {
-        self.state.store(task as u8, Ordering::Relaxed);
+        self.state.store(task as u8, Ordering::Release);
     }
 
     pub fn end_task(&self, task: ControllerTask, took: Duration) {
@@ -140,7 +140,7 @@ impl ControllerMeters {
     }
 
     pub fn state(&self) -> u8 {
-        self.state.load(Ordering::Relaxed)
+        self.state.load(Ordering::Acquire)
     }
 
     pub fn times(&self) -> impl Iterator<Item = (&'static str, &Latency)> {
@@ -171,11 +171,11 @@ impl Default for StateMeter {
 
 impl StateMeter {
     pub fn set(&self, state: BrokerState) {
-        self.0.store(state as u8, Ordering::Relaxed);
+        self.0.store(state as u8, Ordering::Release);
     }
 
     pub fn get(&self) -> u8 {
-        self.0.load(Ordering::Relaxed)
+        self.0.load(Ordering::Acquire)
     }
 }
 

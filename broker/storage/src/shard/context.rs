@@ -106,35 +106,35 @@ impl ShardContext {
 
     /// Sets whether the logs that are added from now on keep what they cut.
     pub(super) fn set_keeps_cuts(&self, keeps: bool) {
-        self.keeps_cuts.store(keeps, Ordering::Relaxed);
+        self.keeps_cuts.store(keeps, Ordering::Release);
     }
 
     pub(super) fn keeps_cuts(&self) -> bool {
-        self.keeps_cuts.load(Ordering::Relaxed)
+        self.keeps_cuts.load(Ordering::Acquire)
     }
 
     /// Makes the next checkpoint of high watermarks due.
     pub(super) fn note_commit(&self) {
         // all shards share the flag, and a read leaves it in their caches
-        if !self.has_commits.load(Ordering::Relaxed) {
-            self.has_commits.store(true, Ordering::Relaxed);
+        if !self.has_commits.load(Ordering::Acquire) {
+            self.has_commits.store(true, Ordering::Release);
         }
     }
 
     /// Returns whether a high watermark may have moved since the last call.
     pub(super) fn take_has_commits(&self) -> bool {
-        self.has_commits.swap(false, Ordering::Relaxed)
+        self.has_commits.swap(false, Ordering::AcqRel)
     }
 
     /// Tells the operator that a shard stood still. All do when the process does: one line is enough.
     pub(super) fn report_pause(&self, pause_ms: i64) {
         const WORTH_A_LINE_MS: i64 = 1000;
         let now_ms = self.now_ms();
-        let since = now_ms - self.pause_logged_ms.load(Ordering::Relaxed);
+        let since = now_ms - self.pause_logged_ms.load(Ordering::Acquire);
         if pause_ms < WORTH_A_LINE_MS || since < pause_ms {
             return;
         }
-        self.pause_logged_ms.store(now_ms, Ordering::Relaxed);
+        self.pause_logged_ms.store(now_ms, Ordering::Release);
         tracing::warn!(
             "The logs of this broker stood still for {} s: the process was paused, its disk did not answer, or other programs had the memory or the processors. No broker is declared dead for that time",
             pause_ms / 1000

@@ -30,7 +30,7 @@ static HAS_INCOMPLETE_LIST: AtomicBool = AtomicBool::new(false);
 
 /// Whether this process has used a list that is known to be incomplete. The tool prints what it has, and then fails.
 pub(crate) fn has_incomplete_list() -> bool {
-    HAS_INCOMPLETE_LIST.load(Ordering::Relaxed)
+    HAS_INCOMPLETE_LIST.load(Ordering::Acquire)
 }
 
 /// The partitions of which a broker has logs.
@@ -74,7 +74,7 @@ pub(crate) async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataRe
         }
 
         if clock.uptime_ms() >= TOPICS_WAIT_MS {
-            HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
+            HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
             eprintln!(
                 "Error: {} lists no topics, but has logs of {}. The controller has not sent it the topics yet, or \
                  ZooKeeper no longer has them.",
@@ -104,7 +104,7 @@ pub(crate) async fn list_coordinators(
     let metadata = fetch_all_topics(cluster).await?;
     let count = count_leaderless(&metadata, topic);
     if count > 0 {
-        HAS_INCOMPLETE_LIST.store(true, Ordering::Relaxed);
+        HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
         eprintln!(
             "Error: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
              have their replicas. {COMMAND} shows the other choices."

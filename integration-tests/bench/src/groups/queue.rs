@@ -140,12 +140,12 @@ impl Worker {
 
     fn work(&mut self, delivered: &AtomicU64, total: u64) -> Result<()> {
         let (start, mut accepted) = (Instant::now(), Vec::new());
-        while !accepted.is_empty() || delivered.load(Ordering::Relaxed) < total {
+        while !accepted.is_empty() || delivered.load(Ordering::Acquire) < total {
             ensure!(start.elapsed() < DRAIN_TIMEOUT, "records are not delivered");
             accepted = self.fetch(accepted)?;
             let counts =
                 accepted.iter().map(|range| (range.last_offset - range.first_offset + 1) as u64);
-            delivered.fetch_add(counts.sum(), Ordering::Relaxed);
+            delivered.fetch_add(counts.sum(), Ordering::AcqRel);
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ fn idle_mib(server: Side, tls: &Tls) -> Result<f64> {
     let (addr, begun, taken) = (server.addr, Instant::now(), AtomicUsize::new(0));
     let mut clients = on_threads(&|| {
         let mut clients = Vec::new();
-        while taken.fetch_add(1, Ordering::Relaxed) < IDLE_CLIENTS {
+        while taken.fetch_add(1, Ordering::AcqRel) < IDLE_CLIENTS {
             let is_in_time = begun.elapsed() < CONNECT_TIMEOUT;
             ensure!(is_in_time, "not all have connected in {CONNECT_TIMEOUT:?}");
             clients.push(ZkLoad::over(tls.connect(addr)?)?);

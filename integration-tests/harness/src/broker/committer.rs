@@ -67,7 +67,7 @@ impl Committer {
     pub(super) fn run(mut self, stop: &AtomicBool, progress: &Progress) {
         loop {
             match self.turn() {
-                Some(()) if stop.load(Ordering::Relaxed) => return,
+                Some(()) if stop.load(Ordering::Acquire) => return,
                 Some(()) => progress.acknowledged(),
                 None => self.coordinator = None,
             }

@@ -111,7 +111,7 @@ impl Load {
     #[track_caller]
     pub fn finish(self) {
         self.check_running();
-        self.stop_writers.store(true, Ordering::Relaxed);
+        self.stop_writers.store(true, Ordering::Release);
         let writers = self.writers.into_iter();
         let written: Vec<Written> =
             writers.map(|writer| writer.join().expect("a writer")).collect();
@@ -122,7 +122,7 @@ impl Load {
             assert!(!failed, "a reader has failed");
             self.seen.counts() == ends
         });
-        self.stop_readers.store(true, Ordering::Relaxed);
+        self.stop_readers.store(true, Ordering::Release);
         for reader in self.readers {
             reader.join().expect("a reader");
         }

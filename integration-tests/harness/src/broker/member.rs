@@ -120,7 +120,7 @@ impl Member {
     }
 
     pub(super) fn run(mut self, stop: &AtomicBool, progress: &Progress) {
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Acquire) {
             let done = match self.positions.clone() {
                 None => self.join().map(|()| false),
                 Some(positions) => self.read_on(positions),

@@ -65,7 +65,7 @@ impl Writer {
         if self.written.idempotent {
             self.producer = Some(self.repeat(Self::producer_id));
         }
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Acquire) {
             let first = self.written.count;
             let numbers = first..first + 1 + first % 5;
             let batch = self.batch(numbers.clone());

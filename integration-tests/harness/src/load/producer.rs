@@ -24,7 +24,7 @@ pub(super) struct Producer {
 
 impl Producer {
     pub(super) fn new() -> Self {
-        Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), sequence: 0 }
+        Self { id: NEXT_ID.fetch_add(1, Ordering::AcqRel), sequence: 0 }
     }
 
     /// Makes a batch the next one of this producer.

@@ -42,7 +42,7 @@ impl Firewall {
         let forwarded = Arc::<Forwarded>::default();
         let of_thread = forwarded.clone();
         let thread = std::thread::spawn(move || {
-            while !of_thread.stop.load(Ordering::Relaxed) {
+            while !of_thread.stop.load(Ordering::Acquire) {
                 match listener.accept() {
                     Ok((stream, _)) => drop(of_thread.forward(stream, to)),
                     Err(e) if e.kind() == ErrorKind::WouldBlock => {
@@ -60,7 +60,7 @@ impl Firewall {
         let Some((thread, forwarded)) = self.open.take() else {
             return;
         };
-        forwarded.stop.store(true, Ordering::Relaxed);
+        forwarded.stop.store(true, Ordering::Release);
         let _ = thread.join();
         for stream in forwarded.lock().drain(..) {
             let _ = stream.shutdown(Shutdown::Both);

@@ -125,7 +125,7 @@ impl Load {
     /// Ends the writers, and the watchers when they have seen the last change.
     #[track_caller]
     pub fn stop(self) -> Vec<Report> {
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Release);
         let join = |writer: JoinHandle<Report>| writer.join().expect("a writer");
         let mut reports: Vec<Report> = self.writers.into_iter().map(join).collect();
         let beat = reports[0].beat;
@@ -170,7 +170,7 @@ impl Writer {
     }
 
     fn run(mut self, stop: &AtomicBool) -> Report {
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Acquire) {
             let done = match self.client.take() {
                 None => self.connect(),
                 Some(mut client) => {

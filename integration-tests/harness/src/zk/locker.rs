@@ -67,13 +67,13 @@ impl Lockers {
     #[track_caller]
     pub(super) fn finish(self) -> u64 {
         for turns in &self.turns {
-            let before = turns.load(Ordering::Relaxed);
+            let before = turns.load(Ordering::Acquire);
             wait_until("each client to get the lock", || {
                 assert!(!self.failed(), "a client that locks has failed");
-                turns.load(Ordering::Relaxed) > before
+                turns.load(Ordering::Acquire) > before
             });
         }
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Release);
         let expired = |thread: JoinHandle<u64>| thread.join().expect("a client that locks");
         self.threads.into_iter().map(expired).sum()
     }
@@ -107,7 +107,7 @@ impl Locker {
     }
 
     fn stopped(&self) -> bool {
-        self.stop.load(Ordering::Relaxed)
+        self.stop.load(Ordering::Acquire)
     }
 
     fn connected(&mut self) -> Result<(), Gone> {
@@ -156,7 +156,7 @@ impl Locker {
         }
         client.synced(LOCK)?;
         self.release();
-        self.turns.fetch_add(1, Ordering::Relaxed);
+        self.turns.fetch_add(1, Ordering::AcqRel);
         let path = &format!("{LOCK}/{name}");
         let delete = DeleteRequest { path, version: -1 };
         let deleted = client.call(OpCode::Delete, &delete.to_vec())?.0;

@@ -42,7 +42,7 @@ impl Watcher {
         };
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
-            while !stopped.load(Ordering::Relaxed) {
+            while !stopped.load(Ordering::Acquire) {
                 if state.watch(&stopped).is_err() {
                     state.addrs.rotate_left(1);
                     pause_before_retry(Duration::from_millis(20));
@@ -57,9 +57,9 @@ impl Watcher {
     #[track_caller]
     pub(super) fn finish(self, value: u64) -> u64 {
         wait_until("a watch to tell of the last change", || {
-            self.seen.load(Ordering::Relaxed) >= value
+            self.seen.load(Ordering::Acquire) >= value
         });
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Release);
         self.thread.join().expect("a watcher")
     }
 }
@@ -99,7 +99,7 @@ impl State {
             };
             client.send_special(proto::zk::op::xid::SET_WATCHES, OpCode::SetWatches, &request);
         }
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Acquire) {
             if !self.armed {
                 let path = &self.path;
                 let request = PathWatchRequest { path, watch: true };
@@ -107,7 +107,7 @@ impl State {
                 let data = GetDataResponse::from_bytes(&reply).map_err(|_| Gone)?.data;
                 let text = std::str::from_utf8(data.unwrap_or_default()).unwrap_or_default();
                 let value: u64 = text.parse().map_err(|_| Gone)?;
-                let before = self.seen.swap(value, Ordering::Relaxed);
+                let before = self.seen.swap(value, Ordering::AcqRel);
                 assert!(err == 0 && before <= value, "{before} then {value}");
                 self.armed = true;
             }

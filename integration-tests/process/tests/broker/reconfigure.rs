@@ -78,7 +78,7 @@ fn write(
     broker.await_leaders(&topic);
     std::thread::spawn(move || {
         let mut count = 0;
-        while !stop.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Acquire) {
             let answer = broker.append(&topic, batch(&count.to_string()));
             assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, count));
             count += 1;
@@ -121,7 +121,7 @@ fn threads_come_and_go_while_records_are_written() {
         drop(both);
         wait_until("one thread for connections", || count("network-") == 1);
     }
-    stop.store(true, Ordering::Relaxed);
+    stop.store(true, Ordering::Release);
     for (topic, writer) in topics.iter().zip(writers) {
         let written = writer.join().unwrap();
         let found = admin.read_to_end(topic, 0);

@@ -195,7 +195,7 @@ impl Stranger {
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             let mut kept = Vec::new();
-            while !stopped.load(Ordering::Relaxed) {
+            while !stopped.load(Ordering::Acquire) {
                 kept.extend(listener.accept().ok().filter(|_| silent));
                 pause_before_retry(Duration::from_millis(5));
             }
@@ -206,7 +206,7 @@ impl Stranger {
 
 impl Drop for Stranger {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Release);
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }

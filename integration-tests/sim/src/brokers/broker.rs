@@ -123,7 +123,7 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn set_clock(&self, now_ms: u64) {
-        self.clock.store(now_ms, Ordering::Relaxed);
+        self.clock.store(now_ms, Ordering::Release);
     }
 }
 

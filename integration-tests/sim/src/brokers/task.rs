@@ -15,7 +15,7 @@ struct Flag(AtomicBool);
 
 impl Wake for Flag {
     fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
+        self.0.store(true, Ordering::Release);
     }
 }
 
@@ -34,7 +34,7 @@ impl Task {
 
     /// Whether there was anything to do.
     pub(super) fn run(&mut self) -> bool {
-        if self.is_over || !self.flag.0.swap(false, Ordering::Relaxed) {
+        if self.is_over || !self.flag.0.swap(false, Ordering::AcqRel) {
             return false;
         }
         let waker = Waker::from(self.flag.clone());

@@ -445,7 +445,7 @@ impl Connection {
     }
 
     fn encode<R: Request>(&self, version: i16, request: &R) -> Result<Encoded, CallError> {
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
+        let id = self.next_id.fetch_add(1, Ordering::AcqRel) & i32::MAX;
         let client_id = Some(self.options.client_id.clone());
         let frame = frame::encode_request(version, id, client_id, request)
             .map_err(|error| CallError::Encode { api: R::KEY, error })?;

@@ -173,7 +173,7 @@ impl ZkClient {
 
     /// Returns the number of this session's calls that may have changed znodes, and that a server has answered.
     pub fn answered_writes(&self) -> u64 {
-        self.answered_writes.load(Ordering::Relaxed)
+        self.answered_writes.load(Ordering::Acquire)
     }
 
     /// The negotiated timeout.
@@ -239,7 +239,7 @@ impl ZkClient {
         };
 
         if is_write && answer.is_ok() {
-            self.answered_writes.fetch_add(1, Ordering::Relaxed);
+            self.answered_writes.fetch_add(1, Ordering::AcqRel);
         }
         self.latency.record(begun.elapsed());
         call.reader.read(&self.calls.chroot, answer)

@@ -218,8 +218,8 @@ impl Recent {
         let window = &windows[usize::from(number % 2 == 1)];
 
         // the first thread resets the window; a value that others add meanwhile may get lost
-        if window.number.load(Ordering::Relaxed) != number
-            && window.number.swap(number, Ordering::Relaxed) != number
+        if window.number.load(Ordering::Acquire) != number
+            && window.number.swap(number, Ordering::AcqRel) != number
         {
             for bucket in &window.buckets {
                 bucket.store(0, Ordering::Relaxed);
@@ -248,7 +248,7 @@ impl Recent {
         let now = now_ms / WINDOW_MS + 1;
         let windows = self.windows.get().into_iter().flat_map(|both| both.iter());
         for window in windows {
-            let number = window.number.load(Ordering::Relaxed);
+            let number = window.number.load(Ordering::Acquire);
             if number != 0 && (number == now || number + 1 == now) {
                 for (at, bucket) in window.buckets.iter().enumerate() {
                     summary

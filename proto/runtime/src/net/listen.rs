@@ -28,7 +28,7 @@ static IS_IPV4_ONLY: AtomicBool = AtomicBool::new(false);
 
 /// Applies the value of [`IPV4_PROPERTY`] to the sockets for every interface that this process opens later.
 pub fn apply_ipv4_property(value: &str) {
-    IS_IPV4_ONLY.store(is_word(value, "true"), Ordering::Relaxed);
+    IS_IPV4_ONLY.store(is_word(value, "true"), Ordering::Release);
 }
 
 /// Options of a listening socket.
@@ -55,7 +55,7 @@ pub fn is_every_interface(host: &str) -> bool {
 /// Every interface, by the addresses to try one after the other: a machine without IPv6 has the second.
 fn every_interface(port: u16) -> Vec<SocketAddr> {
     let ipv4 = (Ipv4Addr::UNSPECIFIED, port).into();
-    if IS_IPV4_ONLY.load(Ordering::Relaxed) {
+    if IS_IPV4_ONLY.load(Ordering::Acquire) {
         vec![ipv4]
     } else {
         vec![(Ipv6Addr::UNSPECIFIED, port).into(), ipv4]

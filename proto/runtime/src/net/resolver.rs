@@ -218,7 +218,7 @@ mod tests {
         let count = Arc::new(AtomicUsize::new(0));
         let counted = count.clone();
         let resolver = Resolver::new(move |_| {
-            counted.fetch_add(1, Ordering::Relaxed);
+            counted.fetch_add(1, Ordering::AcqRel);
             let answer = answers.lock().unwrap().recv().ok().flatten();
             let ip: IpAddr = answer.ok_or_else(|| io::Error::other("no answer"))?.parse().unwrap();
             Ok(vec![SocketAddr::new(ip, 0)])
@@ -257,7 +257,7 @@ mod tests {
         }
         answers.send(Some("10.0.0.1")).unwrap();
         assert_eq!(resolver.look_up("zk1", 1).await.unwrap(), at("10.0.0.1:1"));
-        assert!(count.load(Ordering::Relaxed) <= 2, "one at a time");
+        assert!(count.load(Ordering::Acquire) <= 2, "one at a time");
     }
 
     #[tokio::test]
@@ -266,6 +266,6 @@ mod tests {
         for (host, shown) in [("10.0.0.1", "10.0.0.1:7"), ("::1", "[::1]:7")] {
             assert_eq!(resolver.look_up(host, 7).await.unwrap(), at(shown));
         }
-        assert_eq!(count.load(Ordering::Relaxed), 0);
+        assert_eq!(count.load(Ordering::Acquire), 0);
     }
 }

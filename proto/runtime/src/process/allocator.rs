@@ -27,13 +27,13 @@ static TRIM_REQUESTS: AtomicUsize = AtomicUsize::new(0);
 
 /// Asks each thread to return the free end of its heap. [`release_free_pages`] does that only for the main thread.
 pub fn request_heap_trims() {
-    TRIM_REQUESTS.fetch_add(1, Ordering::Relaxed);
+    TRIM_REQUESTS.fetch_add(1, Ordering::AcqRel);
 }
 
 /// Carries out [`request_heap_trims`] for this thread. Without a request it only reads a number.
 pub fn trim_heap_if_requested() {
     thread_local!(static SERVED: Cell<usize> = const { Cell::new(0) });
-    let requests = TRIM_REQUESTS.load(Ordering::Relaxed);
+    let requests = TRIM_REQUESTS.load(Ordering::Acquire);
     if SERVED.replace(requests) != requests {
         trim_heap();
     }

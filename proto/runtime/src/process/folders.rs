@@ -17,7 +17,7 @@ pub fn sync(dir: &Path) -> io::Result<()> {
 
     match super::syncs::sync_all(&File::open(dir)?) {
         Err(error) if matches!(error.raw_os_error(), Some(EINVAL | EOPNOTSUPP)) => {
-            if !WARNED.swap(true, Ordering::Relaxed) {
+            if !WARNED.swap(true, Ordering::AcqRel) {
                 tracing::warn!(
                     "The file system of {} cannot sync folders ({error}): a power cut may take the newest files with it. \
                      A disk of this machine is the place for data that must last",

@@ -74,14 +74,14 @@ pub fn set_advice(advice: &str) {
 /// Begins a step, in the place of the previous one. The line is erased when the result is dropped.
 pub fn begin(label: &str, total: Option<u64>, unit: Unit) -> StepGuard {
     let mut state = lock();
-    DONE.store(0, Ordering::Relaxed);
+    DONE.store(0, Ordering::Release);
     state.step = Some(Step { label: label.to_owned(), total, unit, since: Instant::now() });
     StepGuard(())
 }
 
 /// Counts work of the current step. It costs one atomic addition.
 pub fn advance(amount: u64) {
-    DONE.fetch_add(amount, Ordering::Relaxed);
+    DONE.fetch_add(amount, Ordering::AcqRel);
 }
 
 /// Erases the line while `print` writes whole lines. `print` must not call this module.
@@ -117,7 +117,7 @@ async fn draw_forever() {
 impl State {
     fn draw(&mut self) {
         let Some(step) = &self.step else { return };
-        let line = step.line(DONE.load(Ordering::Relaxed), step.since.elapsed());
+        let line = step.line(DONE.load(Ordering::Acquire), step.since.elapsed());
         let columns = self.columns.max(line.chars().count());
         let _ = io::stderr().write_all(format!("\r{line:columns$}").as_bytes());
         self.columns = columns;

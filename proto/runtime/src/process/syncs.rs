@@ -11,11 +11,11 @@ static ARE_OFF: AtomicBool = AtomicBool::new(false);
 
 /// Turns off all later syncs of this process. No later process may use its files.
 pub fn turn_off() {
-    ARE_OFF.store(true, Ordering::Relaxed);
+    ARE_OFF.store(true, Ordering::Release);
 }
 
 pub fn are_off() -> bool {
-    ARE_OFF.load(Ordering::Relaxed)
+    ARE_OFF.load(Ordering::Acquire)
 }
 
 /// Calls [`File::sync_all`], unless syncs are off.

@@ -52,7 +52,7 @@ async fn serve(head: &str, body: Vec<u8>) -> (String, Arc<AtomicUsize>) {
     let count = requests.clone();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            count.fetch_add(1, Ordering::Relaxed);
+            count.fetch_add(1, Ordering::AcqRel);
             let _ = stream.read(&mut [0; 1024]).await;
             let _ = stream.write_all(&answer).await;
         }
@@ -109,13 +109,13 @@ async fn distribution_point_is_fetched_for_trusted_chains_only() {
     assert_has(verdict(&server, &[&forged]).await, "was signed by another");
     let expired = Draft { years: (2020, 2021), ..leaf(8, &[&url]) };
     assert_has(verdict(&server, &[&expired]).await, "is out of date");
-    assert_eq!(requests.load(Ordering::Relaxed), 0);
+    assert_eq!(requests.load(Ordering::Acquire), 0);
     // The first refusal follows the handshake, and the second is part of it.
     for _ in 0..2 {
         assert_has(verdict(&server, &[&revoked]).await, "was revoked");
     }
     assert_has(verdict(&server, &[&leaf(8, &[&url])]).await, "admitted");
-    assert_eq!(requests.load(Ordering::Relaxed), 1);
+    assert_eq!(requests.load(Ordering::Acquire), 1);
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ pub(super) struct ConnectionSlots {
 
 impl ConnectionSlots {
     fn next_turn(&self) -> u64 {
-        self.turns.fetch_add(1, Ordering::Relaxed)
+        self.turns.fetch_add(1, Ordering::AcqRel)
     }
 
     /// Waits for a place; asks the holder to leave that has been silent for longest.
@@ -37,12 +37,12 @@ impl ConnectionSlots {
                 let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
                 if all.len() < places {
                     let holder = Arc::new(SlotHolder::default());
-                    holder.turn.store(self.next_turn(), Ordering::Relaxed);
+                    holder.turn.store(self.next_turn(), Ordering::Release);
                     all.push(holder.clone());
                     return Place { slots: self.clone(), holder };
                 }
-                let silent = all.iter().filter(|g| !g.busy.load(Ordering::Relaxed));
-                if let Some(holder) = silent.min_by_key(|g| g.turn.load(Ordering::Relaxed)) {
+                let silent = all.iter().filter(|g| !g.busy.load(Ordering::Acquire));
+                if let Some(holder) = silent.min_by_key(|g| g.turn.load(Ordering::Acquire)) {
                     holder.leave.notify_one();
                 }
             }
@@ -85,7 +85,7 @@ pub(super) struct Waits<'a>(&'a Presence);
 
 impl Place {
     pub(super) fn begin_request(&self) -> Visit {
-        self.holder.busy.store(true, Ordering::Relaxed);
+        self.holder.busy.store(true, Ordering::Release);
         Visit(Presence { holder: self.holder.clone(), slots: self.slots.clone() })
     }
 }
@@ -109,14 +109,14 @@ impl Presence {
 
     fn mark_idle(&self) {
         let turn = self.slots.next_turn();
-        self.holder.turn.store(turn, Ordering::Relaxed);
-        self.holder.busy.store(false, Ordering::Relaxed);
+        self.holder.turn.store(turn, Ordering::Release);
+        self.holder.busy.store(false, Ordering::Release);
     }
 }
 
 impl Drop for Waits<'_> {
     fn drop(&mut self) {
-        self.0.holder.busy.store(true, Ordering::Relaxed);
+        self.0.holder.busy.store(true, Ordering::Release);
     }
 }
 

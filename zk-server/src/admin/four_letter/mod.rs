@@ -81,7 +81,7 @@ fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
         "dirs" => text::dirs(net),
         "dump" => text::dump(net),
         "envi" => text::envi(),
-        "gtmk" => net.trace_mask.load(Ordering::Relaxed).to_string(),
+        "gtmk" => net.trace_mask.load(Ordering::Acquire).to_string(),
         "hash" => text::hash(net),
         "isro" => match mode {
             None => "null".to_owned(),
@@ -113,7 +113,7 @@ fn set_trace_mask(arguments: &[u8], net: &Net) -> String {
         return String::new();
     };
     let mask = i64::from_be_bytes(mask);
-    net.trace_mask.store(mask, Ordering::Relaxed);
+    net.trace_mask.store(mask, Ordering::Release);
     mask.to_string()
 }
 

@@ -214,7 +214,7 @@ fn environment(_: &Request, _: &Net) -> Body {
 }
 
 fn trace_mask(net: &Net) -> Value {
-    json!(net.trace_mask.load(Ordering::Relaxed))
+    json!(net.trace_mask.load(Ordering::Acquire))
 }
 
 fn set_trace_mask(request: &Request, net: &Net) -> Body {
@@ -225,7 +225,7 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
 
     match text.parse::<i64>() {
         Ok(mask) => {
-            net.trace_mask.store(mask, Ordering::Relaxed);
+            net.trace_mask.store(mask, Ordering::Release);
             single_field_body("tracemask", json!(mask))
         }
         Err(_) => single_field_body(

@@ -368,7 +368,7 @@ impl ElectionNet {
 
     /// A connection that has to find out whether it is kept. If so, its task continues to serve it.
     fn add(&self) -> (Wire, Arc<Slot>) {
-        let wire = Wire(self.next_wire.fetch_add(1, Ordering::Relaxed));
+        let wire = Wire(self.next_wire.fetch_add(1, Ordering::AcqRel));
         let slot = Arc::new(Slot::default());
         self.lock().wires.insert(wire, slot.clone());
         (wire, slot)

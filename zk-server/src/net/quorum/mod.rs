@@ -250,7 +250,7 @@ impl QuorumNet {
     }
 
     fn report_cannot_lead(self: &Arc<Self>, reason: &str) {
-        if !self.watched.swap(true, Ordering::Relaxed) {
+        if !self.watched.swap(true, Ordering::AcqRel) {
             self.runtime.spawn(listen::wait_until_bindable(Arc::downgrade(self)));
         }
         if let Some(core) = self.core() {
@@ -261,7 +261,7 @@ impl QuorumNet {
 
     /// The quorum port was bound just now.
     fn report_can_lead(&self) {
-        if !self.watched.swap(false, Ordering::Relaxed) {
+        if !self.watched.swap(false, Ordering::AcqRel) {
             return;
         }
         tracing::info!("The quorum port could be bound: this server can lead");
@@ -277,11 +277,11 @@ impl QuorumNet {
     }
 
     fn is_watched(&self) -> bool {
-        self.watched.load(Ordering::Relaxed)
+        self.watched.load(Ordering::Acquire)
     }
 
     fn next_accepted(&self) -> LinkId {
-        LinkId(self.next_accepted.fetch_add(1, Ordering::Relaxed))
+        LinkId(self.next_accepted.fetch_add(1, Ordering::AcqRel))
     }
 }
 

@@ -43,11 +43,11 @@ impl MeteredDisk {
     }
 
     pub(super) fn has_read_failed(&self) -> bool {
-        self.has_read_failed.load(Ordering::Relaxed)
+        self.has_read_failed.load(Ordering::Acquire)
     }
 
     pub(super) fn forget_failed_read(&self) {
-        self.has_read_failed.store(false, Ordering::Relaxed);
+        self.has_read_failed.store(false, Ordering::Release);
     }
 }
 
@@ -106,7 +106,7 @@ impl DiskFile for MeteredFile {
         let read = self.file.read_at(buf, offset);
         match &read {
             Ok(bytes) => self.meter.on_read(*bytes),
-            Err(_) => self.has_read_failed.store(true, Ordering::Relaxed),
+            Err(_) => self.has_read_failed.store(true, Ordering::Release),
         }
         read
     }

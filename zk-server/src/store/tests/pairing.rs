@@ -37,7 +37,7 @@ impl Machine {
         let config = StoreConfig {
             log_dir: self.logs.clone(),
             pre_alloc: 0,
-            pairing_id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            pairing_id: NEXT_ID.fetch_add(1, Ordering::AcqRel),
             ..StoreConfig::new(&self.data)
         };
         Store::open(disk, config).unwrap()
@@ -266,7 +266,7 @@ impl Disk for FailingFolder {
         RealDisk.remove(path)
     }
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        if dir.starts_with(&self.0) && self.1.load(Ordering::Relaxed) {
+        if dir.starts_with(&self.0) && self.1.load(Ordering::Acquire) {
             Err(io::Error::other("the disk has failed"))
         } else {
             RealDisk.sync_dir(dir)
@@ -284,10 +284,10 @@ fn truncation_lowers_bounds_whose_write_has_failed() {
     let mut store = machine.open_on(disk.clone());
     store.recover(&mut Model::default()).unwrap();
     store.truncate(Zxid(2)).unwrap();
-    disk.1.store(true, Ordering::Relaxed);
+    disk.1.store(true, Ordering::Release);
     store.append(Zxid(3), &record(3, 0)).unwrap();
     store.sync().unwrap();
-    disk.1.store(false, Ordering::Relaxed);
+    disk.1.store(false, Ordering::Release);
     store.truncate(Zxid(2)).unwrap();
     drop(store);
     assert_eq!(machine.start().unwrap(), 2);

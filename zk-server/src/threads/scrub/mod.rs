@@ -84,12 +84,12 @@ impl ScrubState {
 
     fn take_request(&self) {
         if self.request_file.exists() && std::fs::remove_file(&self.request_file).is_ok() {
-            self.open_requests.fetch_add(1, Ordering::Relaxed);
+            self.open_requests.fetch_add(1, Ordering::AcqRel);
         }
     }
 
     fn has_request(&self) -> bool {
-        self.open_requests.load(Ordering::Relaxed) > 0
+        self.open_requests.load(Ordering::Acquire) > 0
     }
 }
 
@@ -199,7 +199,7 @@ impl Scrubber {
     fn scrub(&mut self) {
         let net = self.net.clone();
         // A request that arrives during this pass gets a whole pass of its own.
-        let requests = net.scrub.open_requests.load(Ordering::Relaxed);
+        let requests = net.scrub.open_requests.load(Ordering::Acquire);
         if requests > 0 {
             net.scrub.update(|report| report.place = None);
         }
@@ -214,7 +214,7 @@ impl Scrubber {
             self.repair_after_pass();
         }
 
-        net.scrub.open_requests.fetch_sub(requests, Ordering::Relaxed);
+        net.scrub.open_requests.fetch_sub(requests, Ordering::AcqRel);
         net.scrub.update(|report| report.requested_passes += u64::from(requests > 0));
         net.scrub.save();
     }

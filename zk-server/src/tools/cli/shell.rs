@@ -37,7 +37,7 @@ struct Watcher {
 
 impl Watcher {
     fn print(&self, event: &ZkEvent) {
-        if self.enabled.load(Ordering::Relaxed) {
+        if self.enabled.load(Ordering::Acquire) {
             out!("{}", text::format_event(event));
         }
     }
@@ -332,11 +332,11 @@ impl Shell {
             }
             ("history", _) => self.print_history(),
             ("printwatches", None) => {
-                let enabled = self.watcher.enabled.load(Ordering::Relaxed);
+                let enabled = self.watcher.enabled.load(Ordering::Acquire);
                 out!("printwatches is {}", if enabled { "on" } else { "off" });
             }
             ("printwatches", Some(word)) => {
-                self.watcher.enabled.store(word == "on", Ordering::Relaxed);
+                self.watcher.enabled.store(word == "on", Ordering::Release);
             }
             ("connect", host) => {
                 let host = host.cloned().unwrap_or_else(|| self.host.clone());

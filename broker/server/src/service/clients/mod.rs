@@ -6,7 +6,7 @@ mod removed;
 mod tests;
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{AcqRel, Acquire, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -58,11 +58,11 @@ struct Entry {
 
 impl Entry {
     fn is_connected(&self) -> bool {
-        self.connections.load(Relaxed) > 0
+        self.connections.load(Acquire) > 0
     }
 
     fn idle_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.last_request_ms.load(Relaxed))
+        now_ms.saturating_sub(self.last_request_ms.load(Acquire))
     }
 
     fn is_expired(&self, now_ms: u64) -> bool {
@@ -72,15 +72,15 @@ impl Entry {
     /// Writes only what has changed, because the connections of a client may be on different threads.
     fn note_request(&self, key: ApiKey, removed: u32, now_ms: u64) {
         if self.idle_ms(now_ms) >= TIME_STEP_MS {
-            self.last_request_ms.fetch_max(now_ms, Relaxed);
+            self.last_request_ms.fetch_max(now_ms, AcqRel);
         }
-        if !self.has_worked.load(Relaxed)
+        if !self.has_worked.load(Acquire)
             && !matches!(key, ApiKey::Metadata | ApiKey::FindCoordinator)
         {
-            self.has_worked.store(true, Relaxed);
+            self.has_worked.store(true, Release);
         }
-        if removed & !self.removed.load(Relaxed) != 0 {
-            self.removed.fetch_or(removed, Relaxed);
+        if removed & !self.removed.load(Acquire) != 0 {
+            self.removed.fetch_or(removed, AcqRel);
         }
     }
 
@@ -107,13 +107,13 @@ impl Entry {
         let [writes, reads] = self.topics.each_ref().map(ArcSwap::load_full);
         Client {
             identity,
-            connections: self.connections.load(Relaxed),
+            connections: self.connections.load(Acquire),
             idle_ms: self.idle_ms(now_ms),
             writes: writes.names.clone(),
             reads: reads.names.clone(),
             has_more_topics: writes.has_more || reads.has_more,
-            has_worked: self.has_worked.load(Relaxed),
-            removed: removed::to_names(self.removed.load(Relaxed)),
+            has_worked: self.has_worked.load(Acquire),
+            removed: removed::to_names(self.removed.load(Acquire)),
         }
     }
 }
@@ -124,7 +124,7 @@ struct EntryGuard(Arc<Entry>);
 
 impl Drop for EntryGuard {
     fn drop(&mut self) {
-        self.0.connections.fetch_sub(1, Relaxed);
+        self.0.connections.fetch_sub(1, AcqRel);
     }
 }
 
@@ -187,7 +187,7 @@ impl List {
         let longest = idle.into_iter().rev().take(EVICTED_PER_SCAN);
         for (idle_ms, key) in Vec::from_iter(longest.map(|(idle_ms, key)| (idle_ms, key.clone()))) {
             self.entries.remove(&key);
-            self.overflow.last_request_ms.fetch_max(now_ms - idle_ms, Relaxed);
+            self.overflow.last_request_ms.fetch_max(now_ms - idle_ms, AcqRel);
             self.dropped = self.dropped.saturating_add(1);
         }
     }
@@ -212,8 +212,8 @@ impl Clients {
         } else {
             list.overflow.clone()
         };
-        entry.connections.fetch_add(1, Relaxed);
-        entry.last_request_ms.fetch_max(now_ms, Relaxed);
+        entry.connections.fetch_add(1, AcqRel);
+        entry.last_request_ms.fetch_max(now_ms, AcqRel);
         EntryGuard(entry)
     }
 

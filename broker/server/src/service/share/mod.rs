@@ -202,7 +202,7 @@ impl Shares {
     /// Returns a guard that ends the sessions of a connection when it is dropped.
     pub(crate) fn new_connection(self: &Arc<Self>) -> ShareConnection {
         ShareConnection {
-            id: self.last_connection.fetch_add(1, Ordering::Relaxed),
+            id: self.last_connection.fetch_add(1, Ordering::AcqRel),
             shares: Arc::downgrade(self),
         }
     }
@@ -221,9 +221,9 @@ impl Shares {
         };
 
         let now_ms = self.clock.uptime_ms();
-        if now_ms >= self.quiet_until_ms.load(Ordering::Relaxed) {
+        if now_ms >= self.quiet_until_ms.load(Ordering::Acquire) {
             let until_ms = now_ms + LOG_INTERVAL_MS;
-            self.quiet_until_ms.store(until_ms, Ordering::Relaxed);
+            self.quiet_until_ms.store(until_ms, Ordering::Release);
             warn!(
                 "share group {:?} gets no records of partition {} of the topic with id {} until its state can be stored: \
                  {code}. {advice}",

@@ -130,6 +130,6 @@ impl Segment {
 
     /// Voids the findings of an inspection that may have read the former indexes.
     fn renew_serial(&mut self) {
-        self.serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
+        self.serial = NEXT_SERIAL.fetch_add(1, Ordering::AcqRel);
     }
 }

@@ -197,7 +197,7 @@ impl Round {
 
         round.min_bytes = min_bytes;
         round.is_satisfied |= round.bytes >= min_bytes;
-        subscription.fetched_ms.store(now_ms, Ordering::Relaxed);
+        subscription.fetched_ms.store(now_ms, Ordering::Release);
 
         // A read that takes any records and has a budget of its own saves the second trip to its shard.
         let gauge = (min_bytes > 1 || shares_budget).then(|| Gauge::new(min_bytes > 1));
@@ -345,7 +345,7 @@ impl StandingRead {
     /// Arrival of its subscription's last request.
     pub(in crate::shard) fn fetched_ms(&self) -> Option<i64> {
         let subscription = self.subscription.upgrade()?;
-        Some(subscription.fetched_ms.load(Ordering::Relaxed))
+        Some(subscription.fetched_ms.load(Ordering::Acquire))
     }
 
     /// Reports a change of the partition. Returns whether a request waits for the new result; if not, this read has ended.

@@ -128,7 +128,7 @@ impl Throttle {
 
     pub fn set_limit(&self, bytes_a_second: Option<i64>) {
         let limit = bytes_a_second.unwrap_or(NONE);
-        self.limit.store(limit, Ordering::Relaxed);
+        self.limit.store(limit, Ordering::Release);
     }
 
     /// Applies a topic's `...replication.throttled.replicas` to this broker.
@@ -166,7 +166,7 @@ impl Throttle {
 
     /// Whether replicas out of sync have to wait.
     pub fn is_exceeded(&self) -> bool {
-        let limit = self.limit.load(Ordering::Relaxed);
+        let limit = self.limit.load(Ordering::Acquire);
         limit != NONE && self.bytes_per_second() > limit as f64
     }
 

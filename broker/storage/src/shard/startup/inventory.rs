@@ -322,7 +322,7 @@ impl Inventory {
             disk.lines = None;
         }
         self.run
-            .store(disks.iter().map(|disk| disk.listing.run).max().unwrap_or(0), Ordering::Relaxed);
+            .store(disks.iter().map(|disk| disk.listing.run).max().unwrap_or(0), Ordering::Release);
     }
 
     /// The id under which ZooKeeper had the run number when this broker started.
@@ -332,7 +332,7 @@ impl Inventory {
 
     /// The highest run number that ZooKeeper is known to have had.
     pub fn run(&self) -> u64 {
-        self.run.load(Ordering::Relaxed)
+        self.run.load(Ordering::Acquire)
     }
 
     pub fn has_offline_dir(&self) -> bool {
@@ -480,7 +480,7 @@ impl Inventory {
 
     /// Notes that ZooKeeper has this run number. Waits for the disk.
     pub fn confirm_run(&self, run: u64) {
-        self.run.store(run, Ordering::Relaxed);
+        self.run.store(run, Ordering::Release);
         let mut disks = self.disks();
         let lines = vec![format!("run {run}\n"); disks.len()];
         append_to_each(&mut disks, &lines);

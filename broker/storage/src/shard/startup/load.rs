@@ -384,7 +384,7 @@ pub(in crate::shard) fn load_all(
     };
 
     let work = |of_dir: &[Job], next: &AtomicUsize| {
-        while let Some(job) = of_dir.get(next.fetch_add(1, Ordering::Relaxed)) {
+        while let Some(job) = of_dir.get(next.fetch_add(1, Ordering::AcqRel)) {
             let log_dir = job.log_dir();
             if dirs.has_failed(log_dir) {
                 continue;
@@ -392,7 +392,7 @@ pub(in crate::shard) fn load_all(
 
             let began = Instant::now();
             let loaded = load_one(job, dirs, shards, config(&job.partition.topic), &|_| true);
-            let done = finished.fetch_add(1, Ordering::Relaxed) + 1;
+            let done = finished.fetch_add(1, Ordering::AcqRel) + 1;
             match loaded {
                 Ok(description) if progress.should_log(began.elapsed(), done) => tracing::info!(
                     "Completed load of {description} in {}ms ({done}/{} completed)",

@@ -109,7 +109,7 @@ fn jump_of_the_clock_delays_deletion_by_age_for_an_hour() {
     let before_ms = WRITTEN_MS + 600_000;
     world.assert_keeps(before_ms, "keeps it until");
     world.assert_keeps(before_ms + YEAR_MS, "has jumped forward by 365 days");
-    world.uptime.store(STEP_DOUBT_MS as u64, Ordering::Relaxed);
+    world.uptime.store(STEP_DOUBT_MS as u64, Ordering::Release);
     assert_eq!(world.retain(before_ms + YEAR_MS + STEP_DOUBT_MS), 3);
 }
 
@@ -118,7 +118,7 @@ fn records_stamped_before_a_jump_are_not_aged_by_it() {
     let mut world = World::new(LogConfig::default());
     world.retain(WRITTEN_MS);
     world.retain(WRITTEN_MS + YEAR_MS);
-    world.uptime.store(STEP_DOUBT_MS as u64, Ordering::Relaxed);
+    world.uptime.store(STEP_DOUBT_MS as u64, Ordering::Release);
     world.assert_keeps(WRITTEN_MS + YEAR_MS + STEP_DOUBT_MS, "the jump does not count");
 }
 
@@ -168,7 +168,7 @@ fn records_of_this_run_expire_while_the_start_is_doubted() {
     world.shard.clock().restore(&note, WRITTEN_MS);
 
     for (running_ms, log_start) in [(50_000, 0), (70_000, 3)] {
-        world.uptime.store(running_ms, Ordering::Relaxed);
+        world.uptime.store(running_ms, Ordering::Release);
         assert_eq!(world.retain(WRITTEN_MS + running_ms as i64), log_start);
     }
 }

@@ -64,8 +64,8 @@ impl DamageBoard {
 
     pub fn counts(&self) -> DamageCounts {
         DamageCounts {
-            findings: self.findings.load(Ordering::Relaxed),
-            repairs: self.repairs.load(Ordering::Relaxed),
+            findings: self.findings.load(Ordering::Acquire),
+            repairs: self.repairs.load(Ordering::Acquire),
         }
     }
 }
@@ -83,7 +83,7 @@ impl Shards {
 
     /// Returns whether a damaged leader may have an offer to hand over.
     pub fn has_damage_handover(&self) -> bool {
-        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Relaxed)
+        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Acquire)
     }
 }
 
@@ -106,7 +106,7 @@ impl Partition {
     /// Records the result of an inspection.
     pub fn apply_findings(&mut self, findings: Findings) {
         let count = self.log.apply_findings(findings);
-        self.context.damage.findings.fetch_add(count as u64, Ordering::Relaxed);
+        self.context.damage.findings.fetch_add(count as u64, Ordering::AcqRel);
     }
 
     /// Returns the repair of the first damage from `offset` on. `peers` are the partition's other replicas.
@@ -134,7 +134,7 @@ impl Partition {
         let outcome = self.log.finish_repair(repaired, now_ms)?;
 
         if outcome == RepairOutcome::Healed {
-            self.context.damage.repairs.fetch_add(1, Ordering::Relaxed);
+            self.context.damage.repairs.fetch_add(1, Ordering::AcqRel);
         }
         if outcome == RepairOutcome::Healed && is_own_damage {
             let log_dir = self.log.dir().parent().unwrap_or(self.log.dir());
@@ -182,7 +182,7 @@ impl Partition {
 
         let until_ms = self.context.now_ms() + HANDOVER_INTERVAL_MS;
         self.handover = Some(Box::new(Handover { intact, until_ms }));
-        self.context.damage.handovers_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+        self.context.damage.handovers_until_ms.fetch_max(until_ms, Ordering::AcqRel);
     }
 
     /// Ends the wish to hand over, because another replica leads.

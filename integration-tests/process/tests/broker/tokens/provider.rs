@@ -117,7 +117,7 @@ impl Provider {
         };
         let parts = [&json!({"alg": algorithm, "kid": id}), claims];
         let signed = parts.map(|json| base64_url(json.to_string().as_bytes())).join(".");
-        let file = self.signatures.fetch_add(1, Ordering::Relaxed);
+        let file = self.signatures.fetch_add(1, Ordering::AcqRel);
         std::fs::write(self.dir.join(format!("{file}.in")), &signed).unwrap();
         openssl(
             &self.dir,

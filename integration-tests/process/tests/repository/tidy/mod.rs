@@ -140,6 +140,18 @@ fn the_oldest_compiler_can_read_it() {
     );
 }
 
+/// ARM processors reorder relaxed accesses, and neither x86 nor an emulator shows that.
+#[test]
+fn only_counters_of_metrics_are_relaxed() {
+    let counters = ["proto/runtime/src/metrics/", "broker/storage/src/metrics/"];
+    let shipped = ["proto", "zk-server", "broker"];
+    let remedy = "load with Acquire, store with Release, change with AcqRel, or use a Counter";
+
+    let mut lines = shipped.map(|folder| lines_with(folder, &["Relaxed"])).concat();
+    lines.retain(|line| !counters.iter().any(|folder| line.starts_with(folder)));
+    none(lines.iter().map(|line| format!("{line} ({remedy})")).collect());
+}
+
 #[test]
 fn nothing_is_left_undone() {
     let marks = [

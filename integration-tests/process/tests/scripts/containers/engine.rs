@@ -133,7 +133,7 @@ impl Engine {
     /// Starts a new container.
     pub(crate) fn start(&self, service: &Service) -> Container {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
-        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        let number = STARTED.fetch_add(1, Ordering::AcqRel);
         let name = format!("zktest{}c{number}", std::process::id());
         let mut images = IMAGES.unpacked.iter();
         let image = images.find(|image| image.tag == service.image).unwrap();

@@ -157,7 +157,7 @@ impl<'a> Client<'a> {
         if !self.ensure_connected() {
             return;
         }
-        let value = NEXT_VALUE.fetch_add(1, Ordering::Relaxed);
+        let value = NEXT_VALUE.fetch_add(1, Ordering::AcqRel);
         let (op, expected) = if self.rng.chance(50) {
             // A guess above the known version succeeds after writes of other clients.
             let known = self.versions.get(key).copied().unwrap_or(0);

@@ -96,7 +96,7 @@ impl Clients<'_> {
 
 impl Drop for Clients<'_> {
     fn drop(&mut self) {
-        self.stage.stop.store(true, Ordering::Relaxed);
+        self.stage.stop.store(true, Ordering::Release);
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Stage<'a> {
 
 impl Stage<'_> {
     pub(crate) fn is_running(&self) -> bool {
-        !self.stop.load(Ordering::Relaxed)
+        !self.stop.load(Ordering::Acquire)
     }
 }
 

@@ -123,7 +123,7 @@ impl DeletedTopics {
     }
 
     fn schedule(&self, wait_ms: u64) {
-        self.due_ms.fetch_min(self.clock.uptime_ms().saturating_add(wait_ms), Ordering::Relaxed);
+        self.due_ms.fetch_min(self.clock.uptime_ms().saturating_add(wait_ms), Ordering::AcqRel);
     }
 
     pub(super) fn left_ms(&self, note: &DeletionNote) -> u64 {
@@ -196,10 +196,10 @@ impl DeletedTopics {
 impl Dirs {
     fn is_expiry_due(&self) -> bool {
         let deleted = &self.deleted;
-        if deleted.due_ms.load(Ordering::Relaxed) <= deleted.clock.uptime_ms() {
+        if deleted.due_ms.load(Ordering::Acquire) <= deleted.clock.uptime_ms() {
             return true;
         }
-        deleted.kept_bytes.load(Ordering::Relaxed) > 0
+        deleted.kept_bytes.load(Ordering::Acquire) > 0
             && self.usable().any(|dir| self.full.contains(dir) || deleted.needs_room(dir))
     }
 
@@ -224,7 +224,7 @@ impl Dirs {
             return;
         }
 
-        deleted.due_ms.store(NEVER, Ordering::Relaxed);
+        deleted.due_ms.swap(NEVER, Ordering::AcqRel);
         let known = std::mem::take(&mut *seen);
         let mut kept_bytes = 0;
         for dir in self.usable() {
@@ -236,7 +236,7 @@ impl Dirs {
                 }
             }
         }
-        deleted.kept_bytes.store(kept_bytes, Ordering::Relaxed);
+        deleted.kept_bytes.store(kept_bytes, Ordering::Release);
     }
 
     /// Applies the limits to one log directory. Returns the bytes that stay.

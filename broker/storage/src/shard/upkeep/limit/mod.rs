@@ -78,8 +78,8 @@ impl Limiter {
 
     pub(in crate::shard) fn count_append(&self, bytes: usize) {
         let Some(thread) = self.thread.get() else { return };
-        let appended = self.appended.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
-        if appended >= self.pass_bytes.load(Ordering::Relaxed) {
+        let appended = self.appended.fetch_add(bytes as u64, Ordering::AcqRel) + bytes as u64;
+        if appended >= self.pass_bytes.load(Ordering::Acquire) {
             thread.unpark();
         }
     }
@@ -120,9 +120,9 @@ fn run(shards: &Shards) {
     let mut watched = HashMap::new();
     let limiter = &context.limiter;
     while limiter.running().is_some() {
-        limiter.appended.store(0, Ordering::Relaxed);
+        limiter.appended.store(0, Ordering::Release);
         let pass_bytes = run_pass(shards, limiter, &mut watched);
-        limiter.pass_bytes.store(pass_bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
+        limiter.pass_bytes.store(pass_bytes.unwrap_or(u64::MAX), Ordering::Release);
         std::thread::park_timeout(PASS_INTERVAL);
     }
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds both services as a package for this or another machine, in target/packages: zookeeper-kafka_MACHINE.deb for Debian
-# and Raspberry Pi OS, 11 or later, and a .tar.gz with an install.sh for other systems with glibc 2.31 or later.
+# and Raspberry Pi OS, 11 or later, and a .tar.gz with an install.sh for other systems with glibc 2.28 or later.
 # The 64-bit machines also get a wheel for pip.
 #
 #   scripts/package.sh [amd64|arm64|armhf]

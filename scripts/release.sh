@@ -108,7 +108,7 @@ for machine in "${machines[@]}"; do
   files+=("zookeeper-kafka_$machine".{deb,tar.gz} {zk-server,broker}"_$machine.oci.tar")
 
   name_machine "$machine"
-  [ "$machine" = armhf ] || files+=("zookeeper_kafka-$version-py3-none-manylinux_${libc/./_}_${target%%-*}.whl")
+  [ "$machine" = armhf ] || files+=("zookeeper_kafka-$(python3 scripts/python/build_wheel.py --version)-py3-none-manylinux_${libc/./_}_${target%%-*}.whl")
 done
 sums=$(cd "$out" && sha256sum "${files[@]}")
 echo "$sums" > "$out/SHA256SUMS"

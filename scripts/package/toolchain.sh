@@ -4,8 +4,8 @@
 
 # shellcheck disable=SC2154 # the sourcing script sets root
 tools=$root/target/packages/tools
-# The C library of Debian 11.
-libc=2.31
+# The C library of RHEL 8, which the wheels of Kafka's clients also need.
+libc=2.28
 all_machines=(amd64 arm64 armhf)
 
 # Sets how Debian, Rust and zig call the machine $1: machine, target and ZIG_TARGET.

@@ -13,7 +13,7 @@ import sysconfig
 import tempfile
 from pathlib import Path
 
-from build_wheel import ROOT, pack
+from build_wheel import METADATA, PACKAGE, ROOT, pack, read_version
 
 
 class UnsupportedOperation(Exception):
@@ -31,8 +31,6 @@ def run(*command: str | Path) -> bytes:
 def check_requirements() -> None:
     if not sysconfig.get_platform().startswith("linux"):
         sys.exit("zookeeper-kafka runs only on Linux: on macOS or Windows, install it in a container or in WSL.")
-    if not (ROOT / "Cargo.toml").exists():
-        sys.exit("The build needs the whole repository: use its git URL, or pip 21.3 or later in a clone.")
     if not (shutil.which("cargo") and shutil.which("rustc")):
         sys.exit("The build needs Rust, which is not in PATH: get it from https://rustup.rs, or install a built wheel.")
 
@@ -48,6 +46,15 @@ def build_programs() -> Path:
     target = ROOT / (os.environ.get("CARGO_TARGET_DIR") or "target")
     run("cargo", "build", "--profile", profile, "--locked", "--target-dir", target)
     return target / ("debug" if profile == "dev" else profile)
+
+
+def prepare_metadata_for_build_wheel(metadata_directory: str, config_settings: object = None) -> str:
+    """Serves tools that only resolve versions. They also run on machines that never install the package."""
+    version = read_version()
+    info = Path(metadata_directory, f"{PACKAGE}-{version}.dist-info")
+    info.mkdir(parents=True, exist_ok=True)
+    (info / "METADATA").write_bytes(METADATA.format(version=version).encode())
+    return info.name
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:

@@ -30,6 +30,7 @@ FOLDERS = {
 # Only deploy.sh uses this program, and the wheel does not have that script.
 OMITTED_PROGRAM = "deploy-planner"
 SOURCED_SCRIPTS = {"kafka-env.sh", "zkEnv.sh"}
+STAGES = {"dev": ".dev", "alpha": "a", "beta": "b", "pre": "rc", "rc": "rc"}
 
 METADATA = """\
 Metadata-Version: 2.4
@@ -66,12 +67,27 @@ class Entry(NamedTuple):
     is_executable: bool = False
 
 
+def to_python_version(version: str) -> str:
+    """Spells a version of cargo as PEP 440 does: 1.3.0-rc.1 becomes 1.3.0rc1."""
+    found = re.fullmatch(r"([\d.]+)(?:-([a-z]+)[.-]?(\d*))?(\+[a-z\d.-]+)?", version.lower())
+    if found is None or (found[2] and found[2] not in STAGES):
+        sys.exit(f"A wheel cannot have the version {version}: name a pre-release with one of {', '.join(STAGES)}.")
+
+    release, stage, number, build = found.groups("")
+    if stage:
+        release += f"{STAGES[stage]}{int(number or 0)}"
+    return release + build.replace("-", ".")
+
+
 def read_version() -> str:
     manifest = ROOT / "Cargo.toml"
+    if not manifest.exists():
+        sys.exit("The package needs the whole repository: use its git URL, or pip 21.3 or later in a clone.")
+
     found = re.search(r'^version = "(.+)"$', manifest.read_text(encoding="utf-8"), re.MULTILINE)
     if found is None:
         sys.exit(f"{manifest} names no version.")
-    return found[1]
+    return to_python_version(found[1])
 
 
 def read_modules() -> Iterator[Entry]:
@@ -151,8 +167,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--prefix", type=Path, required=True, help="the folder that install.sh has filled")
     parser.add_argument("--notice", type=Path, required=True, help="the output of scripts/package/notice.py")
-    parser.add_argument("--platform", required=True, help="the programs' platform, such as manylinux_2_31_x86_64")
+    parser.add_argument("--platform", required=True, help="the programs' platform, such as manylinux_2_28_x86_64")
     parser.add_argument("--out", type=Path, required=True, help="the folder for the wheel")
+    parser.add_argument("--version", action="version", version=read_version(), help="print the wheel's version")
     options = parser.parse_args()
 
     try:

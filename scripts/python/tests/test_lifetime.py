@@ -17,8 +17,8 @@ from support import TIMEOUT_S, find_processes, is_clean, wait_until
 from zookeeper_kafka import Broker, ServerError, ZooKeeper
 
 
-def start_python(code: str) -> subprocess.Popen[bytes]:
-    program = "import os, signal, sys\nfrom zookeeper_kafka import *\n" + textwrap.dedent(code)
+def start_python(code: str, prelude: str = "") -> subprocess.Popen[bytes]:
+    program = prelude + "import os, signal, sys\nfrom zookeeper_kafka import *\n" + textwrap.dedent(code)
     command = [sys.executable, "-uc", program]
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
 
@@ -99,3 +99,19 @@ def test_closed_server_leaves_nothing_and_does_not_start(parent: Path) -> None:
 
     with pytest.raises(ServerError, match="closed"):
         server.start()
+
+
+def test_servers_start_pause_and_end_under_gevent() -> None:
+    code = """
+        with ZooKeeper(), Broker() as broker:
+            broker.pause()
+            gevent.idle()
+            broker.pause()
+            broker.stop()
+            print((broker.folder / "pid").exists())
+            broker.start()
+            print(broker.is_running)
+    """
+    with start_python(code, prelude="import gevent.monkey; gevent.monkey.patch_all()\n") as owner:
+        output, _ = owner.communicate(timeout=TIMEOUT_S)
+    assert output == b"False\nTrue\n"

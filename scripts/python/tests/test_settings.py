@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import socket
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from support import consume, find_processes, produce, run
 
-from zookeeper_kafka import Broker, Cluster, ZooKeeper
+from zookeeper_kafka import Broker, Cluster, ServerError, ZooKeeper
 
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
 
@@ -79,3 +80,25 @@ def test_servers_ignore_the_environment_and_listen_on_loopback(parent: Path, mon
 
     with Broker(), ZooKeeper():
         assert find_listening_hosts(find_processes(parent)) == ["0100007F"] * 4
+
+
+@pytest.mark.kafka_settings(users={"alice": "a, [b]=c"})
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512"])
+def test_user_logs_in_from_the_start(kafka_broker: Broker, mechanism: str, tmp_path: Path) -> None:
+    login = 'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="a, [b]=c";'
+    client = tmp_path / "client.properties"
+    client.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config={login}\n")
+
+    assert "Cluster ID" in run("kafka-cluster.sh", "cluster-id", "-b", kafka_broker.address, "--config", client)
+
+
+def test_chosen_port_serves_one_server_after_the_other() -> None:
+    with socket.socket() as reservation:
+        reservation.bind(("127.0.0.1", 0))
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        port = reservation.getsockname()[1]
+
+        with ZooKeeper(port=port), pytest.raises(ServerError, match=f"port {port} .* cannot be used"):
+            Cluster(port=port)
+        with Broker(port=port):
+            assert "Cluster ID" in run("kafka-cluster.sh", "cluster-id", "-b", f"127.0.0.1:{port}")

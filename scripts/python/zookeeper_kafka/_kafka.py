@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TypeVar
 
-from . import _protocol
+from . import _protocol, _scram
 from ._installation import PROGRAMS
 from ._processes import ProcessGroup
 from ._protocol import Metadata, Outcome
@@ -52,8 +52,8 @@ class Member(Server):
     id: int
     """The broker's id, from 1 on."""
 
-    def __init__(self, nodes: _Nodes, node_id: int) -> None:
-        super().__init__(nodes._sandbox, f"broker-{node_id}", [PROGRAMS / "broker", _CONFIG_FILE])
+    def __init__(self, nodes: _Nodes, node_id: int, port: int) -> None:
+        super().__init__(nodes._sandbox, f"broker-{node_id}", [PROGRAMS / "broker", _CONFIG_FILE], port)
         self.id = node_id
         self._nodes = nodes
         self._voter_address = f"{HOST}:{self._sandbox.reserve_port()}"
@@ -81,8 +81,8 @@ class Member(Server):
         merged[_PROTOCOL_MAP] = f"{client_protocol},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"
         write_properties(self.folder / _CONFIG_FILE, merged)
 
-    def _spawn_format(self, cluster_id: str) -> ProcessGroup:
-        arguments = ["kafka-storage", "format", f"--cluster-id={cluster_id}", "--config", _CONFIG_FILE]
+    def _spawn_format(self, options: list[str]) -> ProcessGroup:
+        arguments = ["kafka-storage", "format", *options, "--config", _CONFIG_FILE]
         return self._sandbox.spawn([PROGRAMS / "kafka-tools", *arguments], self.folder)
 
     def _wait_until_ready(self) -> None:
@@ -150,12 +150,15 @@ class _Nodes(SandboxOwner):
 
         self._wait_for_views("replicas in sync", is_in_sync)
 
-    def _format_and_start(self, settings: Settings) -> None:
+    def _format_and_start(self, settings: Settings, users: Mapping[str, str]) -> None:
+        if users:
+            settings = {**_scram.DEFAULTS, **settings}
         for member in self.members:
             member._configure(settings)
 
         cluster_id = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
-        tools = [member._spawn_format(cluster_id) for member in self.members]
+        options = [f"--cluster-id={cluster_id}", *_scram.make_format_options(users)]
+        tools = [member._spawn_format(options) for member in self.members]
         for tool in tools:
             self._sandbox.wait_for("the format of the folders", tool.has_ended)
             if tool.kill() != 0:
@@ -213,13 +216,24 @@ class _Nodes(SandboxOwner):
 
 
 class Cluster(_Nodes):
-    """Starts three nodes. `settings` has keys of `server.properties`, and `timeout` limits each wait, in seconds."""
+    """Starts three nodes. `settings` has keys of `server.properties`, and `timeout` limits each wait, in seconds.
 
-    def __init__(self, settings: Settings | None = None, *, timeout: float = DEFAULT_TIMEOUT_S) -> None:
+    Clients connect to `port` and to the next two ports, or by default to free ones. `users` maps names to passwords,
+    with which clients must then log in by SCRAM.
+    """
+
+    def __init__(
+        self,
+        settings: Settings | None = None,
+        *,
+        port: int = 0,
+        users: Mapping[str, str] | None = None,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> None:
         self._sandbox = Sandbox(timeout)
         with self._sandbox.closing_on_error():
-            self.members = tuple(Member(self, node_id) for node_id in (1, 2, 3))
-            self._format_and_start(settings or {})
+            self.members = tuple(Member(self, index + 1, port + index if port else 0) for index in range(3))
+            self._format_and_start(settings or {}, users or {})
 
     def __repr__(self) -> str:
         return f"<cluster at {self.bootstrap_servers}>"
@@ -228,9 +242,16 @@ class Cluster(_Nodes):
 class Broker(Member, _Nodes):
     """Starts one node, which is the only member of its cluster. The arguments are those of `Cluster`."""
 
-    def __init__(self, settings: Settings | None = None, *, timeout: float = DEFAULT_TIMEOUT_S) -> None:
+    def __init__(
+        self,
+        settings: Settings | None = None,
+        *,
+        port: int = 0,
+        users: Mapping[str, str] | None = None,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> None:
         self._sandbox = Sandbox(timeout)
         with self._sandbox.closing_on_error():
-            super().__init__(nodes=self, node_id=1)
+            super().__init__(nodes=self, node_id=1, port=port)
             self.members = (self,)
-            self._format_and_start(settings or {})
+            self._format_and_start(settings or {}, users or {})

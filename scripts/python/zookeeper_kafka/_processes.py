@@ -80,11 +80,14 @@ class ProcessGroup:
 
     def __init__(self, command: Sequence[str | Path], folder: Path, guard: Guard) -> None:
         self._folder = folder
-        with (folder / LOG_FILE).open("ab") as log:
+        self._status: int | None = None
+
+        # gevent starts a program with os.fork(), after which the child closes the guard's pipe. A copy stays open.
+        with (folder / LOG_FILE).open("ab") as log, open(os.dup(guard.pipe.fileno()), "wb") as pipe:
             self._leader = subprocess.Popen(
                 ["/bin/sh", "-c", _LAUNCHER, "launcher", *command],
                 cwd=folder,
-                stdin=guard.pipe,
+                stdin=pipe,
                 stdout=log,
                 stderr=log,
                 env=_make_environment(),
@@ -100,26 +103,43 @@ class ProcessGroup:
 
     def pause(self) -> None:
         os.killpg(self._leader.pid, signal.SIGSTOP)
-        os.waitid(os.P_PID, self._leader.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        # A call of waitid could wait forever, because gevent collects the events of all children.
+        while not self.has_ended() and not _is_stopped(self._leader.pid):
+            time.sleep(POLL_INTERVAL_S)
 
     def resume(self) -> None:
         os.killpg(self._leader.pid, signal.SIGCONT)
 
     def kill(self) -> int:
         """Ends all processes that still run, and returns the leader's exit status."""
-        if self._leader.returncode is not None:
-            return self._leader.returncode
+        if self._status is not None:
+            return self._status
 
+        # gevent reaps the leader by itself. A process that has its id after that is not ours.
+        is_id_reused = self._leader.returncode is not None and _is_alive(self._leader.pid)
+        if not is_id_reused:
+            self._kill_group()
+
+        (self._folder / "pid").unlink(missing_ok=True)
+        self._status = self._leader.wait()
+        return self._status
+
+    def _kill_group(self) -> None:
         with suppress(ProcessLookupError):
             os.killpg(self._leader.pid, signal.SIGKILL)
         while _has_processes(self._leader.pid):
             time.sleep(POLL_INTERVAL_S)
 
-        # Premise: the leader is not reaped yet, so an entry with its id belongs to no other process.
+        # Premise: no other process has the leader's id, so the entry with that id is the leader's.
         with suppress(OSError):
             (_find_jps_folder() / str(self._leader.pid)).unlink()
-        (self._folder / "pid").unlink(missing_ok=True)
-        return self._leader.wait()
+
+
+def _is_stopped(pid: int) -> bool:
+    try:
+        return all(b"\nState:\tT" in file.read_bytes() for file in Path(f"/proc/{pid}/task").glob("*/status"))
+    except (FileNotFoundError, ProcessLookupError):
+        return False
 
 
 def _is_alive(pid: int) -> bool:

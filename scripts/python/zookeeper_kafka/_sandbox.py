@@ -46,12 +46,18 @@ class Sandbox:
         if self not in open_sandboxes:
             raise ServerError("These servers are closed, or another process has started them.")
 
-    def reserve_port(self) -> int:
+    def reserve_port(self, port: int = 0) -> int:
         """Returns a port that the kernel assigns to no other socket, also while its server is down."""
         # This socket never listens, so a server with SO_REUSEADDR can listen on its port.
         reservation = socket.socket()
         self._reservations.append(reservation)
-        reservation.bind((HOST, 0))
+
+        # A chosen port may still have the closed connections of the previous test.
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, port != 0)
+        try:
+            reservation.bind((HOST, port))
+        except OSError as error:
+            raise ServerError(f"The port {port} of {HOST} cannot be used: {error.strerror}.") from error
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         return int(reservation.getsockname()[1])
 

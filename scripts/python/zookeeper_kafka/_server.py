@@ -21,14 +21,14 @@ class Server(ABC):
     folder: Path
     """The folder with the server's configuration, data and log."""
 
-    def __init__(self, sandbox: Sandbox, name: str, command: Sequence[str | Path]) -> None:
+    def __init__(self, sandbox: Sandbox, name: str, command: Sequence[str | Path], port: int) -> None:
         self._sandbox = sandbox
         self._name = name
         self._command = command
         self._processes: ProcessGroup | None = None
         self._is_paused = False
 
-        self.port = sandbox.reserve_port()
+        self.port = sandbox.reserve_port(port)
         self.address = f"{HOST}:{self.port}"
         self.folder = sandbox.folder / name
         self.folder.mkdir()

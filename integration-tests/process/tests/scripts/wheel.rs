@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::packages::run_slow;
 
 const PAGE: &str = "docs/reference/testing.md";
-const TOOLS: [&str; 3] = ["confluent_kafka==2.4.0", "pytest==8.4.2", "pytest-xdist==3.9.0"];
+const TOOLS: [&str; 5] = ["gevent==26.9.0", "kazoo==2.11.0", "confluent_kafka==2.4.0", "pytest==8.4.2", "pytest-xdist==3.9.0"];
 
 /// A virtual environment without packages.
 struct Environment {
@@ -80,7 +80,7 @@ fn installed_wheel_passes_the_example_of_the_manual_and_its_own_tests() {
     pack.arg("wheel").env("PACKAGE_DIR", environment.dir.path());
     pack.env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
     let wheel = run_slow(pack);
-    assert!(wheel.contains(concat!(env!("CARGO_PKG_VERSION"), "-py3-none-manylinux")), "{wheel}");
+    assert!(wheel.contains("-py3-none-manylinux_2_28_"), "{wheel}");
     run_slow(environment.pip_install(wheel.trim_end()));
 
     let example = environment.dir.path().join("test_orders.py");
@@ -100,6 +100,10 @@ fn pip_builds_a_wheel_for_this_machine_or_asks_for_rust() {
     };
     let sources = repo_root().join("scripts/python");
 
+    let mut resolve = environment.pip_install(&sources);
+    resolve.arg("--dry-run").env("PATH", environment.dir.path());
+    assert!(run(resolve, b"").success().contains("Would install zookeeper-kafka-"));
+
     let mut without_rust = environment.pip_install(&sources);
     without_rust.env("PATH", environment.dir.path());
     let refused = run(without_rust, b"");
@@ -113,4 +117,14 @@ fn pip_builds_a_wheel_for_this_machine_or_asks_for_rust() {
     let mut version = environment.command("zkServer.sh");
     version.arg("version");
     assert!(run(version, b"").success().starts_with("Apache ZooKeeper"));
+}
+
+#[test]
+fn versions_of_cargo_get_the_spelling_of_python() {
+    let mut convert = Command::new("python3");
+    convert.current_dir(repo_root().join("scripts/python")).arg("-Bc");
+    convert.arg("import sys, build_wheel; print(*map(build_wheel.to_python_version, sys.argv[1:]))");
+    convert.args(["1.3.0", "1.3.0-rc.1", "1.3.0-beta2", "1.3.0-dev", "1.3.0+lab-1"]);
+
+    assert_eq!(run(convert, b"").success(), "1.3.0 1.3.0rc1 1.3.0b2 1.3.0.dev0 1.3.0+lab.1\n");
 }

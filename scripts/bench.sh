@@ -53,7 +53,7 @@ done
 cd "$root"
 . scripts/setup.sh
 need_rust
-cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p bench
+run_cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p bench
 # What was just built, also where another build is newer.
 built=$(realpath "${CARGO_TARGET_DIR:-target}/release")
 [ -n "$binaries" ] || options+=(--record .)

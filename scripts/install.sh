@@ -64,8 +64,8 @@ if [ -z "$binaries" ] && [ -d "$source_dir/programs" ]; then binaries=$source_di
 if [ -z "$binaries" ]; then
   binaries=$source_dir/target/release
   root=$source_dir
+  . "$root/scripts/setup.sh"
   if [ ! -x "$binaries/broker" ] || [ ! -x "$binaries/zk-server" ]; then
-    . "$root/scripts/setup.sh"
     need_rust
     build=yes
   # after a `git pull` they are of yesterday
@@ -77,7 +77,7 @@ if [ -z "$binaries" ]; then
     fi
     build=yes
   fi
-  [ -z "${build:-}" ] || (cd "$root" && env -u CARGO_TARGET_DIR cargo build --release --locked)
+  [ -z "${build:-}" ] || (cd "$root" && CARGO_TARGET_DIR=target run_cargo build --release --locked)
 fi
 for name in zk-server zk-cli zk-txnlog zk-snapshot zk-cleanup broker kafka-tools; do
   [ -x "$binaries/$name" ] && continue

@@ -63,8 +63,8 @@ build() {
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"
   # A package runs on boards and in emulators, so the quickstart's profile optimizes all crates a little.
   export CARGO_PROFILE_QUICKSTART_OPT_LEVEL=1 CARGO_PROFILE_QUICKSTART_CODEGEN_UNITS=16
-  env -u CARGO_TARGET_DIR cargo build --profile "$profile" --locked --target "$target"
-  binaries=$root/target/$target/$profile
+  CARGO_TARGET_DIR=target run_cargo build --profile "$profile" --locked --target "$target"
+  binaries=$root/target/$target/${profile/#dev/debug}
 }
 
 # What people read, with the folders that its links name.

@@ -85,7 +85,7 @@ build() {
   step "Building (the first time takes some minutes; the last crate, broker, takes longest)"
   crates=$(cargo tree --locked -p zk-server -p broker -p kafka-tools -e normal,build --prefix none | cut -d' ' -f1,2 | sort -u | grep -c ' v' || true)
   # The scripts that start them look for them there.
-  env -u CARGO_TARGET_DIR cargo build --profile quickstart --locked --bins -p zk-server -p broker -p kafka-tools 2>&1 | while :; do
+  CARGO_TARGET_DIR=target run_cargo build --profile quickstart --locked --bins -p zk-server -p broker -p kafka-tools 2>&1 | while :; do
     status=0
     IFS= read -r -t 10 line || status=$?
     case $status:$line in

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by quickstart.sh, test.sh and others, never run: what is missing on a fresh Debian is installed with apt where the
-# user is root or has sudo, and named with the exact command otherwise.
+# user is root or has sudo, and named with the exact command otherwise. All scripts compile through run_cargo.
 
 # Whether this user may install packages. Asks for the password of sudo if the input is a terminal.
 may_install() {
@@ -49,7 +49,7 @@ need_linter() {
     # Only continuous integration waits for these builds. That of cargo-deny takes longer than the whole workspace's.
     echo "$1 is missing. Building it in $prefix"
     case $1 in
-      cargo-deny) cargo install --locked --root "$prefix" cargo-deny ;;
+      cargo-deny) run_cargo install --locked --root "$prefix" cargo-deny ;;
       # Later versions need a newer Go than that of Debian 12.
       actionlint) GOBIN=$prefix/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7 ;;
     esac
@@ -94,3 +94,60 @@ need_rust() {
     exit 1
   fi
 }
+
+# Prints the memory of the machine in kB, or the lowest limit among this process's cgroups and their parents.
+memory_kb() {
+  local kb controllers group mount file bytes
+  kb=$(cat /proc/meminfo | sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p')
+
+  while IFS=: read -r _ controllers group; do
+    case $controllers in
+      '') mount=/sys/fs/cgroup file=memory.max ;;
+      memory) mount=/sys/fs/cgroup/memory file=memory.limit_in_bytes ;;
+      *) continue ;;
+    esac
+    group=$group/
+    while [ -n "$group" ]; do
+      group=${group%/*}
+      bytes=$(cat "$mount$group/$file" 2> /dev/null) || continue
+      [ "$bytes" = max ] || [ $((bytes / 1024)) -ge "$kb" ] || kb=$((bytes / 1024))
+    done
+  done <<< "$(cat /proc/self/cgroup 2> /dev/null)"
+  echo "$kb"
+}
+
+# Prints the number of compilers that fit into the memory at once, for a command of cargo with these arguments.
+count_jobs() {
+  local job_kb jobs cores
+  # The compiler needs this much for the broker.
+  case " $* " in
+    *' --profile quickstart '* | *' --profile dev '*) job_kb=2000000 ;;
+    *' --release '* | *' --profile '*) job_kb=3400000 ;;
+    *) job_kb=2500000 ;;
+  esac
+
+  cores=$(nproc)
+  jobs=$(($(memory_kb) / job_kb))
+  [ "$jobs" -le "$cores" ] || jobs=$cores
+  [ "$jobs" -ge 1 ] || jobs=1
+  echo "$jobs"
+}
+
+# Copies cargo's messages. A sentence takes the place of a killed compiler's command line, which fills a screen.
+explain_kill() { # jobs
+  local line remedy='stop other programs or add swap, and run this again'
+  [ "$1" = 1 ] || remedy='run this again with CARGO_BUILD_JOBS=1'
+  while IFS= read -r line; do
+    case $line in
+      *'(signal: 9, SIGKILL'* | *'terminated with signal 9'*) echo "The compiler was killed, probably for lack of memory: $remedy." ;;
+      *) printf '%s\n' "$line" ;;
+    esac
+  done
+}
+
+# Runs a command of cargo that compiles. By itself cargo starts a compiler on each core, however small the memory is.
+run_cargo() (
+  set -o pipefail
+  export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$(count_jobs "$@")}
+  { cargo "$@" 2>&1 >&3 3>&- | explain_kill "$CARGO_BUILD_JOBS" >&2; } 3>&1
+)

@@ -77,7 +77,7 @@ histories() {
   CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
 }
 if [ "$only" = sequences ]; then
-  cargo build --workspace --bins || exit
+  run_cargo build --workspace --bins --test sequences || exit
   CI=true SEQUENCE_CALLS=${1:-2500} TEST_SEED=${TEST_SEED:-$(date +%s)} exec cargo test --workspace --test sequences -- --nocapture
 fi
 if [ "$only" = histories ]; then
@@ -105,7 +105,7 @@ further() { TEST_MATCH=$1 scripts/test.sh all clients integration || status=1; }
 [ "${SOAK_MIXTURES:-yes}" = no ] || further '^zk::(ensemble|members|sync)::|^broker::(mixed_clusters|live_swap)::'
 [ "${SOAK_CLIENTS:-yes}" = no ] || further '^suites::librdkafka'
 [ "${SOAK_TUTORIALS:-yes}" = no ] || further '^scripts::tutorials_streaming::'
-cargo build --quiet --profile soak -p sim --bins || exit
+run_cargo build --quiet --profile soak -p sim --bins || exit
 recording=
 if [ "${SOAK_HISTORIES:-yes}" != no ]; then
   histories &> "$target/soak-histories.log" &

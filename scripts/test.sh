@@ -76,9 +76,9 @@ stage_shell() {
     xargs -0 shellcheck --severity=warning
 }
 
-stage_rustdoc() { RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --locked; }
+stage_rustdoc() { RUSTDOCFLAGS='-D warnings' run_cargo doc --workspace --no-deps --locked; }
 
-stage_fuzz() { cargo check --locked --manifest-path integration-tests/fuzz/Cargo.toml --target-dir "$target"; }
+stage_fuzz() { run_cargo check --locked --manifest-path integration-tests/fuzz/Cargo.toml --target-dir "$target"; }
 
 stage_python() (
   tools=$target/python-lints
@@ -97,12 +97,12 @@ stage_python() (
 # The build is always one of the whole workspace: with fewer packages, dependencies have other features and are built again.
 stage_build() {
   RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
-    cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
+    run_cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
     2>&1 > "$logs/build.json" | tee "$logs/build.log"
 }
 
 # Some code exists only without debug assertions.
-stage_release() { cargo check --release --locked; }
+stage_release() { run_cargo check --release --locked; }
 
 stage_clippy() {
   command -v clippy-driver > /dev/null || { echo "clippy-driver is missing, so the build had no lints" && return 1; }

@@ -10,19 +10,6 @@ fi
 machine=$1 profile=$2
 [ "$machine" != arm ] || machine=armhf
 
-# Prints the number of compilers that may run at once. Docker Desktop has all cores of a laptop, but only a part of its memory.
-count_jobs() {
-  # The optimization of the whole broker needs this much.
-  local job_kb=3400000 memory_kb jobs cores
-  memory_kb=$(awk '$1 == "MemTotal:" { print $2 }' /proc/meminfo)
-  cores=$(nproc)
-
-  jobs=$((memory_kb / job_kb))
-  [ "$jobs" -le "$cores" ] || jobs=$cores
-  [ "$jobs" -ge 1 ] || jobs=1
-  echo "$jobs"
-}
-
 unpack_image() { # archive folder
   local layers layer
   layers=$(tar -xOf "$1" manifest.json | python3 -c 'import json, sys; print(*json.load(sys.stdin)[0]["Layers"])')
@@ -36,8 +23,7 @@ unpack_image() { # archive folder
 # a new time exactly if its content has changed. The mode is set, because Windows and ZIP files lose the executable bits.
 rsync --recursive --checksum --delete --exclude=/target --perms --chmod=755 /context/ /cache/source/
 
-CARGO_BUILD_JOBS=$(count_jobs)
-export CARGO_BUILD_JOBS CARGO_HOME=/cache/cargo
+export CARGO_HOME=/cache/cargo
 PACKAGE_PROFILE=$profile /cache/source/scripts/package.sh image "$machine"
 
 for program in zk-server broker; do

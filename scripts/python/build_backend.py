@@ -44,7 +44,8 @@ def build_programs() -> Path:
 
     profile = os.environ.get("PACKAGE_PROFILE") or "release"
     target = ROOT / (os.environ.get("CARGO_TARGET_DIR") or "target")
-    run("cargo", "build", "--profile", profile, "--locked", "--target-dir", target)
+    cargo = ["bash", "-c", '. scripts/setup.sh && run_cargo "$@"', "cargo"]
+    run(*cargo, "build", "--profile", profile, "--locked", "--target-dir", target)
     return target / ("debug" if profile == "dev" else profile)
 
 

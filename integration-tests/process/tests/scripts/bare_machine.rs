@@ -15,9 +15,9 @@ use harness::proc::{Finished, Port, binary, exchange, repo_root, run, target_dir
 use crate::healthy::{assert_no_finding, assert_no_warning};
 
 /// Programs of every Debian machine, as far as the scripts need them before they build.
-const TOOLS: [&str; 15] = [
-    "bash", "cat", "cut", "dirname", "env", "find", "grep", "head", "mkdir", "readlink", "sed",
-    "sort", "tail", "tr", "uname",
+const TOOLS: [&str; 16] = [
+    "bash", "cat", "cut", "dirname", "env", "find", "grep", "head", "mkdir", "nproc", "readlink",
+    "sed", "sort", "tail", "tr", "uname",
 ];
 
 /// One machine at a time: a program that is started while another test writes a script has that file open for a
@@ -249,4 +249,52 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
     let finished = machine.run("install.sh", &[]);
     assert!(finished.stdout.starts_with("cargo build --release"), "{finished:?}");
     assert!(finished.stderr.starts_with(next), "{finished:?}");
+}
+
+/// A machine with Rust, four cores and 16 GB. Its `cat` reads these files in the place of the kernel's.
+fn machine_with_kernel_files(cargo: &str, files: &[(&str, &str)]) -> Machine {
+    let machine = Machine::new(&[("cc", ""), ("rustc", "echo rustc 1.99.0"), ("cargo", cargo)]);
+    for (name, text) in [("nproc", "echo 4"), ("cat", r#"sed '' "$HOME/$1""#)] {
+        // The name is a link to the real program.
+        fs::remove_file(machine.file(name)).unwrap();
+        machine.program(name, text);
+    }
+    for (name, text) in [("proc/meminfo", "MemTotal:  16000000 kB")].iter().chain(files) {
+        fs::write(machine.file(name), text).unwrap();
+    }
+    machine
+}
+
+#[test]
+fn build_starts_only_the_compilers_that_fit_into_the_memory() {
+    let parent_in_v2 = [
+        ("proc/self/cgroup", "0::/lab/build"),
+        ("sys/fs/cgroup/lab/build/memory.max", "max"),
+        ("sys/fs/cgroup/lab/memory.max", "3500000000"),
+    ];
+    let container_in_v1 = [
+        ("proc/self/cgroup", "5:cpu:/\n4:memory:/docker/1"),
+        ("sys/fs/cgroup/memory/memory.limit_in_bytes", "8000000000"),
+    ];
+    let small_board = [("proc/meminfo", "MemTotal:  1900000 kB")];
+
+    for (files, jobs) in
+        [(&[][..], 4), (&parent_in_v2, 1), (&container_in_v1, 2), (&small_board, 1)]
+    {
+        let machine = machine_with_kernel_files("echo $CARGO_BUILD_JOBS", files);
+        assert_eq!(machine.run("install.sh", &[]).stdout, format!("{jobs}\n"), "{files:?}");
+    }
+}
+
+#[test]
+fn killed_compiler_gets_one_sentence() {
+    let cargo = "echo '  process did not exit: `rustc` (signal: 9, SIGKILL: kill)' >&2; exit 101";
+    let machine = machine_with_kernel_files(cargo, &[]);
+
+    for (jobs, remedy) in [("", "with CARGO_BUILD_JOBS=1"), ("1", "add swap")] {
+        let finished = machine.run("install.sh", &[("CARGO_BUILD_JOBS", jobs)]);
+        assert_eq!(finished.status.code(), Some(101));
+        assert_eq!(finished.stderr.lines().count(), 1, "{finished:?}");
+        assert!(finished.stderr.contains(remedy), "{finished:?}");
+    }
 }

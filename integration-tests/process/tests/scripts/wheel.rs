@@ -13,7 +13,13 @@ use tempfile::TempDir;
 use crate::packages::run_slow;
 
 const PAGE: &str = "docs/reference/testing.md";
-const TOOLS: [&str; 5] = ["gevent==26.9.0", "kazoo==2.11.0", "confluent_kafka==2.4.0", "pytest==8.4.2", "pytest-xdist==3.9.0"];
+const TOOLS: [&str; 5] = [
+    "gevent==26.9.0",
+    "kazoo==2.11.0",
+    "confluent_kafka==2.4.0",
+    "pytest==8.4.2",
+    "pytest-xdist==3.9.0",
+];
 
 /// A virtual environment without packages.
 struct Environment {
@@ -123,7 +129,8 @@ fn pip_builds_a_wheel_for_this_machine_or_asks_for_rust() {
 fn versions_of_cargo_get_the_spelling_of_python() {
     let mut convert = Command::new("python3");
     convert.current_dir(repo_root().join("scripts/python")).arg("-Bc");
-    convert.arg("import sys, build_wheel; print(*map(build_wheel.to_python_version, sys.argv[1:]))");
+    convert
+        .arg("import sys, build_wheel; print(*map(build_wheel.to_python_version, sys.argv[1:]))");
     convert.args(["1.3.0", "1.3.0-rc.1", "1.3.0-beta2", "1.3.0-dev", "1.3.0+lab-1"]);
 
     assert_eq!(run(convert, b"").success(), "1.3.0 1.3.0rc1 1.3.0b2 1.3.0.dev0 1.3.0+lab.1\n");

@@ -12,7 +12,12 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        # An ARM processor reorders accesses to memory, as that of a Raspberry Pi does.
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # The scripts install Debian's packages. Tests wait for detached servers to end, so an init process has to reap those.
     container:

@@ -48,6 +48,7 @@ use crate::membership::session_task::ClusterMembership;
 use crate::membership::{acls, clock_check, configs, tokens, users};
 use crate::monitor;
 use crate::net::Net;
+use crate::node::unformatted::advise_during;
 use crate::replication::fetchers::Fetchers;
 use crate::service::coordinators::{attach_groups, attach_transactions};
 use crate::service::local_logs::BrokerLogs;
@@ -369,7 +370,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     }
 
     let (client, events) = tokio::select! {
-        joined = join_cluster(&config, &client_config, &first_dir) => joined?,
+        joined = advise_during(&config, join_cluster(&config, &client_config, &first_dir)) => joined?,
         why = is_no_zookeeper(&config, &net) => return Err(why),
         why = stored::mistake_in_file(&config) => return Err(why),
     };

@@ -179,6 +179,11 @@ impl Settings {
         place.map_or_else(|| self.file.source().to_string(), |place| place.to_string())
     }
 
+    /// Returns the path of the file, as the user has typed it.
+    pub fn file_name(&self) -> String {
+        self.file.source().to_string()
+    }
+
     /// The value that counts: `None` where it is unset and the default is null.
     pub fn value(&self, key: &Key) -> Result<Option<Value>, ConfigError> {
         let text = match self.text(key.name) {

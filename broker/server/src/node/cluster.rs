@@ -17,7 +17,7 @@ use proto_client::zk_client::{States, ZkClient};
 use proto_security::tls::Connector;
 use tracing::warn;
 
-use super::record;
+use super::{address, record};
 use crate::replication::topic_ids::new_topic_id;
 use crate::start_error::{StartError, to_start_error};
 
@@ -106,8 +106,10 @@ async fn wait_for_quorum(
             refuse_kafka_servers(formatted, tls).await?;
         }
 
+        let remedy = address::describe_loopback(formatted).await;
+        let remedy = remedy.as_deref().unwrap_or("start more than half of the controllers");
         let missing = format!(
-            "{place}: no quorum answers at {} ({failures}): start more than half of the controllers",
+            "{place}: no quorum answers at {} ({failures}): {remedy}",
             formatted.node.connect_string()
         );
         if deadline.is_some_and(|end| Instant::now() >= end) {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::node::Node;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::{self, voter_config};
+use proto_runtime::net::listen::IPV4_PROPERTY;
 use proto_runtime::process::{java_options, syncs};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
@@ -18,6 +19,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::watch;
 use tracing::{debug, error, info, warn};
 
+use super::address;
 use crate::start_error::{StartError, to_start_error};
 
 const PROGRAM: &str = "zk-server";
@@ -56,6 +58,7 @@ impl Voter {
         let folder = create_folder(&folder).map_err(unusable)?;
         let lock = lock(&folder).await?;
 
+        address::check_port(formatted).await?;
         check_voter_ids(formatted, &folder)?;
         let files = voter_config::files(formatted, &folder, new_secret()?);
         for file in files.map_err(to_start_error)? {
@@ -199,6 +202,10 @@ fn spawn(program: &Path, folder: &Path) -> Result<Child, StartError> {
     // These options are the broker's. The child would open the same port for metrics, for example.
     for name in java_options::kafka_variables().into_iter().chain(["SERVER_JVMFLAGS", "JVMFLAGS"]) {
         command.env_remove(name);
+    }
+    // A firewall may rely on this one for all ports.
+    if let Some((value, _)) = java_options::kafka_property(IPV4_PROPERTY) {
+        command.env("JVMFLAGS", format!("-D{IPV4_PROPERTY}={value}"));
     }
 
     let child = command.spawn();

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::stop::{Lifetime, StopEvents};
 use super::{run_broker, warn_of};
 use crate::node::voter::Voter;
-use crate::node::{address, cluster};
+use crate::node::{address, cluster, unformatted};
 use crate::service::Broker;
 use crate::start_error::{StartError, to_start_error};
 
@@ -27,7 +27,8 @@ pub(super) async fn run_node(
     dump: &ThreadDump,
 ) -> Result<(), StartError> {
     let mut stop_events = StopEvents::listen(lifetime)?;
-    let formatted = FormattedNode::read(config, node).map_err(to_start_error)?;
+    let formatted = FormattedNode::read(config, node);
+    let formatted = formatted.map_err(|error| unformatted::explain(error, config, node))?;
     voter_config::check_with_files(&formatted.config, &formatted.node).map_err(to_start_error)?;
     formatted.config.check_java_restrictions().map_err(to_start_error)?;
 

@@ -8,6 +8,7 @@ mod controller_tools;
 mod convert;
 mod examples;
 mod guards;
+mod lessons;
 mod metadata_quorum;
 mod operate;
 mod processes;

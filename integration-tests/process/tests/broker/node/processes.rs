@@ -85,7 +85,8 @@ fn taken_port_of_the_controller_is_named() {
 
     let log = node.refusal();
     let last = log.lines().last().unwrap();
-    assert!(last.contains("the controller did not start"), "{last}");
+    assert!(last.contains("properties, line 5: the controller did not start"), "{last}");
+    assert!(last.contains("write listeners=") && !log.contains("zoo.cfg"), "{log}");
     assert!(last.contains(&node.controller_addr().port().to_string()), "{last}");
 }
 

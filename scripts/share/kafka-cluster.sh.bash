@@ -23,7 +23,7 @@ _kafka__cluster.sh() {
 
     case "${cmd}" in
         kafka__cluster.sh)
-            opts="--bootstrap-server --bootstrap-controller --config --id --include-fenced-brokers --help --version cluster-id unregister list-endpoints"
+            opts="--bootstrap-server --bootstrap-controller --config --id --include-fenced-brokers --help --version cluster-id unregister list-endpoints api-versions"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -22,7 +22,7 @@ _kafka-cluster.sh() {
 '*--include-fenced-brokers[With list-endpoints, also list fenced brokers. A cluster on ZooKeeper has none]' \
 '*--help[Print usage information]' \
 '--version[Print the version]' \
-':COMMAND -- Print the id of the cluster, unregister a broker, or list the brokers:(cluster-id unregister list-endpoints)' \
+':COMMAND -- Print the id of the cluster, unregister a broker, or list the brokers or their requests:(cluster-id unregister list-endpoints api-versions)' \
 && ret=0
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use broker_common::flags::options;
 use proto::kafka::{ApiKey, VersionRange};
+use proto_client::kafka_client::Cluster;
 
 use crate::errors::Failure;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
@@ -45,6 +46,15 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
+    for entry in describe_brokers(&mut cluster, "").await.values() {
+        println!("{entry}");
+    }
+    Ok(0)
+}
+
+/// Returns the entry of each broker by its id. `state` follows the rack.
+pub(crate) async fn describe_brokers(cluster: &mut Cluster, state: &str) -> BTreeMap<i32, String> {
+    let mut entries = BTreeMap::new();
     for broker in cluster.brokers().to_vec() {
         let served = cluster.connect_broker(broker.node_id).await;
         let served = served.map_or_else(
@@ -55,9 +65,9 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         let host = &broker.host;
         let port = broker.port;
         let id = broker.node_id;
-        println!("{host}:{port} (id: {id} rack: {rack}) -> {served}");
+        entries.insert(id, format!("{host}:{port} (id: {id} rack: {rack}{state}) -> {served}"));
     }
-    Ok(0)
+    entries
 }
 
 fn format_versions(served: &[(i16, VersionRange)]) -> String {

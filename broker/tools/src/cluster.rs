@@ -11,18 +11,19 @@ use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
 use proto_client::kafka_client::{Cluster, Connection};
 use proto_security::secrets::shown_value;
 
+use crate::api_versions::describe_brokers;
 use crate::errors::{self, Failure};
 use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
 use crate::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
 
-const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
+const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints,api-versions} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
                      The Kafka cluster tool. Options may be shortened to -b, -C, -c and -i.";
 
 const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: usage_error };
 
-const COMMANDS: [&str; 3] = ["cluster-id", "unregister", "list-endpoints"];
+const COMMANDS: [&str; 4] = ["cluster-id", "unregister", "list-endpoints", "api-versions"];
 const SHORT_NAMES: [(&str, &str); 4] = [
     ("-b", "--bootstrap-server"),
     ("-C", "--bootstrap-controller"),
@@ -50,8 +51,9 @@ options! {
 
 pub(super) fn command(name: &'static str) -> Command {
     let command = Arg::new("COMMAND").required(true).value_parser(COMMANDS);
-    Options::command(name)
-        .arg(command.help("Print the id of the cluster, unregister a broker, or list the brokers"))
+    Options::command(name).arg(command.help(
+        "Print the id of the cluster, unregister a broker, or list the brokers or their requests",
+    ))
 }
 
 fn usage_error(message: &str) -> i32 {
@@ -109,10 +111,12 @@ fn check(options: &Options, words: &[String]) -> Result<(), String> {
 
     let servers = (&options.bootstrap_server, &options.bootstrap_controller);
     let message = match (command, options.id, servers) {
-        ("cluster-id" | "unregister", ..) if options.include_fenced_brokers => {
+        ("cluster-id" | "unregister" | "api-versions", ..) if options.include_fenced_brokers => {
             "unrecognized arguments: '--include-fenced-brokers'"
         }
-        ("cluster-id" | "list-endpoints", Some(_), _) => "unrecognized arguments: '--id'",
+        ("cluster-id" | "list-endpoints" | "api-versions", Some(_), _) => {
+            "unrecognized arguments: '--id'"
+        }
         (.., (Some(_), Some(_))) => {
             "argument --bootstrap-controller/-C: not allowed with argument --bootstrap-server/-b"
         }
@@ -135,6 +139,10 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
         connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
     if let Some(id) = options.id {
         return unregister(&mut cluster, id).await;
+    }
+    if command == "api-versions" {
+        let entries = describe_brokers(&mut cluster, " isFenced: false").await;
+        return Ok(Vec::from_iter(entries.into_values()).join("\n"));
     }
     if command == "list-endpoints" {
         return Ok(format_endpoints(&cluster));

@@ -66,6 +66,7 @@ fn options_have_the_names_of_kafka_4_2() {
         ),
         ("kafka-consumer-groups --validate-regex t.*", "`t.*` is valid."),
         ("kafka-consumer-groups --validate-regex (?!t).*", "is invalid:"),
+        ("kafka-cluster api-versions", " rack: null isFenced: false) -> (\n\tProduce(0): 0 to "),
         ("kafka-cluster list-endpoints --include-fenced-brokers", "null       unfenced   broker"),
     ] {
         let mut command = tool(line);

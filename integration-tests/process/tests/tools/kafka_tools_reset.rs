@@ -171,9 +171,10 @@ fn cluster_tool_answers_as_in_3_9() {
             sides.compare(CLUSTER, line);
         }
 
-        // Ours also offers the command that Kafka 4 has added.
+        // Ours also offers the commands that Kafka 4 has added.
         let [ours, mut javas] = sides.run(CLUSTER, "list -b SERVER");
-        javas.1[0] = javas.1[0].replace("'unregister'", "'unregister','list-endpoints'");
+        javas.1[0] =
+            javas.1[0].replace("'unregister'", "'unregister','list-endpoints','api-versions'");
         assert_eq!(ours, javas);
         sides.compare(CLUSTER, "");
 

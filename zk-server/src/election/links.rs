@@ -35,8 +35,10 @@ const LOG_AGAIN_US: u64 = 60_000_000;
 const CLASH_US: u64 = 5_000_000;
 /// Addresses that are taken from a server's own message: each costs a try.
 const MAX_OWN_ADDRESSES: usize = 8;
-/// As many short connections in a row are no accident.
+/// Short connections in a row after which the next dial waits.
 const SHORT_LINKS_IN_A_ROW: u32 = 4;
+/// Two servers that dial at the same moment replace each other's connections until one waits. So a warning needs further ones.
+const SHORT_LINKS_FOR_WARNING: u32 = 8;
 /// The id that observers without an id of their own come with.
 const ANY_OBSERVER: ServerId = ServerId(i64::MAX);
 
@@ -126,6 +128,8 @@ pub struct Links {
 pub enum DialFailure {
     /// a host answered that nothing listens there, at every address
     Refused,
+    /// no name has an address, as before the start of a container
+    Unresolved,
     /// the server has not accepted the login by SASL
     Login,
     Other,
@@ -302,7 +306,8 @@ impl Links {
             peer.warned_at = now.mono_us;
             let text = format!("Cannot open channel to {server} at election address {reason}");
             // The servers of an ensemble start one after the other. One that stays away gets the warning below.
-            let may_be_starting = refused && peer.last_message_at.is_none();
+            let is_absent = refused || failure == DialFailure::Unresolved;
+            let may_be_starting = is_absent && peer.last_message_at.is_none();
             out.push(if may_be_starting { Order::Info(text) } else { Order::Warn(text) });
         } else if now.mono_us >= peer.warned_at + LOG_AGAIN_US {
             peer.warned_at = now.mono_us;
@@ -604,7 +609,7 @@ impl Peer {
     ) {
         let short = now.mono_us < self.since + CLASH_US;
         self.short = if short { self.short + 1 } else { 0 };
-        if self.short >= SHORT_LINKS_IN_A_ROW && is_due(&mut self.short_warned_at, now) {
+        if self.short >= SHORT_LINKS_FOR_WARNING && is_due(&mut self.short_warned_at, now) {
             let reason = if self.is_heard {
                 format!(
                     "It may have trouble of its own, or another server may have the number of this one, {me}: no two files myid may hold the same"

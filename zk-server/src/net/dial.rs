@@ -16,6 +16,8 @@ use super::peer_tls::{self, PeerTls};
 pub(super) struct Failed {
     /// every address has a host, which refused the connection: nothing listens there
     pub(super) refused: bool,
+    /// the name has no address
+    pub(super) is_unresolved: bool,
     /// the address and what went wrong
     pub(super) reason: String,
 }
@@ -26,9 +28,12 @@ pub(super) async fn connect(
     connect_timeout: Duration,
     tls: Option<&PeerTls>,
 ) -> Result<(Duplex, IpAddr), Failed> {
-    let failed = |refused, reason| Failed { refused, reason };
     let resolved = resolver::look_up(&address.host, address.port).await;
-    let resolved = resolved.map_err(|error| failed(false, format!("{address}: {error}")))?;
+    let resolved = resolved.map_err(|error| Failed {
+        refused: false,
+        is_unresolved: true,
+        reason: format!("{address}: {error}"),
+    })?;
     let mut last = String::new();
     let mut all_refused = true;
     for resolved in resolved {
@@ -58,5 +63,5 @@ pub(super) async fn connect(
             format!("{address} ({}): {why}", resolved.ip())
         };
     }
-    Err(failed(all_refused, last))
+    Err(Failed { refused: all_refused, is_unresolved: false, reason: last })
 }

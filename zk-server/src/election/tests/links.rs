@@ -141,7 +141,7 @@ fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
 fn a_server_that_never_sends_anything_is_not_taken_for_a_twin() {
     let mut links = links(2);
     let mut out = Vec::new();
-    for n in 1..=4 {
+    for n in 1..=8 {
         links.on_dialled(ServerId(1), Wire(n), ip(1), at(n * 100), &mut out);
         links.send(ServerId(1), message(), true, at(n * 100), &mut out);
         links.on_dialled(ServerId(1), Wire(n), ip(1), at(n * 100), &mut out);
@@ -296,6 +296,18 @@ fn peer_with_our_own_id_is_logged_once_a_minute() {
 }
 
 #[test]
+fn name_without_an_address_gets_a_warning_only_if_it_stays_so() {
+    let mut links = links(2);
+    orders(|out| links.send(ServerId(1), message(), true, at(0), out));
+    let mut fail = |ms| {
+        orders(|out| links.on_dial_failed(ServerId(1), DialFailure::Unresolved, "h1", at(ms), out))
+    };
+
+    assert!(matches!(fail(1)[..], [Order::Info(_)]));
+    assert!(matches!(fail(61_000)[..], [Order::Warn(_)]));
+}
+
+#[test]
 fn connections_that_end_over_and_over_are_logged() {
     let mut links = links(2);
     let mut out = Vec::new();
@@ -303,14 +315,14 @@ fn connections_that_end_over_and_over_are_logged() {
         links.on_accepted(Wire(n), ip(3), from(3), at(ms), &mut out);
         links.on_closed(Wire(n), at(ms + 100), &mut out);
     };
-    for n in 1..=3 {
-        round(n, n * 1000);
+    for n in 1..=7 {
+        round(n, n * 500);
     }
     // one that lasts
     links.on_accepted(Wire(9), ip(3), from(3), at(5000), &mut out);
     links.on_closed(Wire(9), at(11_000), &mut out);
     let warnings = |out: &[Order]| {
-        let closed = |order: &&Order| matches!(order, Order::Warn(text) if text.contains("Server 3 has closed 4 connections in a row"));
+        let closed = |order: &&Order| matches!(order, Order::Warn(text) if text.contains("Server 3 has closed"));
         out.iter().filter(closed).count()
     };
     assert_eq!(warnings(&out), 0);

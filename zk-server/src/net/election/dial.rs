@@ -35,7 +35,13 @@ pub(super) async fn run(
     let (mut stream, remote) = match connect(addresses, connect_timeout, tls).await {
         Ok(connected) => connected,
         Err(failed) => {
-            let failure = if failed.refused { DialFailure::Refused } else { DialFailure::Other };
+            let failure = if failed.refused {
+                DialFailure::Refused
+            } else if failed.is_unresolved {
+                DialFailure::Unresolved
+            } else {
+                DialFailure::Other
+            };
             return net.update_and_forward(|links, now, out| {
                 links.on_dial_failed(server, failure, &failed.reason, now, out);
             });
@@ -105,12 +111,13 @@ async fn connect(
         });
     }
 
-    let mut all = Failed { refused: true, reason: String::new() };
+    let mut all = Failed { refused: true, is_unresolved: true, reason: String::new() };
     while let Some(tried) = tries.join_next().await {
         match tried {
             Ok(Ok(connected)) => return Ok(connected),
             Ok(Err(failed)) => {
                 all.refused &= failed.refused;
+                all.is_unresolved &= failed.is_unresolved;
                 if !all.reason.is_empty() {
                     all.reason.push_str("; ");
                 }

@@ -199,6 +199,8 @@ impl ElectionNet {
             };
             end_start(result);
             if !listeners.is_empty() {
+                // Without the flag, the probe would take this server for another one.
+                net.bound.store(true, Ordering::Release);
                 net.runtime.spawn(accept::probe_own_address(net.clone()));
                 accept::run(net, listeners).await;
             }

@@ -102,13 +102,14 @@ fn is_link(name: &str, value: &str) -> bool {
         || name.ends_with("_PORT") && value.starts_with("tcp://")
 }
 
-/// Whether a variable is a user, a password or a switch.
+/// Whether a variable is a user, a password, a switch or the list of voters.
 fn may_be_in_file(name: &str) -> bool {
     let singular = name.strip_suffix('S').unwrap_or(name);
     (name.starts_with("ZOO_") || name.starts_with("KAFKA_"))
         && (singular.ends_with("USER")
             || singular.ends_with("PASSWORD")
-            || name.contains("_ENABLE"))
+            || name.contains("_ENABLE")
+            || name == "KAFKA_INITIAL_CONTROLLERS")
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use harness::proc::{run, wait_until};
 use super::engine::{Container, Engine, Service};
 use super::{
     PASSWORD, client_file, fill, is_served, pass_record, read_in_group, service, start_healthy,
-    stop_all,
+    stop_all, with_command,
 };
 
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
@@ -121,6 +121,37 @@ fn variables_of_bitnami_start_a_node_with_its_users() {
         assert_cluster_id(&engine, "bitnami/data", CLUSTER_ID);
         stop_all([node]);
     }
+}
+
+/// Bitnami's chart writes the node's file and its voters in an init container.
+#[test]
+fn files_of_an_init_container_start_two_voters() {
+    let Some(engine) = Engine::new() else { return };
+    let file = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n\
+                controller.quorum.bootstrap.servers=kafka1:9093,kafka2:9093\nbroker.rack=blank-blank";
+    let steps = r#". /opt/bitnami/scripts/libkafka.sh
+        printf %s "$1" > $KAFKA_CONF_FILE
+        if is_boolean_yes True && ! is_empty_value "$0"; then kafka_server_conf_set node.id "$0"; fi
+        replace_in_file $KAFKA_CONF_FILE blank 'a/&|'
+        echo 1@kafka1:9093:first,2@kafka2:9093:second > ${KAFKA_CONF_FILE%/*}/voters"#;
+
+    let folder = "/opt/bitnami/kafka/config";
+    let nodes = ["1", "2"].map(|id| {
+        let pod = service(&format!("kafka{id}"), "").mount(&format!("config{id}:{folder}"));
+        let init = pod.clone().with(&format!("KAFKA_CONF_FILE={folder}/server.properties"));
+        let init = with_command(init, &["bash", "-ec", steps, id, file]);
+        assert!(engine.start(&init).process.wait().success());
+
+        let node = pod.with(&format!("KAFKA_INITIAL_CONTROLLERS_FILE={folder}/voters"));
+        node.with("KAFKA_CFG_PROCESS_ROLES=controller,broker")
+            .mount(&format!("data{id}:/bitnami/kafka"))
+    });
+
+    let all = start_healthy(&engine, &nodes);
+    wait_until("both brokers with their rack", || {
+        let brokers = all[0].exec("kafka-cluster list-endpoints -b kafka1:9092", "").stdout;
+        brokers.matches(" a/&|-a/&| ").count() == 2
+    });
 }
 
 #[test]

@@ -7,6 +7,8 @@ use crate::ids::{BrokerId, LeaderEpoch};
 
 /// The variable in which a container's entry point lists the log directories that end with the container, separated by commas.
 pub const CONTAINER_DIRS_VARIABLE: &str = "LOG_DIRS_WITHOUT_VOLUME";
+/// The file in which a broker in a container names the partitions that wait for their logs. The health check prints it.
+pub const CONTAINER_WAITING_FILE: &str = "/dev/shm/kafka/waiting";
 
 /// The content of `/brokers/log_dirs/ID`: the number that the broker last wrote into each of its log directories.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

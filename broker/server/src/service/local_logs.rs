@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_common::zk::log_reports::CONTAINER_DIRS_VARIABLE;
+use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_FILE};
 use broker_storage::log::LogError;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
@@ -141,6 +142,9 @@ impl BrokerLogs {
                 missing.len(),
                 join_names(missing)
             );
+            if env_var(CONTAINER_DIRS_VARIABLE).is_some() {
+                show_in_health_check(self.inventory.clone(), missing.to_vec());
+            }
         }
 
         // No log starts empty while it may be on a directory that has failed.
@@ -155,6 +159,22 @@ impl BrokerLogs {
             );
         }
     }
+}
+
+/// Keeps the names of the missing logs in [`CONTAINER_WAITING_FILE`], until no log is missing.
+#[allow(clippy::disallowed_methods, reason = "a driver: writes a file that is in memory")]
+fn show_in_health_check(inventory: Arc<Inventory>, mut missing: Vec<TopicPartition>) {
+    tokio::spawn(async move {
+        let mut shown = None;
+        while !missing.is_empty() {
+            missing.retain(|partition| inventory.is_missing(partition));
+            if shown.replace(missing.len()) != Some(missing.len()) {
+                // The log has the same names, so a failure hides nothing.
+                let _ = std::fs::write(CONTAINER_WAITING_FILE, join_names(&missing));
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
 }
 
 /// For example `t-0, t-1, ...`.

@@ -20,7 +20,7 @@ mod topics;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use broker_common::zk::log_reports::CONTAINER_DIRS_VARIABLE;
+use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_FILE};
 use proto_container::driver::{self, Container};
 use proto_container::mounts::Mounts;
 use proto_container::variables::is_yes;
@@ -138,6 +138,8 @@ async fn check(start: &Start) -> Result<Report> {
 async fn launch(start: &Start, in_effect: &Report) -> Result<()> {
     let health = listeners::health_address(in_effect);
     driver::write_file(&format!("{CONFIG_DIR}/health"), health.as_bytes())?;
+    // In a pod, the file outlives the former container.
+    driver::write_file(CONTAINER_WAITING_FILE, b"")?;
 
     let connect = if let Some(format) = &start.format {
         let config = storage::read_config(&start.options)?;

@@ -50,6 +50,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/planner/src/machine/notifier.rs",
     "scripts/deploy/machine/notifier.sh",
     "broker/server/src/membership/session.rs",
+    "broker/server/src/service/local_logs.rs",
     "broker/storage/src/log/checkpoint.rs",
     "broker/storage/src/log/markers.rs",
     "broker/storage/src/shard/upkeep/clock_watch.rs",

@@ -13,11 +13,11 @@ x-service: &service
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
-  # The images have the same check, but podman does not read it there.
+  # Before version 25, Docker has only one interval. So it is short for the start, and after a success the check itself waits.
   healthcheck:
-    test: [CMD, /opt/container/health]
-    interval: 10s
-    timeout: 8s
+    test: [CMD-SHELL, "[ ! -e /dev/shm/was-healthy ] || sleep 9; /opt/container/health && : > /dev/shm/was-healthy"]
+    interval: 1s
+    timeout: 17s
     start_period: 60s
 
 x-zookeeper: &zookeeper
@@ -28,15 +28,15 @@ x-zookeeper: &zookeeper
 x-zookeeper-environment: &zookeeper-environment
   ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
   ZOO_AUTOPURGE_PURGEINTERVAL: "24"
+  # Any container could otherwise copy or replace all znodes through port 8080.
+  ZOO_CFG_EXTRA: admin.snapshot.enabled=false admin.restore.enabled=false
 
 x-kafka: &kafka
   image: localhost/broker:latest
   # A broker hands its partitions over before it ends.
   stop_grace_period: 60s
-  depends_on:
-    zoo1: {condition: service_healthy}
-    zoo2: {condition: service_healthy}
-    zoo3: {condition: service_healthy}
+  # A broker waits for the quorum itself.
+  depends_on: [zoo1, zoo2, zoo3]
 
 x-kafka-environment: &kafka-environment
   KAFKA_ZOOKEEPER_CONNECT: zoo1:2181,zoo2:2181,zoo3:2181

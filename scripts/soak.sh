@@ -74,7 +74,7 @@ need_rust
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # With CI=true a machine that cannot run them is a failure, not a pass.
 histories() {
-  CI=true HISTORY_MINUTES=$minutes cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
+  CI=true HISTORY_MINUTES=$minutes run_cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
 }
 if [ "$only" = sequences ]; then
   run_cargo build --workspace --bins --test sequences || exit
@@ -91,7 +91,7 @@ if [ "$only" = deploy ]; then
   export TEST_PACKAGE_CACHE
   trap 'rm -r "$TEST_PACKAGE_CACHE"' EXIT
   while :; do
-    if CI=true TEST_SEED=$seed cargo test --quiet --workspace --test scripts -- --ignored deploy::days::random_days; then
+    if CI=true TEST_SEED=$seed run_cargo test --quiet --workspace --test scripts -- --ignored deploy::days::random_days; then
       echo "seed $seed has passed"
     else
       status=1

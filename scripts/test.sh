@@ -2,7 +2,7 @@
 # Runs the tests, and prints the time of each stage.
 #
 #   scripts/test.sh                 the basic tests: all that are quick and need only Rust and Python
-#   scripts/test.sh extended        all others: Apache's servers, the clients' suites, machines with systemd, a browser
+#   scripts/test.sh extended        all others: Apache's servers, the clients' suites, machines with systemd, Docker, a browser
 #   scripts/test.sh all             both, with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
 #   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel in an emulator: an hour
@@ -85,7 +85,7 @@ stage_python() (
   python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.8 pytest==8.4.2 || exit
 
   cd "$root/scripts/python" || exit
-  "$tools/bin/ruff" check --no-cache --config pyproject.toml . ../package/image_config.py ../../integration-tests/bench || exit
+  "$tools/bin/ruff" check --no-cache --config pyproject.toml . ../package/image_config.py ../../integration-tests/{bench,packages} || exit
   "$tools/bin/mypy" --cache-dir "$tools/cache" || exit
 
   cd "$root/integration-tests/endurance" || exit
@@ -175,6 +175,8 @@ need_for_integration() {
   need_program prometheus prometheus
   need_program chromedriver chromium chromium-driver
   need_program curl curl
+  # The tests of the images unpack a Docker engine themselves, which calls this.
+  need_file /usr/sbin/iptables iptables
   need_file /usr/sbin/sshd openssh-server
   need_program sudo sudo
   need_program strace strace

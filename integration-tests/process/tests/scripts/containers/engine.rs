@@ -1,18 +1,20 @@
-//! Containers of one test, on the hosts of its own network: in a real runtime, or else in plain namespaces.
+//! The containers of one test, in a real Docker engine.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use harness::netns;
-use harness::proc::{Finished, Process, repo_root, run, skipped, target_dir, wait_until};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use harness::proc::{Finished, Process, run, skipped, target_dir, wait_until};
 use tempfile::TempDir;
 
-use super::images::{IMAGES, Image, texts};
-use super::runtime::{NO_PRIVILEGES, Network, Runtime, host_address};
+use super::docker::Docker;
+use super::images::{IMAGES, Image};
+
+/// Restrictions of `conf/compose.yaml` that keep a program from becoming root.
+const NO_PRIVILEGES: [&str; 2] = ["--cap-drop=ALL", "--security-opt=no-new-privileges"];
 
 /// Names of the hosts 1 to 6.
 pub(crate) const HOSTS: [&str; 6] = ["zoo1", "zoo2", "zoo3", "kafka1", "kafka2", "kafka3"];
@@ -25,7 +27,6 @@ pub(crate) struct Service {
     pub(crate) environment: Vec<(String, String)>,
     /// `NAME:TARGET`
     pub(crate) volumes: Vec<String>,
-    pub(crate) tmpfs: Vec<String>,
     pub(crate) command: Vec<String>,
     pub(crate) user: Option<String>,
     /// Whether the container has an engine's default privileges, and not the restrictions of `conf/compose.yaml`.
@@ -60,15 +61,6 @@ impl Service {
         self
     }
 
-    /// Returns the volumes of the image at which the service mounts nothing.
-    pub(crate) fn anonymous_volumes<'a>(&self, image: &'a Image) -> Vec<&'a str> {
-        let named = self.volumes.iter().filter_map(|one| one.split(':').nth(1));
-        let mounted: Vec<&str> = named.chain(self.tmpfs.iter().map(String::as_str)).collect();
-        let mut volumes = image.volumes();
-        volumes.retain(|target| !mounted.contains(target));
-        volumes
-    }
-
     fn host(&self) -> u8 {
         let index = HOSTS.iter().position(|name| *name == self.hostname);
         index.unwrap() as u8 + 1
@@ -80,9 +72,15 @@ impl Service {
     }
 }
 
+fn host_address(host: u8) -> String {
+    format!("10.77.0.{host}")
+}
+
 pub(crate) struct Engine {
-    network: Network,
+    pub(crate) docker: &'static Docker,
     dir: TempDir,
+    /// All tests use the same addresses, so one runs at a time.
+    _turn: MutexGuard<'static, ()>,
 }
 
 impl Engine {
@@ -96,8 +94,10 @@ impl Engine {
             skipped("images are made of Debian's packages, and there is no apt-get here");
             return None;
         }
-        let runtime = IMAGES.runtime.as_ref();
-        println!("runtime: {}", runtime.map_or("namespaces", Runtime::name));
+        let docker = IMAGES.docker.as_ref().inspect_err(|reason| skipped(reason)).ok()?;
+
+        static TURN: Mutex<()> = Mutex::new(());
+        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = tempfile::tempdir_in(target_dir()).unwrap();
         fs::create_dir(dir.path().join("volumes")).unwrap();
         let mut hosts = "127.0.0.1 localhost\n".to_owned();
@@ -105,8 +105,7 @@ impl Engine {
             hosts += &format!("{} {name}\n", host_address(host));
         }
         fs::write(dir.path().join("volumes/hosts"), hosts).unwrap();
-        let network = Network::new(runtime, HOSTS.len() as u8);
-        Some(Self { network, dir })
+        Some(Self { docker, dir, _turn })
     }
 
     pub(crate) fn dir(&self) -> &Path {
@@ -134,132 +133,68 @@ impl Engine {
     pub(crate) fn start(&self, service: &Service) -> Container {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let number = STARTED.fetch_add(1, Ordering::AcqRel);
-        let name = format!("zktest{}c{number}", std::process::id());
+        let name = format!("test{number}");
         let mut images = IMAGES.unpacked.iter();
         let image = images.find(|image| image.tag == service.image).unwrap();
         let service = service.clone().mount("hosts:/etc/hosts");
-        let (command, backend) = match &IMAGES.runtime {
-            Some(runtime) => self.in_runtime(runtime, &name, image, &service),
-            None => self.in_namespaces(number, image, &service),
-        };
-        let log = self.dir().join(format!("{name}.log"));
-        Container {
-            process: Process::spawn(&service.hostname, command, &log),
-            backend,
-            health_check: texts(&image.config["Healthcheck"]["Test"]).split_off(1),
-        }
-    }
 
-    fn in_runtime(
-        &self,
-        runtime: &'static Runtime,
-        name: &str,
-        image: &Image,
-        service: &Service,
-    ) -> (Command, Backend) {
-        let mut command = runtime.run_command();
-        command.args(["--name", name, "--hostname", &service.hostname]);
-        command.args(self.network.run_options(service.host()));
+        let mut command = self.docker.command(&["docker", "run", "--rm", "--pull=never"]);
+        // The client would add a warning to the log of an emulated image.
+        command.args(["--platform", &image.platform]);
+        command.args(["--name", &name, "--hostname", &service.hostname]);
+        command.args(["--network=hosts", "--ip", &host_address(service.host())]);
         command.args(NO_PRIVILEGES.iter().filter(|_| !service.is_unrestricted));
         command.args((!service.is_writable).then_some("--read-only"));
-        command.args(service.tmpfs.iter().map(|one| format!("--tmpfs={one}")));
         command.args(service.user.iter().map(|user| format!("--user={user}")));
         command.args(service.variables().map(|one| format!("--env={one}")));
         for volume in &service.volumes {
             command.arg("--volume").arg(self.bind(image, volume));
         }
         command.arg(&service.image).args(&service.command);
-        let name = name.to_owned();
-        (command, Backend::Runtime { runtime, name })
-    }
 
-    fn in_namespaces(&self, number: usize, image: &Image, service: &Service) -> (Command, Backend) {
-        let Network::Namespaces(net) = &self.network else {
-            unreachable!("only Docker has another network");
-        };
-        let config = &image.config;
-        let user = service.user.as_deref().or(config["User"].as_str()).unwrap();
-        let mut command = Command::new(repo_root().join("integration-tests/packages/container"));
-        command.args(service.is_unrestricted.then_some("--unrestricted"));
-        command.args(service.is_writable.then_some("--writable"));
-        command.arg(&image.root).args([&service.hostname, user]);
-        command.arg(config["WorkingDir"].as_str().unwrap());
-        // An engine gives an anonymous volume a name of 64 hexadecimal digits.
-        let anonymous = service.anonymous_volumes(image).into_iter().enumerate();
-        let anonymous = anonymous.map(|(at, target)| format!("{number:032x}{at:032x}:{target}"));
-        let volumes = service.volumes.iter().cloned().chain(anonymous);
-        command.args(volumes.map(|volume| self.bind(image, &volume)));
-        command.args(service.tmpfs.iter().map(|target| format!("tmpfs:{target}")));
-        let mut variables = texts(&config["Env"]);
-        variables.extend(service.variables());
-        command.arg("--").args(&variables).arg("--");
-        command.args(texts(&config["Entrypoint"]));
-        command.args(&service.command);
-        let user = user.to_owned();
-        let backend = Backend::Namespaces { user, variables };
-        (net.on_host(service.host(), &command), backend)
+        let log = self.dir().join(format!("{name}.log"));
+        let process = Process::spawn(&service.hostname, command, &log);
+        Container { process, docker: self.docker, name }
     }
 }
 
-enum Backend {
-    Runtime { runtime: &'static Runtime, name: String },
-    Namespaces { user: String, variables: Vec<String> },
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // A failed test leaves the containers of Compose.
+        let remove = "docker ps --all --quiet | xargs -r docker rm --force --volumes";
+        let _ = self.docker.command(&["sh", "-c", remove]).output();
+    }
 }
 
 pub(crate) struct Container {
+    /// the client that has started the container, and prints its output
     pub(crate) process: Process,
-    backend: Backend,
-    health_check: Vec<String>,
+    docker: &'static Docker,
+    name: String,
 }
 
 impl Container {
-    /// Process 1 of plain namespaces, once it runs below the image's root as the image's user.
-    fn pid(&self) -> Option<u32> {
-        let child = |pid: u32| {
-            let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
-            children.split(' ').next()?.parse::<u32>().ok()
-        };
-        let pid = child(child(self.process.pid())?)?;
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        (!status.contains("\nUid:\t0\t")).then_some(pid)
+    #[track_caller]
+    fn exec_words<'a>(&self, words: impl IntoIterator<Item = &'a str>, stdin: &str) -> Finished {
+        let mut exec = self.docker.command(&["docker", "exec", "--interactive", &self.name, "env"]);
+        exec.args(words);
+        run(exec, stdin.as_bytes())
     }
 
-    fn try_exec(&self, words: &[String], stdin: &str) -> Option<Finished> {
-        let mut enter = match &self.backend {
-            Backend::Runtime { runtime, name } => {
-                runtime.command(&["exec", "--interactive", name, "/usr/bin/env"])
-            }
-            Backend::Namespaces { user, variables } => {
-                let (uid, gid) = user.split_once(':').unwrap();
-                let mut enter = Command::new("nsenter");
-                enter.arg(format!("--target={}", self.pid()?));
-                enter.args(["--mount", "--uts", "--ipc", "--net", "--pid"]);
-                enter.args(["--root", "--wd", "--setuid", uid, "--setgid", gid]);
-                enter.args(["/usr/bin/env", "-i"]).args(variables);
-                enter
-            }
-        };
-        enter.args(words);
-        Some(run(enter, stdin.as_bytes()))
-    }
-
-    /// Runs a command in the container, as `docker exec` does.
+    /// Runs a command in the container. Blanks separate its words.
     #[track_caller]
     pub(crate) fn exec(&self, line: &str, stdin: &str) -> Finished {
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        self.try_exec(&words, stdin).expect("a running container")
+        self.exec_words(line.split(' '), stdin)
     }
 
     /// Runs a line of the shell in the container, as a health check with `CMD-SHELL` does.
     #[track_caller]
     pub(crate) fn shell(&self, line: &str) -> Finished {
-        let words = ["sh", "-c", line].map(str::to_owned);
-        self.try_exec(&words, "").expect("a running container")
+        self.exec_words(["sh", "-c", line], "")
     }
 
     pub(crate) fn is_healthy(&self) -> bool {
-        let checked = self.try_exec(&self.health_check, "");
-        checked.is_some_and(|checked| checked.status.success())
+        self.exec("/opt/container/health", "").status.success()
     }
 
     #[track_caller]
@@ -281,14 +216,7 @@ impl Container {
     /// Sends SIGTERM to process 1, which must end with status 0. Returns all that the container has printed.
     #[track_caller]
     pub(crate) fn stop(mut self) -> String {
-        match &self.backend {
-            Backend::Runtime { runtime, name } => {
-                run(runtime.command(&["kill", "--signal=TERM", name]), b"").success();
-            }
-            Backend::Namespaces { .. } => {
-                kill(Pid::from_raw(self.pid().unwrap() as i32), Signal::SIGTERM).unwrap();
-            }
-        }
+        self.docker.shell(&format!("docker kill --signal=TERM {}", self.name));
         assert_eq!(self.process.wait().code(), Some(0));
         self.process.log()
     }
@@ -297,8 +225,9 @@ impl Container {
 impl Drop for Container {
     fn drop(&mut self) {
         // A container outlives the client that has started it.
-        if let (Backend::Runtime { runtime, name }, None) = (&self.backend, self.process.exited()) {
-            let mut remove = runtime.command(&["rm", "--force", "--volumes", name]);
+        if self.process.exited().is_none() {
+            let mut remove =
+                self.docker.command(&["docker", "rm", "--force", "--volumes", &self.name]);
             let _ = remove.output();
         }
     }

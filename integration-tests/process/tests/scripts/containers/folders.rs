@@ -9,7 +9,7 @@ use harness::proc::run;
 
 use super::engine::Engine;
 use super::images::IMAGES;
-use super::{compose_services, fill, service, start_healthy, stop_all};
+use super::{fill, service, start_healthy, stop_all};
 
 fn owner(path: &Path) -> u32 {
     fs::symlink_metadata(path).unwrap().uid()
@@ -104,9 +104,10 @@ fn folder_of_another_user_is_refused() {
 
 /// Compose passes an anonymous volume of a released image only to an image that declares it too.
 #[test]
-fn released_volumes_stay_and_the_compose_file_mounts_them_all() {
+fn released_volumes_stay_and_are_named_as_anonymous() {
     let Some(engine) = Engine::new() else { return };
-    for service in compose_services() {
+    let bare = [service("zoo1", ""), service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1")];
+    for service in &bare {
         let released: &[&str] = match service.hostname.starts_with("zoo") {
             true => &["/data", "/datalog", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log"],
             false => &["/var/lib/kafka/data"],
@@ -115,9 +116,7 @@ fn released_volumes_stay_and_the_compose_file_mounts_them_all() {
         let image = images.find(|image| image.tag == service.image).unwrap();
         assert_eq!(image.volumes(), released);
         assert_eq!(image.config["User"], "1000:1000");
-        assert_eq!(service.anonymous_volumes(image), [""; 0]);
     }
-    let bare = [service("zoo1", ""), service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1")];
     for container in start_healthy(&engine, &bare).into_iter().rev() {
         let log = container.stop();
         assert!(log.contains("data is on an anonymous volume: "), "{log}");

@@ -8,14 +8,13 @@ use std::sync::LazyLock;
 use harness::proc::{binary, repo_root, run, target_dir};
 use serde_json::Value;
 
-use super::runtime::Runtime;
+use super::docker::Docker;
 
 pub(crate) static IMAGES: LazyLock<Images> = LazyLock::new(Images::prepare);
 
 pub(crate) struct Images {
     pub(crate) unpacked: Vec<Image>,
-    /// `None`: containers run in plain namespaces.
-    pub(crate) runtime: Option<Runtime>,
+    pub(crate) docker: Result<Docker, String>,
 }
 
 impl Images {
@@ -27,16 +26,21 @@ impl Images {
         let unpacked: Vec<Image> = (archives.iter().enumerate())
             .map(|(at, archive)| Image::unpack(archive, &dir.join(format!("image{at}"))))
             .collect();
-        let runtime = Runtime::find(&dir, &unpacked[0].root);
-        if let Some(runtime) = &runtime {
-            archives.iter().for_each(|archive| runtime.load(archive));
+
+        let docker = Docker::start();
+        if let Ok(docker) = &docker {
+            for archive in &archives {
+                let load = ["docker", "load", "--input", archive.to_str().unwrap()];
+                run(docker.command(&load), b"").success();
+            }
+            docker.shell("docker network create --subnet=10.77.0.0/24 --gateway=10.77.0.254 hosts");
         }
-        Self { unpacked, runtime }
+        Self { unpacked, docker }
     }
 }
 
 /// Creates a folder for this process below `parent`. A static is never dropped, so the next process removes the folder.
-pub(crate) fn process_dir(parent: &Path) -> PathBuf {
+fn process_dir(parent: &Path) -> PathBuf {
     let all = parent.join("zktest-images");
     for entry in fs::read_dir(&all).into_iter().flatten().flatten() {
         if !Path::new("/proc").join(entry.file_name()).exists() {
@@ -81,7 +85,7 @@ fn untar(archive: &Path, folder: &Path) {
     run(tar, b"").success();
 }
 
-pub(crate) fn texts(list: &Value) -> Vec<String> {
+fn texts(list: &Value) -> Vec<String> {
     serde_json::from_value(list.clone()).unwrap()
 }
 
@@ -117,6 +121,7 @@ fn check_oci_layout(layout: &Path, docker: &Value, config: &Value) {
 
 pub(crate) struct Image {
     pub(crate) tag: String,
+    pub(crate) platform: String,
     pub(crate) root: PathBuf,
     pub(crate) config: Value,
 }
@@ -141,8 +146,8 @@ impl Image {
             untar(&layout.join(layer), &root);
         }
         fs::remove_dir_all(layout).unwrap();
-        // A container mounts its own file there.
-        fs::write(root.join("etc/hosts"), "").unwrap();
-        Self { tag: texts(&docker["RepoTags"]).remove(0), root, config: config["config"].clone() }
+        let tag = texts(&docker["RepoTags"]).remove(0);
+        let platform = format!("linux/{}", config["architecture"].as_str().unwrap());
+        Self { tag, platform, root, config: config["config"].clone() }
     }
 }

@@ -7,13 +7,14 @@
     reason = "a test: starts real processes, prints its progress"
 )]
 
+mod compose;
+mod docker;
 mod dockerfile;
 mod engine;
 mod folders;
 mod images;
 mod nodes;
 mod other_images;
-mod runtime;
 mod testcontainers;
 
 use std::fs;
@@ -49,26 +50,6 @@ fn compose_file() -> serde_yaml::Value {
     let mut file: serde_yaml::Value = serde_yaml::from_str(&text).unwrap();
     file.apply_merge().unwrap();
     file
-}
-
-/// The services of `conf/compose.yaml`, in the order of `HOSTS`.
-fn compose_services() -> [Service; 6] {
-    let file = compose_file();
-    let text = |value: &serde_yaml::Value| value.as_str().unwrap().to_owned();
-    HOSTS.map(|name| {
-        let service = &file["services"][name];
-        let environment = service["environment"].as_mapping().unwrap().iter();
-        let volumes = service["volumes"].as_sequence().unwrap();
-        let tmpfs = service["tmpfs"].as_sequence().into_iter().flatten();
-        Service {
-            image: text(&service["image"]),
-            hostname: text(&service["hostname"]),
-            environment: environment.map(|(k, v)| (text(k), text(v))).collect(),
-            volumes: volumes.iter().map(text).collect(),
-            tmpfs: tmpfs.map(text).collect(),
-            ..Service::default()
-        }
-    })
 }
 
 fn with_command(service: Service, words: &[&str]) -> Service {
@@ -180,65 +161,14 @@ fn servers_are_process_1_reap_orphans_and_have_their_files() {
 }
 
 #[test]
-fn zookeeper_image_has_doctor_and_why() {
-    let Some(engine) = Engine::new() else { return };
-    let single = service("zoo1", "ZOO_SERVERS=server.1=zoo1:2888:3888;2181");
-    let servers = start_healthy(&engine, &[single]);
-    servers[0].exec("zkWhy.sh --leader", "").success();
-    // The doctor prints its findings, and fails with some of them.
-    let doctor = servers[0].exec("zkDoctor.sh", "");
-    assert!(!doctor.stdout.is_empty(), "{doctor:?}");
-    assert!(!doctor.stdout.contains("cannot be reached"), "{doctor:?}");
-    stop_all(servers);
-}
-
-#[test]
 fn server_without_quorum_is_unhealthy() {
     let Some(engine) = Engine::new() else { return };
-    let mut servers = start_healthy(&engine, &compose_services()[..2]);
+    let members = "ZOO_SERVERS=server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181";
+    let member = |id| service(&format!("zoo{id}"), members).with(&format!("ZOO_MY_ID={id}"));
+    let mut servers = start_healthy(&engine, &[member(1), member(2)]);
     stop_all(servers.pop());
     wait_until("a server without a quorum to be unhealthy", || !servers[0].is_healthy());
     stop_all(servers);
-}
-
-#[test]
-fn commands_of_the_manual_pass_a_first_record() {
-    let Some(engine) = Engine::new() else { return };
-    let services = compose_services();
-    let servers = start_healthy(&engine, &services[..3]);
-    let brokers = start_healthy(&engine, &services[3..]);
-
-    let page = fs::read_to_string(repo_root().join("docs/reference/containers.md")).unwrap();
-    let exec = "    docker compose -f conf/compose.yaml exec kafka1 ";
-    let commands = page.lines().filter_map(|line| line.strip_prefix(exec));
-    let outputs: Vec<String> = commands.map(|line| brokers[0].shell(line).success()).collect();
-
-    assert_eq!(outputs.last().unwrap(), "hello\n");
-    drop((brokers, servers));
-}
-
-#[test]
-fn compose_file_keeps_records_in_its_volumes() {
-    let Some(engine) = Engine::new() else { return };
-    let services = compose_services();
-    let servers = start_healthy(&engine, &services[..3]);
-    let brokers = start_healthy(&engine, &services[3..]);
-    let topic = "--bootstrap-server kafka1:9092 --topic test";
-    wait_until("a topic on three brokers", || {
-        let created = brokers[0].exec(&format!("kafka-topics.sh --create {topic}"), "");
-        created.status.success()
-    });
-    let produce = format!("kafka-console-producer {topic} --sync --request-required-acks -1");
-    brokers[1].exec(&produce, "kept\n").success();
-    stop_all(brokers.into_iter().chain(servers));
-
-    // New containers have only the named volumes of the former ones.
-    let servers = start_healthy(&engine, &services[..3]);
-    let brokers = start_healthy(&engine, &services[3..]);
-    let consume = format!("kafka-console-consumer.sh {topic} --partition 0 --offset earliest");
-    let consumed = brokers[2].exec(&format!("{consume} --max-messages 1"), "");
-    assert_eq!(consumed.success(), "kept\n");
-    drop((brokers, servers));
 }
 
 #[test]
@@ -481,7 +411,7 @@ fn broker_without_zookeeper_is_unhealthy_and_ends_at_sigterm() {
     let waiting = service("kafka1", "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181");
     let waiting = waiting.with("KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS=600000");
     let mut waiting = engine.start(&waiting);
-    waiting.wait_for_log("Connection refused");
+    waiting.wait_for_log("no ZooKeeper server answers yet");
     assert!(!waiting.is_healthy());
     waiting.stop();
 }

@@ -1,6 +1,8 @@
-//! The steps of Testcontainers' modules for Kafka. Each starts a waiting shell, adds a script, and waits for a line of the log.
+//! Testcontainers' module for Python, and the steps of its other modules for Kafka. Each starts a waiting shell, adds a script, and
+//! waits for a line of the log.
 
-use harness::proc::wait_until;
+use harness::peers::python;
+use harness::proc::{skipped, wait_until};
 
 use super::engine::{Container, Engine};
 use super::{client_file, is_served, pass_record, service, with_command};
@@ -50,8 +52,24 @@ fn append_format(options: &str) -> String {
     )
 }
 
-fn configure_and_launch() -> String {
-    format!(". {CONFLUENT}/bash-config\n{CONFLUENT}/configure\n{CONFLUENT}/launch")
+#[test]
+fn module_for_python_passes_a_record_with_and_without_kraft() {
+    let Some(engine) = Engine::new() else { return };
+    // The module imports `packaging`, and does not declare it.
+    let packages = ["confluent_kafka==2.4.0", "packaging==25.0", "testcontainers==4.15.0"];
+    let python = match python("testcontainers", &packages) {
+        Ok(python) => python,
+        Err(why) => return skipped(&why),
+    };
+    engine.docker.shell("docker tag localhost/broker localhost/broker:8.0.0");
+
+    let script = "integration-tests/packages/use_testcontainers.py";
+    let mut command = engine.docker.command(&[python.to_str().unwrap(), script]);
+    // The engine cannot pull the image that removes forgotten containers.
+    command.env("TESTCONTAINERS_RYUK_DISABLED", "true");
+    command.env("TESTCONTAINERS_HOST_OVERRIDE", "localhost");
+    command.env("TESTCONTAINERS_CONNECTION_MODE", "docker_host");
+    assert_eq!(crate::packages::run_slow(command), "with ZooKeeper\nwith roles\n");
 }
 
 #[test]
@@ -69,20 +87,18 @@ fn steps_for_java_dotnet_and_rust_start_a_node() {
 }
 
 #[test]
-fn steps_for_go_and_python_format_the_node_themselves() {
+fn steps_for_go_format_the_node_themselves() {
     let Some(engine) = Engine::new() else { return };
     let skip_checks = format!("echo > {CONFLUENT}/ensure");
     // Go formats with a random id, also if the test has set CLUSTER_ID.
-    for (id, ready) in [("$(kafka-storage random-uuid)", RUNNING), ("$CLUSTER_ID", STARTED)] {
-        let format = append_format(&format!("-t \"{id}\""));
-        let script = [ADVERTISE, &format, &skip_checks, &configure_and_launch()];
-        let variables = [ROLES, IDS, "KAFKA_REST_BOOTSTRAP_SERVERS=PLAINTEXT://0.0.0.0:9093"];
-        let node = start(&engine, &variables, &script, ready);
-        pass_record(&node, "localhost:9093");
+    let format = append_format("-t \"$(kafka-storage random-uuid)\"");
+    let launch = format!(". {CONFLUENT}/bash-config\n{CONFLUENT}/configure\n{CONFLUENT}/launch");
+    let variables = [ROLES, IDS, "KAFKA_REST_BOOTSTRAP_SERVERS=PLAINTEXT://0.0.0.0:9093"];
+    let node = start(&engine, &variables, &[ADVERTISE, &format, &skip_checks, &launch], RUNNING);
+    pass_record(&node, "localhost:9093");
 
-        let meta = node.exec("cat /var/lib/kafka/data/meta.properties", "").success();
-        assert_eq!(meta.contains("4L6g3nShT"), id == "$CLUSTER_ID", "{meta}");
-    }
+    let meta = node.exec("cat /var/lib/kafka/data/meta.properties", "").success();
+    assert!(!meta.contains("4L6g3nShT"), "{meta}");
 }
 
 /// Compose files have such steps too.
@@ -119,8 +135,6 @@ fn default_steps_for_confluent_run_zookeeper_next_to_the_broker() {
     );
     // .NET keeps the variables for KRaft, except the roles.
     let variables = [IDS, "KAFKA_ZOOKEEPER_CONNECT=localhost:2181"];
-    for last in [&configure_and_launch(), "exec /etc/confluent/docker/run"] {
-        let script = [&zookeeper, &format!("{ADVERTISE},"), last];
-        pass_record(&start(&engine, &variables, &script, STARTED_WITH_ZOOKEEPER), "localhost:9093");
-    }
+    let script = [&zookeeper, &format!("{ADVERTISE},"), "exec /etc/confluent/docker/run"];
+    pass_record(&start(&engine, &variables, &script, STARTED_WITH_ZOOKEEPER), "localhost:9093");
 }

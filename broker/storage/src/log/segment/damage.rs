@@ -50,7 +50,7 @@ pub(in crate::log) enum DamageEvent {
     /// A start, a read or a compaction has met a flaw.
     Suspected,
     Inspected(Signs),
-    /// These are all holes from now on.
+    /// The given holes replace all that were known.
     HolesFound(Vec<Hole>),
     /// Another replica has shown that the gap after the segment is not due to compaction.
     GapLost,

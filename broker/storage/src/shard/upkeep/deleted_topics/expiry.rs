@@ -106,7 +106,7 @@ impl DeletedTopics {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.due_ms.load(Ordering::Relaxed) == NEVER
+        self.due_ms.load(Ordering::Acquire) == NEVER
     }
 
     pub(super) fn set_outages(&self, outages: Option<Outages>) {

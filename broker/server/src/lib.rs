@@ -9,7 +9,7 @@ pub mod group;
 pub mod handlers;
 mod latch;
 pub mod lease;
-pub mod log_recovery;
+pub mod log_election;
 pub mod loggers;
 pub mod membership;
 mod monitor;

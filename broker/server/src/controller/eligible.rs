@@ -1,5 +1,5 @@
 //! Keeps the list of [eligible replicas](broker_common::zk::eligible) in a partition's state. Pure. The controller elects none of
-//! them, because only a replica's own broker knows whether its log is still whole (`log_recovery`).
+//! them, because only a replica's own broker knows whether its log is still whole (`log_election`).
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;

@@ -1,5 +1,5 @@
 //! The controller: the broker that elects leaders, changes ISRs and announces both. Mirrors `kafka.controller`. After an
-//! accident or on a full disk, any broker may also write a partition's state: see [`crate::log_recovery`].
+//! accident or on a full disk, any broker may also write a partition's state: see [`crate::log_election`].
 //!
 //! # The problem
 //!

@@ -41,7 +41,7 @@ use super::tokens::TokenChanges;
 use crate::controller::Event;
 use crate::controller::driver::{ActiveController, ControlLoss};
 use crate::controller::request::ControllerRequest;
-use crate::log_recovery::{LogElections, Readiness};
+use crate::log_election::{LogElections, Readiness};
 use crate::service::controller_channels::{Channels, controller_rules};
 use crate::service::local_logs::BrokerLogs;
 use crate::service::{Broker, members, missed_deletions};

@@ -580,7 +580,7 @@ pub struct TakenRole {
     /// The local broker was the leader before. If it still is, no other broker can have led in between.
     pub has_led: bool,
     /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
-    /// leading would erase that sign of an older ZooKeeper. `log_recovery` raises the epoch.
+    /// leading would erase that sign of an older ZooKeeper. `log_election` raises the epoch.
     pub is_withheld: bool,
 }
 

@@ -10,7 +10,7 @@ use broker_storage::partition::Withdrawal;
 use tracing::debug;
 
 use super::Broker;
-use crate::log_recovery::full_disk::withdraw;
+use crate::log_election::full_disk::withdraw;
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -1,4 +1,4 @@
-//! The logs of this broker, as the elections by logs see them (`log_recovery`), and the lines about missing ones.
+//! The logs of this broker, as the elections by logs see them (`log_election`), and the lines about missing ones.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tracing::{error, warn};
 
 use super::Broker;
-use crate::log_recovery::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
+use crate::log_election::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
 use crate::replication::strays::Identity;
 
 /// Partitions that a line of the log names.

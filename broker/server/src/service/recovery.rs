@@ -19,8 +19,8 @@ use tracing::warn;
 
 use super::Broker;
 use super::deleted_topics::{self, ReturnError};
-use crate::log_recovery::LogSummary;
-use crate::log_recovery::decisions::{self, Decision, DecisionError};
+use crate::log_election::LogSummary;
+use crate::log_election::decisions::{self, Decision, DecisionError};
 use crate::replication::recovery::{Assigned, FolderError};
 
 /// Time for the controller to send a topic's new id to this broker.

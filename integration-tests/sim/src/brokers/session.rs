@@ -13,7 +13,7 @@ use broker::controller::driver::{ActiveController, ControlLoss};
 use broker::controller::{
     self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
 };
-use broker::log_recovery::{LocalLog, LogElections, Readiness, Settings};
+use broker::log_election::{LocalLog, LogElections, Readiness, Settings};
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};

@@ -283,7 +283,7 @@ const BROKER_LAYERS: [&str; 22] = [
     "txn",
     "lease",
     "controller",
-    "log_recovery",
+    "log_election",
     "service",
     "membership",
     "handlers",

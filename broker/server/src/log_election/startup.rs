@@ -457,7 +457,7 @@ async fn adopt_run_record(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_recovery::driver::Settings;
+    use crate::log_election::driver::Settings;
 
     #[test]
     fn later_survey_raises_the_mark_and_keeps_the_witnessed_isr() {

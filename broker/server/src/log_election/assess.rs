@@ -100,7 +100,7 @@ mod tests {
 
     use super::Alert::{Missing, OlderOnlyReplica, StartsEmpty};
     use super::*;
-    use crate::log_recovery::LogSummary;
+    use crate::log_election::LogSummary;
 
     #[test]
     fn verdict_follows_the_evidence() {

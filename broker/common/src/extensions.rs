@@ -13,9 +13,9 @@ pub enum Extension {
     Deletions = tags::DELETIONS,
     /// In IncrementalAlterConfigs: a sentence for each key that is accepted, but has no effect on the running broker.
     ConfigNotes = tags::CONFIG_NOTES,
-    /// In DescribeLogDirs: a [`BrokerReport`](crate::recovery::BrokerReport) as JSON.
+    /// In DescribeLogDirs: a [`BrokerReport`](crate::recover_orders::BrokerReport) as JSON.
     RecoveryReport = tags::RECOVERY_REPORT,
-    /// In AlterReplicaLogDirs: the request has [`Order`](crate::recovery::Order)s as JSON, and the response has a receipt.
+    /// In AlterReplicaLogDirs: the request has [`Order`](crate::recover_orders::Order)s as JSON, and the response has a receipt.
     RecoveryOrders = tags::RECOVERY_ORDERS,
     /// In AlterReplicaLogDirs: the request has the id of a broker to unregister, and the response has an error code.
     Unregister = tags::UNREGISTER,

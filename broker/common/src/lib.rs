@@ -18,7 +18,7 @@ pub mod patterns;
 pub mod probe;
 pub mod quota;
 pub mod recent;
-pub mod recovery;
+pub mod recover_orders;
 pub mod security;
 pub mod set_aside;
 pub mod share_format;

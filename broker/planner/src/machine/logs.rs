@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use broker_common::recovery::deleted_topics::NOTE_PREFIX;
+use broker_common::recover_orders::deleted_topics::NOTE_PREFIX;
 use broker_common::set_aside;
 use proto_runtime::process::clock::now_ms;
 

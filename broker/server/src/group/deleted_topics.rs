@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{FormerOffset, GroupOffsets};
+use broker_common::recover_orders::deleted_topics::{FormerOffset, GroupOffsets};
 use broker_common::share_format::StoredShareState;
 use indexmap::IndexMap;
 use proto::kafka::{ErrorCode, Uuid};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::to_tags;
+use broker_common::recover_orders::to_tags;
 use broker_common::security::Operation;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{LogDir, LogInDir, MoveRefused};
@@ -26,7 +26,7 @@ use proto_status::findings::forecast::Forecast;
 use proto_status::page::inquiry::Inquiry;
 use tracing::warn;
 
-use super::{Call, Handled, recovery};
+use super::{Call, Handled, recover_orders};
 use crate::service::{inquiry, members, quorum};
 
 /// Longest name that a file system takes.
@@ -40,7 +40,7 @@ const MAX_QUESTION_BYTES: usize = 128 << 10;
 pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
     Handled::pending(async move {
         if Extension::RecoveryReport.read(&request.unknown_tags).is_some() {
-            let unknown_tags = recovery::report(&call).await;
+            let unknown_tags = recover_orders::report(&call).await;
             return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
         }
         if Extension::Quorum.read(&request.unknown_tags).is_some() {
@@ -186,7 +186,7 @@ fn saturating_i64(bytes: u64) -> i64 {
 pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled {
     Handled::pending(async move {
         if Extension::RecoveryOrders.read(&request.unknown_tags).is_some() {
-            let unknown_tags = recovery::execute(&call, &request.unknown_tags).await;
+            let unknown_tags = recover_orders::execute(&call, &request.unknown_tags).await;
             return call
                 .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });
         }

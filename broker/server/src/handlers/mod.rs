@@ -55,7 +55,7 @@ mod placement;
 mod produce;
 mod reassignments;
 mod records;
-mod recovery;
+mod recover_orders;
 mod refusals;
 mod sasl;
 mod share;

@@ -2,7 +2,7 @@
 
 use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::recovery::{ElectionFacts, Extent};
+use broker_common::recover_orders::{ElectionFacts, Extent};
 use broker_common::zk::access::retry;
 use broker_common::zk::log_reports::{LogReports, Report};
 use broker_common::zk::paths;

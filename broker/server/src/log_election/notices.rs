@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use proto_runtime::format::text::format_list;
 use proto_status::history::{self, Event, Kind, Partitions};
 use tracing::{info, warn};

@@ -7,7 +7,7 @@ use broker_storage::shard::{Inventory, LogManager};
 use proto::kafka::Uuid;
 use tracing::{info, warn};
 
-use super::recovery::FolderError;
+use super::recover_orders::FolderError;
 use super::replica_manager::ReplicaManager;
 
 /// A topic whose deletion the controller has noted for this broker.

@@ -52,7 +52,7 @@ mod log_dirs;
 pub(crate) mod missed_deletions;
 pub mod missing_logs;
 mod offset_queries;
-pub(crate) mod recovery;
+pub(crate) mod recover_orders;
 pub mod repair_source;
 pub mod replica_manager;
 pub mod sim;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogManager, ShardGone, StoredLog};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::{TopicPartition, is_internal};
-use broker_common::recovery::deleted_topics::{
+use broker_common::recover_orders::deleted_topics::{
     DeletionNote, FormerOffset, FormerPartition, GroupOffsets, KeptTopic, NameState, Outages,
     TxnOutcomes, successor_id,
 };
@@ -33,7 +33,7 @@ use crate::controller::znodes::read_states;
 use crate::controller::{LeaderAndIsr, Write};
 use crate::group::effect::Reply;
 use crate::replication::fence::{StopOrder, is_for_former_run};
-use crate::replication::recovery::FolderError;
+use crate::replication::recover_orders::FolderError;
 use crate::replication::strays::KeptIds;
 use crate::replication::topic_ids::new_topic_id;
 

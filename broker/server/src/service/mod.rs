@@ -16,7 +16,7 @@
 //! | `full_disk` | replicas on a full disk leave their ISRs |
 //! | `repairs` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
-//! | `recovery` | the report for `kafka-recover.sh`, and its orders |
+//! | `recover_orders` | the report for `kafka-recover.sh`, and its orders |
 //! | `deleted_topics` | the notes of a deleted topic, and its return |
 //! | `quorum` | the state of a node's voters, for `kafka-metadata-quorum.sh` |
 //! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
@@ -50,7 +50,7 @@ pub(crate) mod members;
 mod metadata_report;
 pub(crate) mod missed_deletions;
 pub(crate) mod quorum;
-pub(crate) mod recovery;
+pub(crate) mod recover_orders;
 pub(crate) mod repairs;
 pub(crate) mod share;
 pub(crate) mod shared_lease;

@@ -1,7 +1,7 @@
 //! Answers questions to a running broker: its history, then the present state and the broker that knows more.
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use proto::escape;
 use proto_runtime::format::text;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use broker_common::extensions::Extension;
 use broker_common::node::quorum_report::QuorumReport;
-use broker_common::recovery::from_tags;
+use broker_common::recover_orders::from_tags;
 use clap::Command;
 use proto_client::kafka_client::admin::WithLogs;
 

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_common::recovery::deleted_topics::{
+use broker_common::recover_orders::deleted_topics::{
     FormerPartition, GroupOffsets, KeptTopic, NameState, successor_id,
 };
-use broker_common::recovery::{Extent, Order, PartitionName, ReplicaLog};
+use broker_common::recover_orders::{Extent, Order, PartitionName, ReplicaLog};
 use proto::escape::name_or;
 use proto_runtime::format::text::{format_count, format_duration, format_size, format_time};
 

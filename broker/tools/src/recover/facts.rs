@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_common::recovery::{
+use broker_common::recover_orders::{
     BrokerReport, CopyKind, ElectionFacts, Extent, KeptCopy, PartitionName, ReplicaLog,
 };
 use proto::kafka::messages::metadata::MetadataResponse;

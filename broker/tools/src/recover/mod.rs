@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use broker_common::arguments::{own_command, parse_own};
 use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
-use broker_common::recovery::{COMMAND, PartitionName};
+use broker_common::recover_orders::{COMMAND, PartitionName};
 use clap::Command;
 use proto::escape;
 use proto::kafka::Uuid;

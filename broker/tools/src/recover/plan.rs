@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use broker_common::recovery::{CopyKind, Extent, Order, PartitionName, ReplicaLog};
+use broker_common::recover_orders::{CopyKind, Extent, Order, PartitionName, ReplicaLog};
 use proto::kafka::Uuid;
 
 use super::facts::{Facts, Located, Partition, ReplicaState};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use broker_common::extensions::Extension;
-use broker_common::recovery::{self, BrokerReport, Order, PartitionName, Receipt};
+use broker_common::recover_orders::{self, BrokerReport, Order, PartitionName, Receipt};
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::{CallError, Cluster};
@@ -39,7 +39,7 @@ pub(super) async fn fetch_facts(cluster: &mut Cluster) -> Result<Facts, Failure>
         };
         response.error_code.check(None)?;
 
-        match recovery::from_tags(Extension::RecoveryReport, &response.unknown_tags) {
+        match recover_orders::from_tags(Extension::RecoveryReport, &response.unknown_tags) {
             Some(BrokerReport { error: Some(error), .. }) => {
                 eprintln!("Broker {id} cannot report its logs: {}", proto::escape::line(&error));
             }
@@ -55,13 +55,13 @@ pub(super) async fn send_orders(
     broker: i32,
     orders: &[&Order],
 ) -> Result<(), Failure> {
-    let unknown_tags = recovery::to_tags(Extension::RecoveryOrders, &orders);
+    let unknown_tags = recover_orders::to_tags(Extension::RecoveryOrders, &orders);
     let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
     let response = cluster.connect_broker(broker).await?.call(&request).await?;
 
     // The response has no field for an error, so a refusal is an empty one.
     let receipt: Option<Receipt> =
-        recovery::from_tags(Extension::RecoveryOrders, &response.unknown_tags);
+        recover_orders::from_tags(Extension::RecoveryOrders, &response.unknown_tags);
     let Some(receipt) = receipt else {
         return Err(Failure(format!(
             "Broker {broker} has refused the orders: the user needs the permission Alter on the cluster."

@@ -1,6 +1,6 @@
 //! The choices for clusters that are described by hand.
 
-use broker_common::recovery::{CopyKind, Extent, KeptCopy, Order, ReplicaLog};
+use broker_common::recover_orders::{CopyKind, Extent, KeptCopy, Order, ReplicaLog};
 
 use super::facts::{Redundancy, ReplicaState};
 use super::plan::Phase;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_common::recovery::{CopyKind, Extent, PartitionName, ReplicaLog};
+use broker_common::recover_orders::{CopyKind, Extent, PartitionName, ReplicaLog};
 use proto::escape::name_or;
 use proto::kafka::Uuid;
 use proto_runtime::format::text::{format_count, format_size};

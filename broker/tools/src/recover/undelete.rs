@@ -1,8 +1,8 @@
 //! Brings a deleted topic back. Each step can be repeated, so the same command finishes an interrupted one.
 
 use broker_common::names::TRANSACTIONS_TOPIC;
-use broker_common::recovery::Order;
-use broker_common::recovery::deleted_topics::{FormerOffset, TxnOutcomes};
+use broker_common::recover_orders::Order;
+use broker_common::recover_orders::deleted_topics::{FormerOffset, TxnOutcomes};
 use proto::kafka::messages::describe_transactions::{
     DescribeTransactionsRequest, TransactionState,
 };

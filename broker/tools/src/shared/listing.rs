@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker_common::clock::Clock;
 use broker_common::names::OFFSETS_TOPIC;
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use proto::kafka::Str;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};

@@ -10,6 +10,8 @@ const PUBLISHED: &[(&str, &str)] = &[
     ("broker::log_election::full_disk", "broker::controller::full_disk"),
     ("broker::log_election::startup", "broker::controller::log_election::driver"),
     ("broker::log_election", "broker::controller::log_election"),
+    ("broker::replication::recover_orders", "broker::replication::recovery"),
+    ("broker::service::recover_orders", "broker::service::recovery"),
     ("broker_storage::log::full_disk", "broker::log::room"),
     ("broker_storage::shard::disk::full_disk", "broker::shard::room"),
     ("broker_storage::shard::disk", "broker::shard"),

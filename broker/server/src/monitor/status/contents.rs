@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::KeptTopic;
+use broker_common::recover_orders::deleted_topics::KeptTopic;
 use proto_runtime::format::text::{format_duration, format_size};
 use proto_status::cluster::{Cluster, is_internal};
 use proto_status::page::kafka::Contents;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use proto_runtime::process::clock::now_ms;
 use proto_status::cluster::Cluster;
 use proto_status::findings::{Finding, Rule};

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::{CopyKind, Extent, KeptCopy};
+use broker_common::recover_orders::{CopyKind, Extent, KeptCopy};
 use broker_common::set_aside::{self, Cut};
 use proto::kafka::Uuid;
 

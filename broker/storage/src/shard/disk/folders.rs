@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::checkpoint::parse_lines;
-use broker_common::recovery::Extent;
+use broker_common::recover_orders::Extent;
 
 use crate::log::{checkpoint, file};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker_common::names::{OFFSETS_TOPIC, is_internal};
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use proto::escape::name_or;
 use proto_runtime::format::text::format_first_names;
 use proto_status::doctor::checks::{check_own_clock, start_command, unprivileged_finding};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::COMMAND;
+use broker_common::recover_orders::COMMAND;
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 
 use crate::reassign::plan::join_commas;

@@ -1,7 +1,7 @@
 //! `deleted.topic.retention.ms`: `kafka-recover` brings a deleted topic back, and its copies go when they have to.
 
 use broker_common::extensions::Extension;
-use broker_common::recovery::{self, Order, PartitionName, Receipt};
+use broker_common::recover_orders::{self, Order, PartitionName, Receipt};
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 
 use super::*;
@@ -63,10 +63,10 @@ impl Machines {
 
     /// Returns the error of an order.
     fn order(&self, broker: i32, order: &Order) -> Option<String> {
-        let unknown_tags = recovery::to_tags(Extension::RecoveryOrders, &[order]);
+        let unknown_tags = recover_orders::to_tags(Extension::RecoveryOrders, &[order]);
         let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
         let tags = self.client(broker).call(2, &request).unwrap().unknown_tags;
-        recovery::from_tags::<Receipt>(Extension::RecoveryOrders, &tags).unwrap().error
+        recover_orders::from_tags::<Receipt>(Extension::RecoveryOrders, &tags).unwrap().error
     }
 
     fn await_removal(&self, id: i32) {

@@ -1,7 +1,7 @@
 //! Ordinary days that need no remedy, and `kafka-recover` for those that do. No broker restarts for a remedy.
 
 use broker_common::extensions::Extension;
-use broker_common::recovery::{self, Order, PartitionName, Receipt};
+use broker_common::recover_orders::{self, Order, PartitionName, Receipt};
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::request::DeleteRequest;
@@ -335,11 +335,11 @@ fn broker_removes_only_its_copies() {
     for path in [outside, log.join("00000000000000000000.log"), log, machines.disk(1)] {
         let name = PartitionName { topic: TOPIC.into(), index: 0 };
         let orders = [Order::Remove { name, path: path.display().to_string() }];
-        let unknown_tags = recovery::to_tags(Extension::RecoveryOrders, &orders);
+        let unknown_tags = recover_orders::to_tags(Extension::RecoveryOrders, &orders);
         let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
         let tags = machines.client(1).call(2, &request).unwrap().unknown_tags;
 
-        let receipt: Receipt = recovery::from_tags(Extension::RecoveryOrders, &tags).unwrap();
+        let receipt: Receipt = recover_orders::from_tags(Extension::RecoveryOrders, &tags).unwrap();
         assert!(receipt.error.unwrap().contains("is not a copy"));
         assert!(path.exists());
     }

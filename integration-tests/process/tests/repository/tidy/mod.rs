@@ -254,7 +254,7 @@ const BROKER_COMMON_LAYERS: [&str; 21] = [
     "arguments",
     "log_files",
     "set_aside",
-    "recovery",
+    "recover_orders",
     "share_format",
     "security",
     "quota",

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use broker_common::clock::Clock;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{DeletionNote, Outages};
+use broker_common::recover_orders::deleted_topics::{DeletionNote, Outages};
 use proto::kafka::Uuid;
 use proto_runtime::process::disk_space::Volume;
 

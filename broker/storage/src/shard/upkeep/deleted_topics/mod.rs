@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{
+use broker_common::recover_orders::deleted_topics::{
     DeletionNote, KeptTopic, NOTE_PREFIX, Outages, successor_id,
 };
 use proto::kafka::Uuid;

@@ -4,8 +4,8 @@ use std::io;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::{DeletionNote, KeptTopic, Outages};
-use broker_common::recovery::{CopyKind, KeptCopy};
+use broker_common::recover_orders::deleted_topics::{DeletionNote, KeptTopic, Outages};
+use broker_common::recover_orders::{CopyKind, KeptCopy};
 use broker_storage::log::{LogConfig, LogError};
 use broker_storage::shard::{Inventory, LogManager, ShardGone, StoredLog};
 use proto::kafka::Uuid;
@@ -104,7 +104,7 @@ impl ReplicaManager {
     }
 
     /// Opens or creates the partition's log, after it has set aside a folder of another topic.
-    /// See [`Order::EnsureLog`](broker_common::recovery::Order::EnsureLog).
+    /// See [`Order::EnsureLog`](broker_common::recover_orders::Order::EnsureLog).
     pub(crate) async fn ensure_log(
         &self,
         assigned: &Assigned,
@@ -120,7 +120,7 @@ impl ReplicaManager {
     }
 
     /// Makes the folder with the topic id `source` the partition's log, and sets the current folder aside.
-    /// See [`Order::UseFolder`](broker_common::recovery::Order::UseFolder).
+    /// See [`Order::UseFolder`](broker_common::recover_orders::Order::UseFolder).
     pub(crate) async fn use_folder(
         &self,
         assigned: &Assigned,

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_common::recovery::deleted_topics::NameState;
-use broker_common::recovery::{BrokerReport, COMMAND, Extent, Order, Receipt, Replica, ReplicaLog};
+use broker_common::recover_orders::deleted_topics::NameState;
+use broker_common::recover_orders::{
+    BrokerReport, COMMAND, Extent, Order, Receipt, Replica, ReplicaLog,
+};
 use broker_common::zk::access::{ZkError, retry};
 use broker_common::zk::paths;
 use broker_storage::log::LogError;
@@ -21,7 +23,7 @@ use super::Broker;
 use super::deleted_topics::{self, ReturnError};
 use crate::log_election::LogSummary;
 use crate::log_election::decisions::{self, Decision, DecisionError};
-use crate::replication::recovery::{Assigned, FolderError};
+use crate::replication::recover_orders::{Assigned, FolderError};
 
 /// Time for the controller to send a topic's new id to this broker.
 const TOPIC_ID_WAIT: Duration = Duration::from_secs(20);

@@ -2,7 +2,7 @@
 //! the cluster. Apache has no such requests.
 
 use broker_common::extensions::Extension;
-use broker_common::recovery::{self, Order, Receipt};
+use broker_common::recover_orders::{self, Order, Receipt};
 use broker_common::security::{Operation, ResourceType};
 use proto::kafka::types::Tags;
 
@@ -11,7 +11,7 @@ use crate::service;
 
 /// Returns the tagged field with this broker's report, as far as the client may describe its topics.
 pub(super) async fn report(call: &Call) -> Tags {
-    let mut report = service::recovery::report(&call.broker).await;
+    let mut report = service::recover_orders::report(&call.broker).await;
     let may_list = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
     report.replicas.retain(|replica| may_list(&replica.name.topic));
     report.copies.retain(|copy| may_list(&copy.name.topic));
@@ -23,20 +23,20 @@ pub(super) async fn report(call: &Call) -> Tags {
             .retain(|group, _| call.may_list(Operation::Describe, ResourceType::Group, group));
         note.has_all_groups &= note.groups.len() == count;
     }
-    recovery::to_tags(Extension::RecoveryReport, &report)
+    recover_orders::to_tags(Extension::RecoveryReport, &report)
 }
 
 /// Carries out the orders in the tagged fields of a request, and returns the field with the receipt.
 pub(super) async fn execute(call: &Call, tags: &Tags) -> Tags {
     let refuse = |why: String| Receipt { done: 0, error: Some(why) };
-    let receipt = match recovery::from_tags::<Vec<Order>>(Extension::RecoveryOrders, tags) {
+    let receipt = match recover_orders::from_tags::<Vec<Order>>(Extension::RecoveryOrders, tags) {
         None => refuse("the broker does not understand the orders of this version".to_owned()),
         Some(orders) => match orders.iter().find_map(|order| find_forbidden(call, order)) {
             Some(action) => refuse(format!("the user may not {action}")),
-            None => service::recovery::execute(&call.broker, &orders).await,
+            None => service::recover_orders::execute(&call.broker, &orders).await,
         },
     };
-    recovery::to_tags(Extension::RecoveryOrders, &receipt)
+    recover_orders::to_tags(Extension::RecoveryOrders, &receipt)
 }
 
 /// Returns the action of an order that the client may not take. An order that takes records from a topic, or undoes a deletion,

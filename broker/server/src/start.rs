@@ -52,7 +52,7 @@ use crate::node::unformatted::advise_during;
 use crate::replication::fetchers::Fetchers;
 use crate::service::coordinators::{attach_groups, attach_transactions};
 use crate::service::local_logs::BrokerLogs;
-use crate::service::{Broker, isr_sender};
+use crate::service::{Broker, isr};
 use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
 use crate::txn::producer_id_blocks::skip_used_ids;
@@ -487,9 +487,9 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
     let fetchers =
         Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
-    isr_sender::start(broker);
+    isr::start(broker);
     crate::service::full_disk::start(broker);
-    crate::service::repairs::start(broker);
+    crate::service::repair::start(broker);
     crate::service::first_metadata::start(broker);
     tokio::spawn(crate::service::deleted_topics::watch_outages(broker.clone()));
 

@@ -443,7 +443,9 @@ impl Broker {
                 Some(image.partition(&tp.topic, tp.partition)?.partition_epoch)
             });
         });
-        for event in super::metadata_report::change_events(self.id, &before, &image, &names) {
+        for event in
+            super::inquiry::metadata_report::change_events(self.id, &before, &image, &names)
+        {
             proto_status::history::record(event);
         }
         let live = self.metadata.load().nodes.keys().copied().map(BrokerId).collect();

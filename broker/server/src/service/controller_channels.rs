@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tracing::error;
 
-use super::copy_check::CopyChecker;
+use super::repair::copy_check::CopyChecker;
 use super::{Broker, broker_watch, missed_deletions};
 use crate::controller::channel::{
     Channel, Item, cleared_offsets, deletion_results, leader_and_isr_results,

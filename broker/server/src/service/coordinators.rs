@@ -14,7 +14,8 @@ use proto::kafka::types::Tags;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use super::{Broker, txn_markers};
+use super::Broker;
+use super::txn::markers as txn_markers;
 use crate::controller::channel::deleted_topics;
 use crate::coordinator::Machine;
 use crate::coordinator::runtime::Coordinator;

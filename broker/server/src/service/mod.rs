@@ -12,20 +12,18 @@
 //! | `catch_up` | the wait of an admin request until all brokers have its change |
 //! | `members`, `missed_deletions` | the brokers that get replicas while they are down, and the topics that were deleted meanwhile |
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
-//! | `isr_sender` | ISR changes of leaders here, sent to the controller; `isr_report` has the log lines |
+//! | `isr/` | ISR changes of leaders here, sent to the controller, and their log lines |
 //! | `full_disk` | replicas on a full disk leave their ISRs |
-//! | `repairs` | damaged replicas are inspected, and repaired from the others |
+//! | `repair/` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
 //! | `recover_orders` | the report for `kafka-recover.sh`, and its orders |
 //! | `deleted_topics` | the notes of a deleted topic, and its return |
 //! | `quorum` | the state of a node's voters, for `kafka-metadata-quorum.sh` |
-//! | `txn_markers`, `write_markers` | ends of transactions: sent to the leaders, and written here |
-//! | `txn_verification` | asks a coordinator whether a partition is in a transaction |
+//! | `txn/` | the markers of transactions, and the check that a partition belongs to one |
 //! | `share/` | the driver of share groups, and its calls to their coordinators |
 //! | `end_offsets` | the ends of logs, from their leaders |
-//! | `metadata_report`, `why` | changes of the cluster for the history, and answers from it |
 //! | `clients` | the clients of the last day |
-//! | `inquiry` | the history, the curves and the clients, for the status page of any broker |
+//! | `inquiry/` | the history, the curves and the clients, for the status page of any broker |
 //! | `connections` | connections to other brokers, for transactions and metrics |
 
 mod access_control;
@@ -36,34 +34,28 @@ pub(crate) mod clients;
 mod connections;
 pub(crate) mod controller_channels;
 pub mod coordinators;
-mod copy_check;
 pub(crate) mod deleted_topics;
 pub(crate) mod end_offsets;
 pub(crate) mod first_metadata;
 pub(crate) mod full_disk;
 mod group_support;
 pub(crate) mod inquiry;
-mod isr_report;
-pub(crate) mod isr_sender;
+pub(crate) mod isr;
 pub(crate) mod local_logs;
 pub(crate) mod members;
-mod metadata_report;
 pub(crate) mod missed_deletions;
 pub(crate) mod quorum;
 pub(crate) mod recover_orders;
-pub(crate) mod repairs;
+pub(crate) mod repair;
 pub(crate) mod share;
 pub(crate) mod shared_lease;
 pub(crate) mod stored_settings;
 mod token_store;
-mod txn_markers;
-mod txn_verification;
-pub mod why;
-mod write_markers;
+mod txn;
 
 pub use access_control::AccessControl;
 pub use broker::Broker;
 pub(crate) use connections::Connections;
 pub(crate) use token_store::{StoredToken, TokenStore};
-pub(crate) use txn_verification::verify;
-pub(crate) use write_markers::write_markers;
+pub(crate) use txn::verification::verify;
+pub(crate) use txn::write_markers::write_markers;

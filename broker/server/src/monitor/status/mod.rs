@@ -30,7 +30,8 @@ use proto_status::page::events::{self, Answers};
 use proto_status::page::records::Records;
 use proto_status::page::{Address, Page, Query, Route, Shared, Site, Subject};
 
-use crate::service::{Broker, Connections, inquiry, why};
+use crate::service::inquiry::{self, why};
+use crate::service::{Broker, Connections};
 use charts::Charts;
 use cluster::{Asker, Memberships};
 use reasons::Reasons;

@@ -14,7 +14,7 @@ use proto_status::page::inquiry::Inquiry;
 use super::cluster::Asker;
 use super::{is_up, peers};
 use crate::controller::lost_broker;
-use crate::service::why;
+use crate::service::inquiry::why;
 
 pub(super) struct Reasons<'a> {
     pub(super) asker: &'a Asker,

@@ -23,7 +23,7 @@ pub(crate) fn broker_name(image: &ClusterImage, id: i32) -> String {
 }
 
 /// Returns the changes that brokers other than `me` have decided. The images differ only in the `updated` topics.
-pub(super) fn change_events(
+pub(crate) fn change_events(
     me: i32,
     before: &ClusterImage,
     now: &ClusterImage,

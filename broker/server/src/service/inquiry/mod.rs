@@ -1,5 +1,8 @@
 //! Replies to the status page of any broker, this one included: the history, the curves and the clients of this broker.
 
+pub(super) mod metadata_report;
+pub(crate) mod why;
+
 use std::sync::Arc;
 
 use proto_runtime::process::clock::now_ms;
@@ -10,7 +13,7 @@ use proto_status::page::clients::Report;
 use proto_status::page::curves::{Measure, STEP_MS};
 use proto_status::page::inquiry::{Inquiry, Reply};
 
-use super::{Broker, why};
+use super::Broker;
 
 /// The measures of each topic, and of the broker.
 pub(crate) const TRAFFIC: [Measure; 4] =

@@ -13,9 +13,9 @@ use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
 use super::write_markers::try_append_marker;
-use super::{Broker, write_markers};
 use crate::dial::Unreachable;
 use crate::replication::versions::{Protocol, request_version};
+use crate::service::{Broker, write_markers};
 use crate::txn::effect::{MarkerResult, Markers, Results};
 use crate::txn::markers::{build_request, group_by_leader, results_of};
 
@@ -32,7 +32,7 @@ type Queue = mpsc::UnboundedSender<Markers>;
 
 /// Hands the markers of partitions that are led here straight to their shards, and queues the others. Runs under the
 /// coordinator's lock.
-pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
+pub(crate) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: Markers) {
     let partitions = std::mem::take(&mut markers.partitions);
     let strong = broker.upgrade();
     let shared = Arc::new(markers.clone());
@@ -58,7 +58,7 @@ pub(super) fn route_markers(broker: &Weak<Broker>, queue: &Queue, mut markers: M
 }
 
 /// Sends what the coordinator asks for, as long as there is one.
-pub(super) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceiver<Markers>) {
+pub(crate) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceiver<Markers>) {
     let mut queues: HashMap<i32, Queue> = HashMap::new();
     while let Some(markers) = inbox.recv().await {
         let Some(strong) = broker.upgrade() else {

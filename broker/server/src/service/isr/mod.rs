@@ -3,6 +3,8 @@
 //! ZkAlterPartitionManager.
 #![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between tries")]
 
+mod report;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +29,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use self::report::IsrReport;
 use super::Broker;
-use super::isr_report::IsrReport;
 use crate::controller::SubmittedIsrChange;
 use crate::controller::request::ControllerRequest;
 use crate::dial::{Timeouts, Unreachable};

@@ -15,27 +15,27 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::{Broker, Connections};
 use crate::controller::{Copies, Event};
+use crate::service::{Broker, Connections};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL_MS: u64 = 300_000;
 
-pub(super) struct CopyChecker {
+pub(crate) struct CopyChecker {
     broker: Arc<Broker>,
     connections: Connections,
     next_warning_ms: AtomicU64,
 }
 
 impl CopyChecker {
-    pub(super) fn new(broker: Arc<Broker>) -> Self {
+    pub(crate) fn new(broker: Arc<Broker>) -> Self {
         let connections = Connections::new("reassignments");
         Self { broker, connections, next_warning_ms: AtomicU64::new(0) }
     }
 
     /// Sends each broker one request, and the controller an answer for each partition.
-    pub(super) async fn answer(self: Arc<Self>, all: Vec<Copies>, events: mpsc::Sender<Event>) {
+    pub(crate) async fn answer(self: Arc<Self>, all: Vec<Copies>, events: mpsc::Sender<Event>) {
         let topics = all.iter().map(|copies| copies.tp.topic.to_string()).collect();
         let question = Question { topics, ..Question::default() };
         let ids: BTreeSet<BrokerId> = all.iter().flat_map(|one| &one.brokers).copied().collect();

@@ -17,9 +17,9 @@ use proto::records::{EndTxnMarker, Origin, control_batch};
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
-use super::Broker;
 use crate::coordinator::Producer;
 use crate::group::effect::Reply;
+use crate::service::Broker;
 use crate::txn::effect::Markers;
 
 /// Where in the answer a result belongs: marker, topic, partition.

@@ -13,8 +13,8 @@ use proto::kafka::messages::add_partitions_to_txn::{
 use proto::kafka::{ErrorCode, Str};
 use tracing::warn;
 
-use super::Broker;
 use crate::coordinator::{Producer, partition_for};
+use crate::service::Broker;
 
 /// The logger of transactions, for its level in logging.yaml.
 const LOGGER: &str = "broker::txn";

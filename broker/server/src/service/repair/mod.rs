@@ -3,6 +3,8 @@
 //! It takes one partition at a time. A long or throttled repair gets a task of its own, so that it delays no other inspection or handover.
 #![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
 
+pub(super) mod copy_check;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,8 +10,8 @@ use proto_runtime::process::clock::now_ms;
 use proto_status::findings::damage;
 use proto_status::history::{self, Answer, Note, Question};
 
-use super::Broker;
 use super::metadata_report::broker_name;
+use crate::service::Broker;
 
 /// Partitions whose state an answer about a whole topic describes.
 const MAX_DESCRIBED_PARTITIONS: usize = 5;

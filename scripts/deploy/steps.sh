@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Asks the planner, and carries out its steps. Sourced by deploy.sh, never run.
-# broker/planner/src/script.rs describes the lines of both directions.
+# scripts/deploy/planner/src/script.rs describes the lines of both directions.
 
 has_begun=no has_set_up=no is_takeover=no
 # By the number of a machine.

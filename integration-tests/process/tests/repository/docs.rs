@@ -404,7 +404,7 @@ fn rust_sources(folder: &Path) -> String {
 
 #[test]
 fn advisories_name_tests_that_exist() {
-    let crates = ["proto", "zk-server", "broker", "integration-tests"];
+    let crates = ["proto", "zk-server", "broker", "scripts/deploy/planner", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
     let page = read("SECURITY.md");
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| CVE-")).collect();
@@ -438,7 +438,7 @@ fn rows<'a>(page: &'a str, header: &str) -> Vec<Vec<&'a str>> {
 
 #[test]
 fn design_pages_name_tests_that_exist() {
-    let crates = ["proto", "zk-server", "broker", "integration-tests"];
+    let crates = ["proto", "zk-server", "broker", "scripts/deploy/planner", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
     let signatures = sources.split("fn ").filter_map(|rest| rest.split_once('('));
     let functions: BTreeSet<&str> = signatures.map(|(name, _)| name).collect();

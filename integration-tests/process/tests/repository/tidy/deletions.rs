@@ -47,7 +47,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/storage/src/log/producer/snapshots.rs",
     "broker/storage/src/log/damage/derivation.rs",
     // markers, notes and logs of the servers
-    "broker/planner/src/machine/notifier.rs",
+    "scripts/deploy/planner/src/machine/notifier.rs",
     "scripts/deploy/machine/notifier.sh",
     "broker/server/src/membership/session.rs",
     "broker/server/src/service/local_logs.rs",
@@ -68,7 +68,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
-    "broker/planner/src/machine/peers.rs",
+    "scripts/deploy/planner/src/machine/peers.rs",
     "broker/tools/src/backup/salvage.rs",
     "scripts/deploy/machine/backup.sh",
     "scripts/deploy/machine/health.sh",

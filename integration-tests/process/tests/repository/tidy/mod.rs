@@ -46,7 +46,8 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
     found
 }
 
-const MEMBERS: [&str; 4] = ["proto", "zk-server", "broker", "integration-tests"];
+const MEMBERS: [&str; 5] =
+    ["proto", "zk-server", "broker", "scripts/deploy/planner", "integration-tests"];
 /// Each crate, and the crates of this workspace that it may depend on, in addition to theirs.
 const CRATES: [(&str, &[&str]); 16] = [
     ("proto/wire", &[]),
@@ -60,7 +61,7 @@ const CRATES: [(&str, &[&str]); 16] = [
     ("broker/storage", &["broker/common"]),
     ("broker/server", &["broker/storage"]),
     ("broker/tools", &["broker/common", "proto/container"]),
-    ("broker/planner", &["broker/common"]),
+    ("scripts/deploy/planner", &["broker/common"]),
     ("integration-tests/harness", &["proto/client"]),
     ("integration-tests/sim", &["integration-tests/harness", "zk-server", "broker/server"]),
     ("integration-tests/bench", &["integration-tests/harness"]),
@@ -144,7 +145,7 @@ fn the_oldest_compiler_can_read_it() {
 #[test]
 fn only_counters_of_metrics_are_relaxed() {
     let counters = ["proto/runtime/src/metrics/", "broker/storage/src/metrics/"];
-    let shipped = ["proto", "zk-server", "broker"];
+    let shipped = ["proto", "zk-server", "broker", "scripts/deploy/planner"];
     let remedy = "load with Acquire, store with Release, change with AcqRel, or use a Counter";
 
     let mut lines = shipped.map(|folder| lines_with(folder, &["Relaxed"])).concat();

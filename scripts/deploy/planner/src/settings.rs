@@ -33,8 +33,8 @@ impl Settings {
     /// The settings that the package brings for a single server.
     pub(crate) fn sample(service: Service) -> Self {
         let text = service.pick(
-            include_str!("../../../conf/zoo_sample.cfg"),
-            include_str!("../../../conf/server.properties"),
+            include_str!("../../../../conf/zoo_sample.cfg"),
+            include_str!("../../../../conf/server.properties"),
         );
         Self::parse("", text.as_bytes()).unwrap_or_default()
     }
@@ -164,8 +164,8 @@ pub(crate) fn join_listener(name: &str, host: &str, port: &str) -> String {
 /// Returns a file of `conf/cluster`, without the comments about its three machines.
 fn template_text(service: Service) -> String {
     let text = service.pick(
-        include_str!("../../../conf/cluster/zoo.cfg"),
-        include_str!("../../../conf/cluster/pi-node13/server.properties"),
+        include_str!("../../../../conf/cluster/zoo.cfg"),
+        include_str!("../../../../conf/cluster/pi-node13/server.properties"),
     );
     let (_, rest) = text.split_once('\n').unwrap_or_default();
     rest.trim_start().replace("the three ZooKeeper servers", "the ZooKeeper servers")
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn folders_come_from_a_provider() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conf/cluster/zoo.cfg");
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../conf/cluster/zoo.cfg");
         let mut settings = Settings::default();
         settings.set("config.providers", "file");
         settings.set("config.providers.file.class", "FileConfigProvider");

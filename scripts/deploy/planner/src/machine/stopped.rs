@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn clone_of_this_repository_is_no_stopped_server() {
-        let clone = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+        let clone = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
         assert_eq!(find_stopped_server(&[clone], &[]), None);
     }
 

@@ -74,7 +74,37 @@ pub(super) fn check_brokers(facts: &Facts) -> Vec<Finding> {
     };
 
     let findings = facts.cluster().unwrap_or_default().findings(&[]);
-    findings.into_iter().filter_map(|finding| add_remedy(facts, kafka, finding)).collect()
+    let mut findings: Vec<_> =
+        findings.into_iter().filter_map(|finding| add_remedy(facts, kafka, finding)).collect();
+
+    let about_isr = |rule| matches!(rule, Rule::BelowMinimum | Rule::UnderReplicated);
+    let first = findings.iter_mut().find(|finding| about_isr(finding.rule));
+    if let (Some(finding), Some(held)) = (first, describe_held_tombstones(kafka)) {
+        finding.sentence = format!("{}. {held}", finding.sentence.trim_end_matches('.'));
+    }
+    findings
+}
+
+/// Names the compacted topics with a replica outside the ISR, and the brokers of those replicas.
+fn describe_held_tombstones(kafka: &Kafka) -> Option<String> {
+    let is_compacted = |topic: &&Topic| topic.settings.as_ref().is_some_and(|set| set.is_compacted);
+    let mut topics = BTreeSet::new();
+    let mut brokers = BTreeSet::new();
+    for topic in kafka.topics.iter().filter(is_compacted) {
+        for partition in &topic.partitions {
+            for id in partition.replicas.iter().filter(|id| !partition.in_sync.contains(id)) {
+                topics.insert(topic.name.clone());
+                brokers.insert(format!("broker {id}"));
+            }
+        }
+    }
+
+    if topics.is_empty() {
+        return None;
+    }
+    let topics = format_first_names(topics.into_iter());
+    let brokers = format_first_names(brokers.into_iter());
+    Some(format!("Compaction keeps the tombstones of {topics} for {brokers}."))
 }
 
 /// Returns `None` for a finding that the doctor's facts do not support.

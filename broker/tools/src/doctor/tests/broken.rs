@@ -328,6 +328,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| test_topic(f).partitions[0].in_sync = vec![1, 2],
         "with replicas out of sync: test-0",
     ),
+    (
+        "isr",
+        |f| {
+            settings(f).is_compacted = true;
+            test_topic(f).partitions[0].in_sync = vec![1, 2];
+        },
+        "keeps the tombstones of test for broker 3",
+    ),
     ("name-differs", |f| resolve(f, 2, "pi3", [127, 0, 1, 1]), "pi3 is 127.0.1.1 here"),
     (
         "name-differs",

@@ -198,13 +198,13 @@ fn expanded(path: &str) -> Vec<String> {
 }
 
 #[test]
-fn readme_lists_each_page_of_the_manual() {
-    let readme = read("README.md");
+fn readme_or_index_lists_each_page_of_the_manual() {
+    let links = read("README.md") + &read("docs/README.md").replace("](", "](docs/");
     let manual = pages().into_iter().filter(|page| page.path.starts_with("docs/"));
     none(
         manual
-            .filter(|page| !readme.contains(&format!("]({})", page.path)))
-            .map(|page| format!("README.md has no link to {}", page.path))
+            .filter(|page| !links.contains(&format!("]({})", page.path)))
+            .map(|page| format!("docs/README.md has no link to {}", page.path))
             .collect(),
     );
 }

@@ -69,7 +69,7 @@ if [ -z "$binaries" ]; then
     need_rust
     build=yes
   # after a `git pull` they are of yesterday
-  elif [ -n "$(find "$root"/{proto,zk-server,broker} -name '*.rs' -newer "$binaries/broker" -print -quit)" ]; then
+  elif [ -n "$(find "$root"/{proto,zk-server,broker,scripts} -name '*.rs' -newer "$binaries/broker" -print -quit)" ]; then
     if ! command -v cargo > /dev/null; then
       echo "install.sh: the programs in $binaries are older than their sources: build them first, as who built them before:" \
         "cargo build --release --locked" >&2

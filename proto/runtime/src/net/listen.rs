@@ -77,6 +77,8 @@ fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpList
     for address in addresses {
         match listen(*address, options) {
             Ok(listener) => return Ok(listener),
+            // Clients of this name would reach the program that has the port.
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
             Err(error) => last = error,
         }
     }
@@ -265,6 +267,16 @@ mod tests {
 
         let taken = bind_host("localhost", bound.local_addr().unwrap().port()).await;
         assert_eq!(taken.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[tokio::test]
+    async fn taken_port_is_a_mistake_although_the_name_has_another_address() {
+        let other = bind_host("127.0.0.1", 0).await.unwrap();
+        let taken = other.local_addr().unwrap();
+        let addresses = [taken, ([127, 0, 0, 2], taken.port()).into()];
+
+        let error = bind_first(&addresses, &Options::default()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
 
     #[tokio::test]

@@ -1,4 +1,7 @@
 //! Collects the facts about sessions that expire: their last connections, and their ephemerals.
+//!
+//! Only the leader expires a session, but a follower may have had its client. So each member reports its own view when it applies
+//! the CloseSession. That transaction has the xid 0 if no client requested it, in Java too.
 
 use proto::jute::Jute;
 use proto::zk::txn::TxnHeader;

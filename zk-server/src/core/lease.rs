@@ -6,6 +6,14 @@
 //!
 //! The connection is closed before either. That also ends a learner's connections whose clients have fallen silent (Java:
 //! `ConnectionExpirerThread`). While a renewal is late, the voters are asked, and their *vouch* takes its place.
+//!
+//! - Every input checks the earliest end first, with one comparison. A process that wakes from a pause closes before it answers.
+//! - The answer to a connect request waits until there is a lease. A leader reports a session as expired only after a new
+//!   confirmation, because its successor may have opened that session.
+//! - A leader's session clock stops when a confirmation is 100 ms late. A client that it turns away keeps its session.
+//! - Local sessions and read-only servers have no lease: no other server can end their sessions.
+//! - Pings every half tick suffice for sessions of two ticks. A server asks for a renewal in between when a third of its shortest
+//!   timeout has passed, or a client comes after half of its timeout.
 
 use std::collections::VecDeque;
 

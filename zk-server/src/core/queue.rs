@@ -2,6 +2,10 @@
 //! `CommitProcessor`). Replies leave from the front. Writes are sent on their way while they wait
 //! behind reads, but behind a few reads only: all of those are answered at once when their turn
 //! comes, however long the answers are.
+//!
+//! - A connection whose unsent replies pass 1 MB gets backpressure: its further requests wait. Otherwise thirty bytes of
+//!   `getData` could make the server hold gigabytes. Work for a reply, such as counting znodes, counts as if it were sent.
+//! - Those requests wait for their own client. They do not count in `globalOutstandingLimit`, which would make the others wait.
 
 use std::collections::VecDeque;
 

@@ -42,7 +42,13 @@
 //! - A looking server repeats its vote after 3 s at the latest (`fastleader.maxNotificationInterval`). Apache's pauses grow
 //!   to a minute, so one lost message can keep a server out for that long.
 //!
-//! `zk-server/ARCHITECTURE.md` lists the smaller differences under "election".
+//! # Smaller differences
+//!
+//! - A server sends its decision to all voters, and answers a worse vote at once.
+//! - A server that leads sends its own line to all. A wildcard in it does not replace the host that a learner knows
+//!   (`View::with_hosts_of`). In Java's each learner looks for the leader on its own machine then.
+//! - A server whose port is taken does not stand for election until it is free. Its first vote is worth less than any, and it
+//!   votes for a server that has at least its own history. Java's is elected again and again.
 
 mod ballot;
 mod effect;

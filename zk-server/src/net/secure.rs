@@ -1,4 +1,6 @@
 //! Clients that come with TLS: the handshake, and then the same connection as without (Java: `NettyServerCnxnFactory`).
+//!
+//! One thread does the arithmetic of all handshakes, so that many new clients do not delay the others.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -4,6 +4,8 @@
 //! and at the first commit. Otherwise the server ends its role, and asks that leader for a snapshot. After a snapshot nothing
 //! is compared, because those of Java's leaders are fuzzy. A server that the quorum needs cannot ask: Java's leader does not
 //! count a learner that reports no history.
+//!
+//! After an empty DIFF, the learner serves its own tree until the first commit.
 
 use crate::ids::{Epoch, Zxid};
 use crate::mutants::{self, Mutant};

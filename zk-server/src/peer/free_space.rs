@@ -1,6 +1,8 @@
 //! Disks that are nearly full. A voter notifies its leader at once, and with each answer to a ping. The leader refuses
 //! writes that need more space when the voters with free space are not a quorum. One full disk of three stops no client, and
 //! three disks that fill together stop writes before any is full.
+//!
+//! The notice is a session 0 in that answer, which Java's leaders skip. They would log a packet of our own at each ping.
 
 use super::machine::{Peer, Role};
 

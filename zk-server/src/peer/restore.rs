@@ -5,6 +5,9 @@
 //! old state back. Here the leader gives up its role, is elected again and sends the snapshot as its history
 //! (`zab/leader/restore.rs`). Either a quorum gets it or the restore fails. Until a quorum has the snapshot this server's
 //! files know nothing of it, and it comes back with what it had.
+//!
+//! - The leader wins that election because it alone has logged one more transaction, which changes nothing.
+//! - Rejected: a snapshot with an epoch far ahead. It would replace writes that the others acknowledge meanwhile.
 
 use bytes::Bytes;
 use proto::jute::Jute;

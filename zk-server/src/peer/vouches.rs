@@ -10,6 +10,10 @@
 //! A question is a vote of a round below all real ones. Apache's servers count no such vote, and reply with their own. That
 //! reply counts as an answer that covers everything, so next to them only a server that is cut off from a quorum stops early.
 //! A vote may be older than the question, so it counts only where a voter is known to be one of Apache's.
+//!
+//! - An observer behind an observer master gets a vouch only from a quorum that does not hear the leader.
+//! - Rejected: letting renewals overtake proposals. The buffers of sockets and modems hold seconds, and Java's leaders would not
+//!   do it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

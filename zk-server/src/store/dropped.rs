@@ -2,6 +2,9 @@
 //!
 //! A server cannot tell a leader that has lost its data from one whose clients have deleted znodes. So each persistent znode that
 //! the new state does not have is written to a snapshot of its own first, which `zkBackup.sh --from FILE` reads.
+//!
+//! - Rejected: keeping the old logs alone. They cannot be read without their snapshot, and a purge removes that.
+//! - Rejected: letting the returning member win. Clients of the new history have had their writes acknowledged too.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};

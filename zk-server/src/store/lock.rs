@@ -1,6 +1,8 @@
 //! One server for each data folder: a lock (`flock`) on `version-2` itself, which ends with the
 //! process. Leaves no file behind. Java has no such lock: two of its servers on one folder, or a
 //! second start by mistake, write into each other's log.
+//!
+//! A server holds its lock for as long as it runs, because the record that it is writing looks like a torn end to a second start.
 
 use std::fs::File;
 use std::path::Path;

@@ -3,6 +3,17 @@
 //!
 //! After an error the process must end, because the content of the files is unknown. Only a full disk is waited out. Long
 //! work that nothing waits for is handed out as a [`Job`].
+//!
+//! - Jobs have ended before anything is cut off or replaced.
+//! - The log is read for a learner at once, up to the last sync, so a leader whose disk hangs still brings learners up to date.
+//!   One whose part of the log cannot be read within 5 s gets a snapshot from memory.
+//! - A leader's snapshot that is older than the end of this log takes the place of everything at once. It is written as
+//!   `installing.snapshot.ZXID`, then what is newer goes, then it gets its name. A start finishes what was begun. Different from
+//!   Java, which keeps the newer transactions and replays them.
+//! - Before the first transaction of an epoch that `currentEpoch` does not know, its epoch is written to `currentEpoch.tmp`. A
+//!   server that dies between the two leaves a folder from which Java starts. Java refuses transactions that are newer than the
+//!   epoch, unless that file explains them.
+//! - TRUNC to a transaction that this server never had cuts to the last one before it. Java keeps the one after it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

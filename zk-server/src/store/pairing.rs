@@ -3,6 +3,12 @@
 //! Where the two folders differ, each has a file `pairing` with one id, and with lower bounds for the files of both. Java's server
 //! ignores the file, and only adds to the history, so the bounds hold after it has run. The bounds rise after the files have, and
 //! fall before files are cut.
+//!
+//! - The bounds are written with the first sync of each log, at a start, at a stop, and once an hour if they have changed. So an
+//!   older copy of the newest log is not noticed if it misses only the last hour before a crash.
+//! - A member whose logs are missing is refilled like a damaged one. Only the bounds show the loss, so they fall after the
+//!   leader's snapshot is whole. The file keeps the id of the missing disk, so that disk counts as an older copy if it returns.
+//! - Rejected: refilling a member that finds logs with a foreign id. It would rename another member's logs.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,10 @@
 //!
 //! Reads all that ZooKeeper 3.4 to 3.10 have written: creations without the parent's cversion,
 //! closed sessions without the list of paths, records without a digest.
+//!
+//! No record is longer than Java reads (`jute.maxbuffer` and its extra size). A longer `closeSession` is written without its
+//! list, as 3.5 wrote it. Any other write that would become longer, by `auth` entries or by text that is not UTF-8, is refused
+//! with BadArguments. Different from Java, which acknowledges it and does not start again.
 
 use proto::buf::{ReadError, Reader};
 use proto::jute::Jute;

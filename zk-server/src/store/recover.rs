@@ -4,6 +4,15 @@
 //! What a power cut leaves behind is repaired without asking, and a copy of what was cut off is
 //! kept: an empty newest log, a torn end of it, records missing from the middle of its last batch.
 //! Everything else that is damaged stops the start. Nothing acknowledged is given up in silence.
+//!
+//! - A power cut tears one batch. A hole before more transactions than that is damage, unless `forceSync=no`.
+//! - Java's server takes most holes for the end of a file, and continues in a new one. So a hole in the last log of an earlier
+//!   epoch is passed over if it has at most one batch and padding behind it, and no wrong checksum. Any other one is damage.
+//! - A power cut leaves whole sectors out, and changes no bit. So a record that is whole and has a wrong checksum is damage: it
+//!   may have been acknowledged. A sector of zeros may be data, so the start also asks whether one flipped bit explains the
+//!   checksum (`store/reader.rs`).
+//! - A damaged snapshot that the log does not lead up to stops the start.
+//! - Transactions that are missing in an epoch's log stop the start. Different from Java, which replays what is left.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -5,6 +5,14 @@
 //! the log refuses further appends. The page cache may have dropped what it could not write, and a second sync would claim
 //! success. What was not synced is cut off then, so that no later process takes it for durable. A full disk is no such
 //! failure: the batch stays in memory and can be written later.
+//!
+//! - A file is synced before its successor begins. Complete files give their padding back. Those of a killed server do so at the
+//!   next start (`store/reserve.rs`). Different from Java, whose padding is sparse: a reserve has room when others fill the disk.
+//! - A log that has no room to reserve space continues without a reserve.
+//! - On a full disk, epochs take some of the log's reserve, so that elections continue. A sync that finds no room ends the
+//!   process.
+//! - `txnLogSizeLimitInKb` counts what is written. Java counts the padding too: with it a limit below `preAllocSize` starts a
+//!   file with every commit.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,7 @@
 //! Checks the Kerberos tickets of clients outside the core's lock: the library reads the keytab and writes its replay
 //! cache.
+//!
+//! The later steps of that login only compute. They run in the core, so a request after the last token has the identity.
 
 use std::sync::Arc;
 

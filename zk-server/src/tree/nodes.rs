@@ -3,6 +3,8 @@
 //! Siblings form a list through the nodes' records. Nothing stores a full path. An image of the tree shares the chunks,
 //! and the first change of a chunk that an image still holds copies that chunk alone: an image
 //! costs no pause, whatever the size of the tree.
+//!
+//! Rejected: a map of paths, which takes three times the memory.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;

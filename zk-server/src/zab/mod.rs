@@ -39,7 +39,25 @@
 //! - Followers leave a leader whose machine is dark before `syncLimit`, but only while the leader and all its learners keep
 //!   leases. Otherwise a lock could have two holders.
 //!
-//! `zk-server/ARCHITECTURE.md` has the details under "Leases" and "zab".
+//! # The beginning and the end of a role
+//!
+//! - A leader steps down for a voter that has accepted a later epoch than its own, unless one of that id follows it. With Java's
+//!   that server stays out until the next election.
+//! - Limits of time are Java's, but a learner that is sent a snapshot has `initLimit` from the snapshot's last byte on. So has a
+//!   leader that has no quorum without that learner.
+//! - A leader looks again as soon as those that elected it look again or follow another one, for it has proposed nothing yet.
+//!   Java's waits for `initLimit`.
+//! - With `failureDetectionMs`, a follower gives the leader 1.5 s to accept a connection. A leader gives its own disk as long for
+//!   an epoch, or four times its last write. Then another server has its turn. The timeout doubles after each such failed
+//!   attempt.
+//! - A leader drops a follower that answers pings, but has not acknowledged a proposal for `syncLimit`. While no quorum has
+//!   logged that proposal, it waits for `initLimit` more. An election would need the same disks, and would stop reads too.
+//! - A follower dials again when its first connection ends before a packet: something between the two may accept before the
+//!   leader listens (docker-proxy, stunnel). A connection that ends after a silence had reached a leader without a quorum. The
+//!   follower then looks again, and does not pass that server over.
+//! - A leader counts itself only when its port is open.
+//! - A follower leaves at once when its leader has begun to look for a leader itself. Another program may have that port by then
+//!   and be silent. Apache's followers wait there for `initLimit`.
 
 mod config;
 pub mod event;

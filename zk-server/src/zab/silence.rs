@@ -1,5 +1,8 @@
 //! Detects a peer whose machine has gone dark, before `syncLimit`. A silent peer's machine is probed. A process that stands
 //! still has a machine that answers, and gets the whole `syncLimit` unless clients lose their leases.
+//!
+//! - The probe goes to the election port. On the quorum port, a full receive buffer would count as silence.
+//! - A learner leaves a paused leader after half of its shortest session timeout, but not before `failureDetectionMs`.
 
 use crate::ids::Now;
 use crate::mutants::{self, Mutant};

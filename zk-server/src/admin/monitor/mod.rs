@@ -1,6 +1,8 @@
 //! The metrics of the server under Java's names: for `mntr`, the AdminServer's `monitor` and
 //! Prometheus (Java: `ServerMetrics`, `ServerStats`, the metrics providers). All three read the same
 //! [`Metrics`].
+//!
+//! Counters continue when a member changes its role. Those that Java keeps for each role (packets, latencies) start again.
 
 mod beans;
 mod member;

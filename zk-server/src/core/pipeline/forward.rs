@@ -4,6 +4,10 @@
 //! The leader makes one transaction of every request that it gets, if only an error, and keeps their
 //! order. So a session's transactions answer its requests one by one, and a transaction that is not
 //! the oldest request's came through another server before the session moved here.
+//!
+//! When a write leaves for the leader, the learner notes its last proposal. No transaction up to there can answer the write. So a
+//! client that moves, and counts its requests from 1 again, gets no other request's answer. An observer gets no proposals. A
+//! session that moves to one begins behind a `sync`.
 
 use std::sync::Arc;
 

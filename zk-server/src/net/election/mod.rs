@@ -8,6 +8,11 @@
 //! | `dial` | connecting to a server |
 //! | `port_check` | whether a server without a connection runs, for the status page |
 //! | `wire` | a connection that is kept: one newest message out, notifications in |
+//!
+//! - A vote that a network swallows ends its connection after `cnxTimeout` (`TCP_USER_TIMEOUT`), and the server is dialled again.
+//! - For a server with several addresses the limit is `multiAddress.reachabilityCheckTimeoutMs`, and another address is tried.
+//! - A server whose connections end repeatedly logs that another server may have its id. It does not if the other end has sent
+//!   nothing, because a proxy accepts for servers that are down.
 
 mod accept;
 mod dial;

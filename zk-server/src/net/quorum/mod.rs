@@ -8,6 +8,11 @@
 //! | `talk` | its task: reads packets, streams snapshots |
 //! | `dial` | connecting to a server: all its addresses, names resolved each time |
 //! | `listen` | accepting: learners while leading, observers while a master of observers |
+//!
+//! - The port listens only while the peer leads, because Java's learners take a refused connection for "not yet".
+//! - Neither side holds a whole snapshot as bytes. Proposals that arrive meanwhile wait in the link's queue, which is given up at
+//!   1 GiB.
+//! - Learners that no configuration lists are served, up to 128. They have no say in the new epoch, unlike in Java.
 
 mod dial;
 pub mod link;

@@ -5,6 +5,18 @@
 //! - A learner stores its leader's id before it sends its first packet. An empty learner gets a snapshot, so it has all of the
 //!   leader's data or none.
 //! - A voter with data follows only a leader with its id.
+//!
+//! # Further rules and limits
+//!
+//! - A voter has data if a client's znode is in its tree, or if its files are damaged.
+//! - A voter with data exchanges votes only with voters that have its id, or that have neither data nor a later epoch.
+//! - A candidate without a history waits three seconds for missing voters. So a running voter with data wins.
+//! - Data without the file `membership`, such as a restored backup, has the id 0. Rejected: letting it adopt an id. Two fresh
+//!   voters would overwrite it.
+//! - A crash can leave the very first znode on one voter, while the others form a new quorum. That voter is then refused until it
+//!   is formatted again.
+//! - One fresh voter and one that lags are a quorum after the wait of `election/machine/empty.rs`. So a voter is formatted again
+//!   only while the others run.
 
 use std::sync::{MutexGuard, PoisonError};
 

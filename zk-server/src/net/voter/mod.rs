@@ -6,6 +6,14 @@
 //! | [`port`] | accepts connections, and finds the channel of each |
 //! | `handshake` | both sides of the exchange in `crate::extensions::greeting` |
 //! | `membership` | the quorum that this voter's data belongs to |
+//!
+//! - The preamble of a voter is a valid Kafka request. Apache's controller answers it, so one exchange identifies it, also behind
+//!   TLS.
+//! - The login comes before the greeting that names the channel. So elections and ZAB cannot differ in their protection.
+//! - The limits of clients apply only to identified connections, so clients cannot keep voters apart.
+//! - Server ids are node ids. A session id has one byte for its server, which is the voter's position in the list.
+//! - A client resumes a session before it logs in, and Java's session passwords follow from the ids. So voters compute them with
+//!   a secret key, which learners take from their leader.
 
 mod handshake;
 mod membership;

@@ -1,5 +1,10 @@
 //! Checks the snapshots and logs of a running server, and replaces damaged ones by a new snapshot. `threads/scrub/` decides
 //! when that happens.
+//!
+//! - A pass reads each file with the readers of a start, through `O_DIRECT`. The open log is read up to its last sync, because an
+//!   idle server keeps one log open for months.
+//! - A repair is a job of the log thread, so no TRUNC or SNAP runs during it. Its state is committed: a read-only server repairs
+//!   nothing.
 
 mod metered;
 mod repair;

@@ -3,6 +3,9 @@
 //!
 //! Stricter than Java in one point: where a history that would be sent has a hole, the learner gets
 //! a snapshot (ZOOKEEPER-4925, 2846).
+//!
+//! The history that is sent never begins before a snapshot that this server has received, because the log before that may belong
+//! to another history.
 
 use bytes::Bytes;
 

@@ -2,6 +2,8 @@
 //!
 //! The quorum that has covered a learner shares a voter with the quorum that confirms an expiry. That voter names the learner first.
 //! All sessions then count as alive at that moment, until the learner answers a later ping: its reports precede that answer.
+//!
+//! A voter that connects again may have lost its notices, so it counts as naming all recent learners.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
 //! Rounds of pings, and the answers that wait for one. A quorum that answers a ping proves that no later leader existed when
 //! the ping left. A quorum that logs a proposal proves the same.
+//!
+//! The time of a ping travels in its zxid (`extensions/renewal.rs`), which all learners since 3.4 return unchanged.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,15 @@
 //! A learner's renewals of its lease, and those of its observers. The leader answers them in order.
+//!
+//! A renewal is a REVALIDATE of session 0, which follows each answer to a ping.
+//!
+//! 1. Every leader answers it, Java's too. That proves that the sessions reported before it have arrived.
+//! 2. Our leader answers when a quorum has answered its latest ping, or has logged a later proposal. The zxid has the age of that
+//!    proof at the renewal's arrival, or 0 if it is later. The learner's confirmation is its own send time less that age. So
+//!    learners on the former leader's side stop with it.
+//! 3. Java's leader returns the zxid -1, and the send time alone counts. A follower and its leader are a quorum of three. In larger
+//!    ensembles the followers on that leader's side serve as long as it does, as Java's do.
+//! 4. An observer master reports its observers' sessions, and passes the renewal on. Java's master reports them with its next ping.
+//!    It passes the renewal on unchanged, so an observer behind a master never claims that all keep leases.
 
 use proto::quorum::QuorumPacket;
 

@@ -1,4 +1,7 @@
 //! The status page of zk-server: the ensemble, the znodes that `world` may read, and a Kafka cluster among them.
+//!
+//! The page reads an image of the tree on a thread for blocking work. It asks the other servers with `srvr`, because a follower
+//! knows only its leader.
 
 mod branches;
 mod charts;

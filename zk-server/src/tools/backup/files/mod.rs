@@ -10,6 +10,13 @@
 //! | `past` | the znodes of a subtree at a moment |
 //! | `counters` | the highest sequence numbers of these znodes |
 //! | `data_dir` | the data folders of a server, from a backup |
+//!
+//! - The tool reads files, because only the log has the past.
+//! - The header of the backup's last transaction identifies the history. A snapshot whose zxid the log passes over marks a gap,
+//!   which a new epoch would otherwise hide.
+//! - A snapshot with changes after the wanted moment is fuzzy, and the previous one is used.
+//! - A backup's logs have a mark in the database id of their header. It distinguishes a lost `backup.json` from an earlier
+//!   release, and a backup from a copy on which a server has run.
 
 mod copy;
 mod counters;

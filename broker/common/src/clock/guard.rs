@@ -3,6 +3,8 @@
 //! A clock that is ahead makes all data look old. So the guard doubts the clock for a while after a step forward, after a
 //! start long after the last write, and while ZooKeeper's clock is behind. Meanwhile ages count from the earliest time that
 //! may be right. Data that was stamped before a step looks older by that step, so its timestamps are corrected.
+//!
+//! Rejected: a pause of all retention after a jump. Each boot of a Raspberry Pi has one, and a full disk cannot wait.
 
 use std::fmt::Write;
 

@@ -2,6 +2,9 @@
 //!
 //! One rule decides: a setting stops the start or its partitions if ignoring it could lose records, or admit what it should
 //! keep out. Any other one only gives a warning. The test below has the decision for each key.
+//!
+//! A topic that gets such a key while the broker runs is not served. Its leader keeps the ISR, so that another replica can take
+//! over.
 
 use proto::java::text::{is_word, trim};
 

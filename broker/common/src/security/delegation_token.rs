@@ -1,5 +1,8 @@
 //! Delegation tokens: their times, their secret, the principals that may change them, and their znodes. Mirrors
 //! TokenInformation and DelegationTokenManagerZk.
+//!
+//! The znode of a delegation token has version 1 unless it needs a requester: Kafka 2.7 reads no other. An expired token gives no
+//! login, where Java gives one whose session has ended.
 
 use std::fmt;
 

@@ -43,7 +43,12 @@
 //! - A broker whose log may lack records leaves the ISR before it registers. Where that leaves no member, the replicas compare
 //!   their logs, also under Java's controller. An unclean election takes the most complete log that was reported.
 //!
-//! The section "controller" of `broker/ARCHITECTURE.md` covers power cuts, reassignments and the cost of an event.
+//! # The cost of an event
+//!
+//! - The writes of one event go to ZooKeeper together, several multis at once, and each broker gets one request of a kind for an
+//!   event. So the death of a broker that led 10,000 partitions costs 50 multis and not 10,000 trips.
+//! - The controller's own broker gets its requests through a queue as well, since its leaders may need the controller meanwhile.
+//! - A topic has 100,000 partitions at most, and a request makes 10,000 topics at most. Java continues until memory ends.
 
 mod batch;
 mod brokers;

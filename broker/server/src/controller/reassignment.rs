@@ -4,6 +4,9 @@
 //!
 //! The znode has the longer list before any broker is sent it, and the shorter one only after a leader's epoch
 //! without the others is written: a new controller that reads it in between continues from there.
+//!
+//! A leader that has lost its place to a cancelled reassignment leads until a replica that stays is in sync. Java deletes its
+//! records first.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

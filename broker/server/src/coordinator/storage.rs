@@ -1,5 +1,7 @@
 //! Where a coordinator meets the logs: its records go to the shards of its topic, and come back when this broker begins
 //! to lead a partition of it. Mirrors the I/O of `GroupMetadataManager` and `TransactionStateManager`.
+//!
+//! An append is refused where another broker may have led the partition since its coordinator has read it.
 #![allow(clippy::disallowed_methods, reason = "starts tasks, reads regions of log files")]
 
 use std::collections::VecDeque;

@@ -8,6 +8,9 @@
 //!
 //! **All partitions of a topic get their states together**, most of them without a start offset. So a partition that has no
 //! state next to others with one was added later. It starts at offset 0, whatever `share.auto.offset.reset` says.
+//!
+//! - A reset or a new state gets a random epoch. A counter would begin again after a deletion, and meet a former reader's number.
+//! - The string has the topic's id. So a topic that is created again has no state, even if the coordinator missed the deletion.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;

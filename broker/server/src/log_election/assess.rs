@@ -1,4 +1,24 @@
 //! The verdict of a start on one log: whether it may have lost records, and whether its partition waits for it. Pure.
+//!
+//! | the log is | evidence | the broker |
+//! | --- | --- | --- |
+//! | whole | the disk has ZooKeeper's run number, and the broker stopped cleanly or the machine has not restarted | stays in the ISR |
+//! | unsynced | the disk has that number, and the machine has restarted, the disk was unplugged, or the load has lost more than an interrupted write | leaves the ISR, and reports its log |
+//! | older | the disk has a lower number, the log ends before its recovery point, or it was restored or put back by hand | leaves the ISR, and reports its log |
+//! | missing | an inventory lists it, or a disk of the last run is absent | leaves the ISR, and reports that it has none |
+//! | never had | every disk of the last run is there, and no inventory lists it | stays in the ISR, and creates the log. After a power cut it reports an empty unsynced log instead, because its disk may be a few seconds old |
+//!
+//! - The run number is in `/brokers/log_dirs/ID` and on each disk. The broker raises it at its start and at its stop, and after a
+//!   leader or an ISR has changed, at most every 10 s. So a copy of either side differs from the other as soon as it matters.
+//! - A folder on a new disk is judged by the disk that it comes from, which has the run number and the log's recovery point.
+//! - A disk with a higher number than ZooKeeper, or a log with a later epoch than its state, shows that ZooKeeper is older. The
+//!   broker then empties the ISR and raises the leader epoch by 1,000, since absent replicas and clients may know later epochs.
+//! - A replica with a missing log creates an empty one only under another live leader. Until that log is in sync, the broker
+//!   still reports a missing one, unless an operator says that the former log is lost.
+//! - The inventory marks each log that is not whole, until the broker is in its ISR again. So a second start finds the same.
+//! - A partition with one replica has no reports. Its ISR stays, and its leader epoch grows, since it may assign offsets again.
+//! - A later epoch in a log shows an older ZooKeeper only if the log is of the same topic. Without a topic id, the disks have to
+//!   show it too.
 
 use broker_common::zk::log_reports::Position;
 use broker_storage::shard::Mark;

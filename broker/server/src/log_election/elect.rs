@@ -1,5 +1,27 @@
 //! Decides what one broker writes into one partition's state: it leaves the ISR, reports its log, and leads if that log is the
 //! most complete one. Pure.
+//!
+//! Logs are compared by the epoch of their last record, and then by their end, once no replica is awaited:
+//!
+//! | awaited | reason | until |
+//! | --- | --- | --- |
+//! | members of the last ISR | they may have committed records that the others have lost | they report a log. A whole one leads at once |
+//! | the members before the last one (`isr_before`) | a controller may leave a machine alone in the ISR that is off already: its session lives for seconds | one of them reports a whole log, or the last one shows that it lived alone |
+//! | all replicas | no member has reported a recent log | they report a log |
+//! | any other replica | it may have left the ISR just before a power cut | one session timeout has passed |
+//!
+//! - An eligible replica with a whole log ends each of these waits after `unclean.recovery.timeout.ms`, or on a node after 10 s.
+//!   Until a second replica is in sync, a new transaction coordinator acts on no uncommitted record, because an eligible
+//!   successor may not have it.
+//! - A replica outside the last ISR may end in a later epoch of a leader that was replaced. If its log does not continue the
+//!   recent log of a member, it reports only the part that they share.
+//! - If a majority of the replicas were in the last ISR and have lost power, records that were not synced are not promised. They
+//!   do not wait for a missing log, and wait for an absent broker only for `unclean.recovery.timeout.ms`. A replica that a
+//!   reassignment adds or removes counts only if it was in sync.
+//! - A controller that elects a machine that is off erases the reports. So a broker remembers the ISR that it has left, and
+//!   writes it again during its first two session timeouts, unless its log has moved.
+//! - Apache's brokers and earlier versions do not report: their registration lacks `reports_logs`. One that is among the previous
+//!   members takes over from a last member that has lost power. An unclean election prefers them to an older or empty log.
 
 use std::collections::BTreeSet;
 

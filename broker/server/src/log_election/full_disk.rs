@@ -3,6 +3,10 @@
 //! Java's broker reports such replicas as offline. That cannot be made conditional: three full brokers would leave no
 //! leader, or an unclean one. So this broker writes the partitions' states itself, conditional on their versions, and has
 //! the controller send them. Every controller since Kafka 1.0 does that.
+//!
+//! - A notification of an ISR change in the same multi makes the controller read the state. Java's controller sends no
+//!   LeaderAndIsr for that, so an event of log directories follows for each replica.
+//! - Java's leader does not notice that a follower has no room. So a follower that has dropped records leaves by the same write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

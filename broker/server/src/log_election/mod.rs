@@ -36,6 +36,11 @@
 //! | `znodes` | the reads of topics and brokers, and the run numbers |
 //! | `image` | this broker's partitions in the metadata |
 //! | `notices` | the log lines that say for whom a partition waits |
+//!
+//! - Rejected: a mark in the registration for the controller to act on. Java's controllers ignore it, and a controller that dies
+//!   before it has acted leaves states that look as if it had.
+//! - Rejected: the lists of partitions in ZooKeeper. Each new topic would rewrite them, and wait for that.
+//! - This module's loggers have names below `broker::controller`, because users' files rely on those names.
 
 mod assess;
 pub(crate) mod decisions;

@@ -1,4 +1,9 @@
 //! Follows the notifications of changed ACLs. Mirrors the listeners of kafka.security.authorizer.AclAuthorizer.
+//!
+//! - A session reads all ACLs when it begins. Java reads them at its start alone, and a broker that was without ZooKeeper for
+//!   long keeps rights that were taken away.
+//! - An ACL and its notification are written in one step, so no change stays unnoticed. Different resources change side by side.
+//! - The ACLs of a znode that cannot be read are an error. Java takes a znode without JSON for one without ACLs.
 
 use broker_common::security::{CHANGE_FOLDERS, Operation, Principal, Resource, ResourceType};
 use broker_common::zk::access;

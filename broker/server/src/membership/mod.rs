@@ -9,6 +9,9 @@
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
 //! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers; `clock_check` compares this
 //! machine's clock with ZooKeeper's.
+//!
+//! `meta.properties` is written after the registration, as in Java, and before the controller's first request is served. A start
+//! that is refused leaves no id.
 
 pub(crate) mod acls;
 pub(crate) mod clock_check;

@@ -1,5 +1,8 @@
 //! The driver of logins with SASL: reads a client's messages, and writes the answers. Mirrors
 //! org.apache.kafka.common.network.SaslChannelBuilder and KafkaChannel.prepare.
+//!
+//! Java's clients do not try again after SASL_AUTHENTICATION_FAILED. A user that is unknown while ZooKeeper is away may be new,
+//! so its connection is closed without an answer. The same holds for a token's key while the identity provider is unreachable.
 
 use std::io;
 use std::sync::Arc;

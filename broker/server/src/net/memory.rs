@@ -1,6 +1,9 @@
 //! Bounds the bytes of requests that are being read or handled: they are reserved from a
 //! request's size before its body is read. Mirrors org.apache.kafka.common.memory.MemoryPool
 //! (queued.max.request.bytes), which has no bound by default; this one always has.
+//!
+//! Large requests share an eighth of the memory of the machine or the cgroup, and further producers wait. Other requests have a
+//! reserve, because a produce keeps its share until the followers have fetched. Below 1 GiB, connections also read less ahead.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -6,6 +6,27 @@
 //! the certificates and handshakes of listeners with TLS, `login` those with SASL. `tls` is that side of a connection,
 //! `session` the end of its login. `trim` returns unused memory. `broker_addresses` tells brokers from clients
 //! near the limit of open files.
+//!
+//! # One request at a time
+//!
+//! - Apache's broker begins a request of a connection only after it has sent the previous answer. Clients and other brokers rely
+//!   on that.
+//!
+//! | what rests on it | here | test |
+//! | --- | --- | --- |
+//! | A log has one unanswered batch of an idempotent producer. A new leader remembers five batches, and one after a restart. | Such a batch claims its partition until its answer has left (`net/connection/claims.rs`). Partitions with one replica are exempt. | `former_leader_leaves_one_unanswered_batch_of_a_producer`, `committed_batch_whose_answer_waits_for_another_partition_holds_the_next_one_back` |
+//! | A retry is among the remembered batches. | The leader searches its log. That covers a restart of the only replica. | `retry_of_a_forgotten_batch_is_acknowledged_only_once_it_is_committed` |
+//! | Records keep their order. | An append enters its shard's queue before the next request begins. | `pipelined_requests_keep_their_order`, `a_producer_keeps_its_order_through_a_full_queue` |
+//! | A request sees the effect of the previous one. | Only an append overlaps an append, and nothing overlaps a commit or the end of a transaction. | `offset_fetch_sees_the_commit_sent_before_it` |
+//! | A transaction's first batch is verified before the next one is appended. | The verification holds the connection's next request back. | `a_new_producer_begins_with_the_first_batch_that_has_been_here` |
+//! | A quota stops a client's next request. | A produce counts when it begins. | `clients_that_never_wait_keep_to_their_rate` |
+//! | One writer cannot fill the followers' fetches. | A window limits its bytes. | `large_requests_overlap_only_while_answers_are_quick` |
+//! | A producer without idempotence repeats one request's records after a change of leader. | It may repeat those of all its requests in flight. | `batches_without_a_producer_id_overlap` |
+//! | A fetch does not see the appends that its connection sends later. | A waiting fetch may see them. | `requests_are_begun_while_there_is_room_for_them` |
+//!
+//! - Rejected: two to four unanswered batches of a producer. Apache's broker forgets all but the last one at a restart.
+//! - Rejected: more overlap while all replicas are ours. Any of them may be Apache's broker, or an older version, after its next
+//!   start.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of connections reads clocks and starts tasks"

@@ -1,4 +1,7 @@
 //! Publishes the record of a controller in its quorum.
+//!
+//! The znode is persistent, and the first controller writes it before it founds the cluster. So no broker starts without the
+//! controllers' keys, and a stopped controller still protects topics.
 
 use broker_common::node::storage::FormattedNode;
 use broker_common::zk::controllers::{ControllerRecord, RecordError, read_records};

@@ -3,6 +3,13 @@
 //! `table` selects the limit that applies, `rate` measures by Java's formulas, and `usage` combines both to decide which
 //! client has to wait. `addresses` has the limits of new connections. All of them are pure; [`Quotas`] is how all
 //! connections share them. Mirrors kafka.server.QuotaFactory.QuotaManagers.
+//!
+//! # Differences from Apache's broker
+//!
+//! - A produce counts when it begins, in Java when it is answered. Several are in progress here, and none may slip through.
+//! - A batch larger than the quota of a whole window is sent to a consumer that got nothing for a whole window. With Java's
+//!   broker it never gets it.
+//! - A quota of 0 bytes makes each request wait for a window. In Java that number overflows, and no client waits.
 
 mod addresses;
 pub mod rate;

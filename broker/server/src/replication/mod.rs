@@ -37,7 +37,15 @@
 //! - A follower on a full disk continues to fetch, and drops the records. So it learns the leader's log start, and retention
 //!   frees its disk. It leaves the ISR when it is behind, so producers continue.
 //!
-//! The section "replication" of `broker/ARCHITECTURE.md` covers threads, versions and full disks.
+//! # Stale roles
+//!
+//! - A follower whose last record has a later epoch than its role cuts nothing and fetches nothing. That role comes from an older
+//!   ZooKeeper. Java cuts to the leader's end or to the high watermark.
+//! - A StopReplica has no topic id. The fence remembers the id from the UpdateMetadata that every controller sends first. A log
+//!   is set aside instead of deleted if its id differs, if the controller has not listed it, or if it has a later leader epoch.
+//! - A role ends when the controller's metadata lists its partition without this broker. A controller that dies at the end of a
+//!   reassignment sends no StopReplica. The log stays as a restart would leave it, and `kafka-recover.sh` lists it. Java keeps
+//!   the role in ZooKeeper mode.
 
 mod apply;
 pub mod fence;

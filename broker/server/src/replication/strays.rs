@@ -1,5 +1,8 @@
 //! Decides whether the folder with a partition's name holds the log that the controller means. Names are reused, and
 //! ZooKeeper may be older than the logs, so either side can be wrong. A folder in doubt is never served, and its records stay.
+//!
+//! A new replica, or one outside the ISR, sets another topic's folder aside. A member of the ISR refuses its role instead,
+//! because an empty log must not lead.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The settings in force for each group, and the switch of the new group protocols: a group begins to use one only while
 //! every registered broker serves it.
+//!
+//! - ApiVersions does not depend on other brokers, because clients keep its answer.
+//! - Rejected: a switch in `/feature`. Apache's broker refuses to start on a finalized feature that it does not have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,11 @@
 //! Serves `kafka-recover`: reports the logs and the copies of this broker, and carries out the operator's orders. The tool
 //! decides, and the broker checks the premise of each order.
+//!
+//! - To accept a loss, the chosen broker writes itself into the state as the leader, if the leader epoch is still the one that
+//!   the operator has seen. The other replicas then follow as after an unclean election.
+//! - A restore first *holds* the partitions: their states have no leader, an empty ISR and `held` in `log_reports`. No broker
+//!   reports or is elected meanwhile. The followers exchange their folders first, so an interrupted restore still finds the most
+//!   complete copy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

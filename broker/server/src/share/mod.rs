@@ -34,6 +34,14 @@
 //! | `group/share_store.rs` | the stored states, in the machine of the group coordinator |
 //! | `group/server_assigned/` | the members and their partitions, as in consumer groups |
 //! | [`broker_common::share_format`] | the text of a stored state, which the tools also read |
+//!
+//! # Delivery
+//!
+//! - A record that has failed often is delivered with fewer and fewer others, and alone at last. So it takes no others with it.
+//! - The leader reads the group's configuration from ZooKeeper before it chooses a start offset. A consumer may arrive sooner
+//!   than the notification of `share.auto.offset.reset`, and `latest` would skip its records.
+//! - Different from Java: acknowledged and archived records are one state. `MaxRecords` and the locks bound a fetch, and
+//!   `BatchSize` has no effect. Of a batch with more than 10,000 records a member gets 10,000.
 
 mod effect;
 mod leader;

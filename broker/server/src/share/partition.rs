@@ -2,6 +2,12 @@
 //!
 //! One read or write is in flight. Changes that arrive meanwhile share the next write. A write that fails may still reach the
 //! coordinator, so a read follows it: that changes the state epoch, and the coordinator refuses the late write.
+//!
+//! - After that read, the leader keeps its locks if epoch and state show only its own calls. So a coordinator that moves causes
+//!   no second delivery.
+//! - A member that adds a partition causes a write too, and so does a fetch 30 s after the last one. So a leader at the end of
+//!   its log notices a reset.
+//! - A start offset after the log's end moves back to that end, as after an unclean election. Java skips the new records.
 
 use std::sync::Arc;
 

@@ -23,6 +23,16 @@
 //! | `driver` | the machine with its clock and log, from a broker's configuration |
 //! | `markers` | markers as requests to the leaders of their partitions |
 //! | `producer_ids`, `producer_id_blocks` | producer ids, from blocks that brokers reserve in ZooKeeper |
+//!
+//! # Differences from Apache's coordinator
+//!
+//! - A partition that is missing in the metadata counts as deleted after 5 seconds. Java decides at the first look, and a
+//!   coordinator that has just taken over may not have heard of a new topic.
+//! - A new coordinator acts on what it has read once all that are in sync have it. Java's writes markers at once. If its broker
+//!   is lost then, the next coordinator may not have the record, and may end the transaction differently.
+//! - A partition that knows a later epoch of the producer needs no marker. In Java the transactional id then has no use until the
+//!   coordinator moves.
+//! - A producer that was fenced cannot abort what its successor has begun. In Java it can, by asking for an epoch with its own.
 
 mod admin;
 pub mod connections;

@@ -2,6 +2,12 @@
 //! answered only with what changed (KIP-227). A request reads only the active partitions: the shards
 //! report changes of the idle ones. Time and random numbers are arguments. Mirrors
 //! kafka.server.FetchSession and FetchManager.
+//!
+//! - A session keeps its subscription, and reads only its active partitions. A partition is idle when its reader is at the end
+//!   and the answer has no error. A follower also has to be in the ISR, since any fetch may add it there.
+//! - Each request of a follower's session counts as a fetch of its idle partitions. The leader looks that time up when a
+//!   partition changes: until then the follower has all of it.
+//! - Different from Java: `TotalFetchRequestsPerSec` does not count idle partitions.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;

@@ -3,6 +3,8 @@
 //! The next marker of a batch's producer decides whether the batch is aborted. The indexes only save the search for that marker.
 //! So a read takes them if all that it needs are verified. Otherwise it looks ahead for the markers. If one is too far, the
 //! reader gets no records until another thread has derived the indexes.
+//!
+//! Rejected: verifying each segment at its first read. That would stall consumers after a migration.
 
 use std::collections::HashMap;
 use std::io;

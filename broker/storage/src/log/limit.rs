@@ -2,6 +2,13 @@
 //! and reports that one to its followers.
 //!
 //! The shared start is in the name of an empty file, which needs no free block. Apache's broker ignores the file.
+//!
+//! - A replica that begins at a small leader's start also stores the shared start. Otherwise it would shorten the others when it
+//!   leads.
+//! - The log keeps its leader epochs back to the shared start, so that it finds a follower's diverged records below its own
+//!   start. If it has no such epochs, a follower outside the ISR with only older records begins again at the leader's start, if
+//!   it has records beyond that start.
+//! - A follower that catches up gives each file the time of its newest record. So copied records keep their age after a restart.
 
 use std::io;
 use std::path::PathBuf;

@@ -2,6 +2,9 @@
 //! flushed, producer state. Mirrors Java's `LogLoader`.
 //!
 //! After an unclean stop only what lies past the recovery point is read and checked.
+//!
+//! If a log ends before its checkpointed start after a crash, records were deleted and then its end was lost. It continues at the
+//! checkpointed start, and its former data is kept next to it.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -38,7 +38,9 @@
 //!   is repaired, and the acknowledged records after it stay.
 //! - A full disk does not fail the log. So retention can still free space, and no restart is needed.
 //!
-//! The section "log" of `broker/ARCHITECTURE.md` covers the start, reads, compaction and the rejected alternatives.
+//! # Rejected alternatives
+//!
+//! Preallocation: `fallocate` and the `ftruncate` after it would wait for the journal on the shard's thread.
 
 mod aborts;
 mod append;

@@ -3,6 +3,9 @@
 //! `ProducerStateEntry` and `ProducerAppendInfo`.
 //!
 //! Never writes a data file; snapshots go through the log's file layer.
+//!
+//! A producer is forgotten by the time at which it wrote, not by the times of its records. Java forgets a producer that copies
+//! old records while it still writes.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};

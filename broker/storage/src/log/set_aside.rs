@@ -2,6 +2,9 @@
 //!
 //! The folder of a cut is built under a temporary name, synced and renamed before the log changes. Until then it has only
 //! copies. Whole segments then move into it by a rename. So after a crash each record is in the log, in the cut, or in both.
+//!
+//! - Every cut is kept, because a follower's high watermark is late.
+//! - Rejected: hard links. Some file systems have none, and after a crash the log would write into the kept file.
 
 use std::io;
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! Metadata of the cluster on this broker: brokers, topics, leaders.
+//!
+//! Readers take no lock, because UpdateMetadata makes a new value. Its maps are persistent (`SharedMap`), so a change copies only
+//! what it changes.
 
 mod cache;
 mod image;

@@ -1,5 +1,17 @@
 //! Leader of a partition: the positions of its followers, the high watermark, and the replicas that leave and join the ISR.
 //! Mirrors kafka.cluster.Replica and the leader's half of Partition.
+//!
+//! - The high watermark is the smallest end among the replicas that may be in sync. A change of the ISR counts from the moment it
+//!   is asked for if it makes the ISR larger, and once it is confirmed if it makes it smaller.
+//! - A replica that is about to join holds the high watermark back too, or it might never catch up.
+//! - To join, a follower needs all that the ISR has, committed or not, and all that was there when this leader's epoch began.
+//! - The high watermark stays while fewer than `min.insync.replicas` are in sync, as since Kafka 3.7. So no consumer reads a
+//!   record that fewer replicas have.
+//! - A leader that misses an epoch forgets where its followers were. Another broker may have led, and they may have cut their
+//!   logs. Different from Java, which believes that they have all they ever fetched.
+//! - Times are those of a clock that never goes back. With the time of day, a machine that gets the time from the network after
+//!   its start would treat all followers as failed. Time in which this broker itself was paused does not count against any
+//!   follower.
 
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use proto::kafka::ErrorCode;

@@ -12,6 +12,16 @@
 //!
 //! Handlers call `shards`, which sends a `command` to a `runner`. The runner's `worker` owns each `partition`. The `manager`
 //! starts and stops the shards. Their jobs are in the folders `serve`, `startup`, `disk` and `upkeep`.
+//!
+//! # Waits for the disk
+//!
+//! - Rolls, retention, compaction, and the creation and deletion of a log make no sync on a shard's thread
+//!   (`daily_work_makes_no_sync_on_the_thread_of_a_shard`). A shard still creates, renames and writes files, for which the system
+//!   may wait.
+//! - A shard syncs where its next command relies on the result. That is a truncation and what it sets aside, the exchange of a
+//!   repaired, copied or moved log, the markers that `log/markers.rs` names, and the stop.
+//! - A shard reads from the disk for a truncation, for an old retry, and for the first append after a start, which needs the
+//!   segment's first header. So does a fetch whose pages have left the memory again at each of its attempts.
 #![allow(
     clippy::disallowed_methods,
     reason = "the driver of the logs reads clocks and starts threads"

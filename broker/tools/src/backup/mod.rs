@@ -30,6 +30,10 @@
 //! | `retention` | the restored records that the brokers would delete |
 //! | `salvage` | the intact batches of a damaged log |
 //! | `set_aside` | the records that a broker has cut from a log and has kept |
+//!
+//! - The tool fetches over the protocol. So one command covers all brokers, and never races with retention or compaction for
+//!   files.
+//! - Open transactions get abort markers, because no copy of `__transaction_state` can match all partitions.
 
 mod brokers;
 mod census;

@@ -1,6 +1,8 @@
 //! The part of `scripts/deploy.sh` that reads and decides. The script takes it from the package, and runs it on the machines.
 //!
 //! `machine` gathers the facts, `plan` turns facts and options into steps, and the script carries the steps out.
+//!
+//! The script takes this program from the package and runs it on the machines, so the user's computer needs no native build.
 #![warn(clippy::match_bool)]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 

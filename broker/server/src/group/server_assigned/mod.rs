@@ -25,6 +25,25 @@
 //! | `changes` | the differences that follow the record of a large group |
 //! | `topics` | subscribed topics, kept once in memory and in the log |
 //! | `describe` | a group as administrators see it |
+//!
+//! - The targets are computed by the next heartbeat, not when members leave. So a thousand expired sessions cost one assignment.
+//! - The handler matches patterns, outside the coordinator's lock, against the topics that the member may describe. Kafka 4 uses
+//!   the permissions of whichever member causes the refresh.
+//!
+//! # Differences from Apache's coordinator
+//!
+//! | case | here | why |
+//! | --- | --- | --- |
+//! | a member waits for partitions of others | it is sent an interval of 250 ms | it gets them up to one interval sooner |
+//! | a heartbeat for a group that is gone | UNKNOWN_MEMBER_ID | GROUP_ID_NOT_FOUND ends librdkafka's consumer |
+//! | a static member joins again with the same id | accepted | the first reply may have been lost |
+//! | a static member is away | partitions outside its target are free at once | it reads nothing |
+//! | a classic group is upgraded | after its rebalance, with the partitions that cooperative members still report | during a rebalance their owners are unknown |
+//! | a member gets a new epoch | its assignment is sent again | an earlier reply may have been lost |
+//! | a group is downgraded | with a classic member's heartbeat, when all members have the same epoch | no member loses its partitions for an illegal generation |
+//! | DescribeGroups | describes every kind | older tools and exporters see the members |
+//! | an empty group's offsets | expire a retention after their commit and after the last member has left, in classic groups too | Kafka 4 counts from the commit here, and from the last member in a classic group. Each rule alone loses offsets |
+//! | a share group's assignment | each member has a partition of each of its topics | a busy topic gets all members |
 
 mod assignors;
 mod changes;

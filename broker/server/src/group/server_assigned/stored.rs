@@ -3,6 +3,14 @@
 //! Each member has a subscription and an assignment in the consumer protocol's format, for lag monitors. The
 //! subscription's user data has the rest of its state. In a group with many subscribed topics, only the first
 //! subscriber of a topic has its name.
+//!
+//! | field | content |
+//! | --- | --- |
+//! | `protocol_type`, `generation` | `consumer` or `share`; the group's epoch |
+//! | `protocol` | `kip848-uniform`, `kip848-range` or `kip932-simple`. It marks the kind, so JoinGroup refuses these names |
+//! | a member's `session_timeout` | 1,000 ms. Apache's broker drops the members a second after it has loaded them |
+//! | `subscription`, `assignment` | in the consumer protocol's format, with a pattern's topics resolved. Lag monitors read these |
+//! | the subscription's user data | the member's state in version 1: `proto/wire/src/kafka/internal/member_state.rs` |
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The metrics of one scrape, each under its bean in Apache's broker. Reads, never counts.
 //! `cluster` and `groups` have the names of Kafka Exporter.
+//!
+//! A series with a name of Kafka Exporter's comes from one broker alone, so that sums over all brokers are right: the leader of
+//! the partition, the coordinator of the group, or the controller.
 
 mod builder;
 mod cleaner;

@@ -1,4 +1,7 @@
 //! Replies to the status page of any broker, this one included: the history, the curves and the clients of this broker.
+//!
+//! The replies travel in a tagged field of DescribeLogDirs. The brokers' HTTP ports are usually bound to loopback, and the
+//! listener between brokers already has TLS and logins.
 
 pub(super) mod metadata_report;
 pub(crate) mod why;

@@ -15,6 +15,15 @@
 //!
 //! Holes are not stored, because the files themselves show them. An empty file names each segment that has some, so that the
 //! next start inspects it again.
+//!
+//! # Decisions
+//!
+//! - A follower passes a hole that its leader cannot repair now, and records it as its own. So old damage never keeps it out of
+//!   the ISR.
+//! - A leader that cannot serve an offset asks the ISR for it, and hands over to a replica that can. That does not depend on the
+//!   repair.
+//! - An accepted loss becomes empty batches. The files then have no gap, and Java's followers can copy them.
+//! - Rejected: patching the damaged file in place. A crash would leave it half written, and the bad sector would stay in use.
 
 mod checked_read;
 mod copy;

@@ -7,6 +7,14 @@
 //! - It takes no index of aborted transactions for a read below their end.
 //! - It refuses no batch as out of order that they may explain.
 //! - It is not compacted.
+//!
+//! # Decisions
+//!
+//! - A splice leaves only the index of its own segment in doubt, and keeps the producers and their snapshots. Rejected: a replay
+//!   there too. After an accepted loss, the batches lack markers that the state has seen.
+//! - A batch that seems out of order gets a retriable error while a repair may explain it. Rejected: accepting it, which can
+//!   reorder records. Rejected: holding back the batches that fit too. That would stop every new producer, to prevent the rare
+//!   duplicate of a hidden batch.
 
 use std::io;
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! Collects the offsets of all logs, and writes them to the checkpoint files of their log directories.
+//!
+//! A checkpoint has all partitions. With thousands of them it is written less often than its key says: 16 KB a second at most. An
+//! idle broker does not collect high watermarks at all.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};

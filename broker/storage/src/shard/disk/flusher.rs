@@ -1,5 +1,9 @@
 //! The threads that wait for the disk, so that shards need not: one for write-back and the fsyncs of rolled segments, and
 //! some for syncs that clients wait for.
+//!
+//! The fsync of a full segment commits the file system's journal, and appends wait for that. So the flusher starts write-back for
+//! each complete 8 MB, which keeps that fsync short. It yields after each 256 KB, because one call for 8 MB keeps a core for a
+//! millisecond.
 
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;

@@ -1,5 +1,12 @@
 //! Reads what a folder in a log directory contains, without changing it. The broker decides by these facts whether a
 //! folder is a log, whose log it is, and whether another folder has its records too.
+//!
+//! - A copy is removed only if it is empty, or if its source is usable and has the copy's last batch. Offsets alone prove
+//!   nothing, because a partition that started empty may have grown past the copy. The same test decides about the old folder
+//!   after a crash.
+//! - The broker knows its folders by the names that it has listed or given, and not by asking whether a path exists. So a file
+//!   system that ignores case cannot lead `Orders` to the folder of `orders`. A folder with a partition's name and only foreign
+//!   files is not loaded.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};

@@ -1,4 +1,12 @@
 //! A partition on a full disk: it takes no further records, and offers its place in the ISR to replicas that have room.
+//!
+//! - A follower without room continues to fetch, and drops the records. So it learns the high watermark and the log's start, and
+//!   reports its own start for DeleteRecords. Once it is behind, it fetches once a second, and sends consumers to the leader.
+//! - Such a fetch has a limit of 7 bytes, which a leader of ours reads as "no room" (`partition/leader.rs`). The follower then
+//!   leaves the ISR if it is behind, or if enough replicas have room. It may join in all other cases, so a cluster of full disks
+//!   keeps its ISRs, and nothing flaps.
+//! - A leader without room hands over when `min.insync.replicas` followers with room have its whole log. So records with acks=1
+//!   are not lost. From then on it refuses producers, until it has the next epoch or knows that none was written.
 
 use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;

@@ -1,5 +1,26 @@
 //! Chooses where a log directory stores its high watermarks: in its checkpoint, or in notes of the logs, which wear a memory
-//! card far less. `broker/ARCHITECTURE.md` lists what rests on them.
+//! card far less.
+//!
+//! - Apache's broker takes the stored value as a log's first high watermark, and fails the log directory if the file is
+//!   malformed. So the value must never be too high, and the file never torn.
+//!
+//! | what rests on the stored value | in | with a value that is too low | test |
+//! | --- | --- | --- | --- |
+//! | A leader that starts without its followers serves the records below it. | both | Consumers wait for the followers. | `leader_that_starts_alone_serves_what_was_committed` |
+//! | Retention, compaction and DeleteRecords stop there. | both | They wait too. | `crash_keeps_the_high_watermark_of_a_note` |
+//! | A follower without leader epochs truncates to it. | both | The follower cuts committed records. | `log_without_epochs_takes_no_note` |
+//! | A cut below it counts as committed. Such a cut is reported, and is kept on a full disk. | ours | A leader with an older disk causes a cut that looks harmless. | `crash_keeps_the_high_watermark_of_a_note`, `note_follows_rolls_and_truncations` |
+//! | The file lists the partitions that a disk has had (`shard/startup/inventory.rs`). | ours | Only the names count. | `file_is_written_for_all_but_a_few_recent_commits` |
+//! | The file's time is the last write before a start (`shard/upkeep/clock_watch.rs`). | ours | With an earlier time, the start doubts the clock sooner. | `file_is_written_for_all_but_a_few_recent_commits` |
+//!
+//! - A note outlasts a kill at once, and a power cut after the file system's next commit, which takes 5 s on ext4.
+//! - A note has the modification time of the file that it continues. So any broker that replaces the file voids all notes, Java's
+//!   too.
+//! - The file is replaced as in Java if a partition was added or removed, if a value fell below the file's, if more than 1,200
+//!   logs have changed, or if a note cannot be written. Otherwise it is replaced after 10 minutes, and at a stop.
+//! - The broker writes no notes with `log.flush.before.ack`, or if `replica.high.watermark.checkpoint.interval.ms` is set.
+//! - Rejected: only a longer interval. It weakens the first four rows.
+//! - Rejected: writing the file in place. A power cut can tear it, and its inode adds a block to each commit of the journal.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

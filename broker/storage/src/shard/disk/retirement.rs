@@ -1,6 +1,11 @@
 //! Takes a partition's name away from its folder: the log is deleted, has moved, or is set aside. A folder that is set aside
 //! ends in `-stray`, as with Apache's brokers in KRaft mode. Only the operator removes it, and the broker takes it back when
 //! the controller asks for its topic again. A log that never had a record leaves no such folder (`empty_logs.rs`).
+//!
+//! - The checkpoints know logs by name. So if a full disk keeps a removed log in them, a new log with that name waits for room.
+//! - The id in the name of a `-stray` folder is its topic's id, so one lookup finds it again. Apache's is random. Rejected: a
+//!   name that Kafka 2.7 accepts. It would load the folder as a log without settings, and apply its default retention. Such a
+//!   folder has its own `log-start-offset-checkpoint` until the broker takes it back.
 
 use std::collections::HashSet;
 use std::io;

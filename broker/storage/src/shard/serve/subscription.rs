@@ -1,6 +1,9 @@
 //! The meeting point of a fetch and the shards. Each partition of the fetch has a slot, and its shard keeps a standing read
 //! for it. The shard reads again when the partition changes, and leaves the result here. A fetch session keeps its
 //! subscription, so a later request names only the partitions that changed or still have records.
+//!
+//! A change is reported to sessions before its cause is answered. So a fetch that follows an acknowledged produce finds the
+//! records.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -3,6 +3,10 @@
 //! NOT_LEADER_OR_FOLLOWER, and retry. In Java's `LogManager.loadLogs` all partitions wait for the last log.
 //!
 //! What the checkpoints have of such a log stays in them, and its directory is not marked as closed cleanly.
+//!
+//! A role for such a log is accepted and postponed, because Java's controllers do not elect again where a replica was refused. If
+//! another replica in sync lives, the broker leaves the ISR before it registers. Otherwise the registration waits for a
+//! replicated log in the ISR, whose end may be damaged.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;

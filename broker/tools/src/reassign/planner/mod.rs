@@ -1,5 +1,7 @@
 //! The planner of `--balance`, `--drain` and `--alter --replication-factor`: from a cluster and a goal to the new replicas of
 //! partitions. Pure.
+//!
+//! Only the tools plan. The controller moves nothing by itself, because it cannot know whether a missing broker returns.
 
 mod spread;
 #[cfg(test)]

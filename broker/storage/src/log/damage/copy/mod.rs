@@ -9,6 +9,8 @@
 //!
 //! The log serves and grows meanwhile. Its owner then swaps all new segments in at once (`result.rs`). If the disk has no room for
 //! all of them, step 2 runs for one segment at a time. Until the last one, the log counts as having missed deletions.
+//!
+//! Rejected: a second folder, as in a move. It would write each log that might be wrong.
 
 mod choice;
 mod comparison;

@@ -2,6 +2,11 @@
 //! such limit. The thread starts when a limit is set. It syncs nothing, so it keeps up with producers on a slow disk.
 //!
 //! `capacity` estimates the room, `plan` decides, `partition` carries that out, and `forecast` says how long a disk lasts.
+//!
+//! - One thread serves all directories, so a disk that hangs delays the limit on the others.
+//! - Rejected: a key of topics for the exemption. Java validates all keys of a topic at each change, and refuses unknown ones.
+//! - Rejected: keeping records for a follower outside the ISR. One dead machine would fill the disks of the others.
+//! - Rejected: handing leadership to the longest log. With equal disks it would move at each deletion.
 
 mod capacity;
 mod forecast;

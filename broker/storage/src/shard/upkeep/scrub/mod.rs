@@ -5,6 +5,10 @@
 //! only writer of the report's file until the broker stops. No decision about data rests on that file.
 //!
 //! `schedule` decides, `pace` sets the speed, `pass` reads, and `status` answers operators. `previews` limits a loss.
+//!
+//! - The tool repeats its request for a pass with each poll. So a pass at full speed ends soon after its tool, without a request
+//!   to cancel it.
+//! - Rejected: a date for each segment. Compaction and repairs would have to keep it, and each date is a write.
 
 mod pace;
 mod pass;

@@ -1,4 +1,11 @@
-"""Derives a plan of conditions and faults from a seed. The same seed gives the same plan."""
+"""Derives a plan of conditions and faults from a seed. The same seed gives the same plan.
+
+- Conditions: syncs take up to 5 s. One disk or all disks stall for up to 25 s, with the servers' logs. Links have 20
+  Mbit/s, or one has 2 Mbit/s. Packets are delayed by up to 200 ms, and up to 5 % are lost. Servers run for 10 to 50 %
+  of the time. A bulk writer keeps 60 values of 100 KB in flight.
+- Faults: servers are killed, paused, or restarted one after another. A machine loses the other machines, in one
+  direction or both, or also its clients. A server that ends by itself is started again after 5 s.
+"""
 
 import dataclasses
 import random

@@ -1,4 +1,8 @@
-"""Judges our ledger, alone and next to Apache's, and prints ledgers as a table."""
+"""Judges our ledger, alone and next to Apache's, and prints ledgers as a table.
+
+The margin above Apache's number is 10 %, plus the noise times the square root of the number of rounds. It applies to
+each plan and to the sum of all plans, so a small excess in many plans fails too.
+"""
 
 import math
 

@@ -1,4 +1,11 @@
 //! Plans with accidents: disks, ZooKeeper, clocks or settings are not what the brokers have left.
+//!
+//! - A disk is absent for one or two starts, is empty, loses a folder, is an older image, or is swapped with another machine's.
+//! - ZooKeeper is an older copy, or is empty. The brokers are stopped for that, or keep running.
+//! - A clock is a year ahead or behind. The settings of a topic cannot be read. A broker gets a replica while it is away.
+//! - An accident begins with a clean stop, a kill, or a power cut of one machine or of all. That cut also takes unsynced records.
+//! - An operator mounts the disk, sets `lost.partitions.start.empty`, removes `meta.properties`, or asks for an unclean election.
+//!   In some runs the remedy is wrong. The run ends when every replica is in sync again, and fails if that takes 70 s.
 
 use harness::rng::Rng;
 

@@ -28,6 +28,22 @@
 //! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
 //! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios` | the situations of known bugs |
+//!
+//! # Faults
+//!
+//! - Of three replicas one at a time may lose what it has not synced, and only while all are in sync. Other faults may follow
+//!   before it has caught up. In some runs everything is synced, and then all machines lose power together.
+//! - A message that was sent arrives, even when its sender has given up or died since.
+//!
+//! Three seeds in ten add these events. One simulated second stands for the day of `delete.retention.ms`.
+//!
+//! | scenario | what happens |
+//! | --- | --- |
+//! | `compaction`, `rotting-tables` | Each broker compacts at its own times, also the coordinators' topics. Two of three replicas may have damaged segments |
+//! | `long-absence` | A machine is away for 3 to 12 such days |
+//! | `wrong-hints`, `wrong-aborts` | Indexes, producer snapshots and the file of leader epochs are changed, cut, lost or unreadable, on any replica. Checkpoints and attributes are lost |
+//! | `KAFKA-17754` | Requests arrive after their producer has continued on a new connection. New producers have two batches in flight |
+//! | `cluster-stop` | All brokers stop cleanly in any order, and one may not return. `MajorityServes` requires that the others serve within 20 s |
 
 pub mod absences;
 pub mod accident_facts;

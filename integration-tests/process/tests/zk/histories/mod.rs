@@ -1,6 +1,12 @@
 //! Histories of registers and locks on real ensembles with faults, judged by porcupine.
 //!
 //! One short run by default. `HISTORY_MINUTES=N` runs random plans for that time, and at least one.
+//!
+//! - Registers are znodes, with write, compare-and-set, and a read after `sync`. Values and versions must match.
+//! - Locks are ephemeral znodes. Each answer to a holder (ping, read, reconnect) claims that it still has the lock. Every server
+//!   has a holder, whose rival is on another server. Holders stay on their server, fail over, or roam.
+//! - A write without an answer may take effect at any later time, or never. So may the end of a session that its client has lost.
+//!   Each round of one or two faults has its own znodes, which keeps the checker's search short.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -1,4 +1,14 @@
 //! Reduces a history of a mixed ensemble to the promises of Apache's servers. A history of ours alone stays whole.
+//!
+//! | answer | demand in a mixed ensemble |
+//! | --- | --- |
+//! | write, compare-and-set, acquire, release | linearizable on every server |
+//! | read after `sync`, if the server and its leader are ours | linearizable |
+//! | any other read after `sync` | a state that existed at some time since the session's creation or its latest write. A client's versions never go back |
+//! | to a holder, from our server | the holder has the lock, also under Apache's leader |
+//! | to a holder, from Apache's leader | the holder has the lock, if the session has 4 s or more and that leader was not paused |
+//! | to a holder, from our server that a fault hit together with Apache's leader | as from that leader |
+//! | to a holder, from Apache's follower or observer | none: it serves an ended session while it is cut off |
 
 use std::collections::{BTreeMap, BTreeSet};
 

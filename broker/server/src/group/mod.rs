@@ -23,7 +23,7 @@
 //! | `driver` | the machine with its clock and log, from a broker's configuration |
 //! | `coordinator` | ownership of partitions, and the door of each request |
 //!
-//! Offsets of an open transaction are kept apart from the committed ones. Its end is written into `__consumer_offsets` by the
+//! Offsets of an open transaction are kept apart from the committed ones. The end is written into `__consumer_offsets` by the
 //! group coordinator itself, so it decides in the order of the log. Java's coordinator is notified afterwards.
 
 mod admin;

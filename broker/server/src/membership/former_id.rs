@@ -6,6 +6,8 @@
 //! **Only partitions whose logs are here are taken over from an ISR of one.** Nothing is taken over from a running broker:
 //! the folders are then a copy of its own, without its later writes. They are marked, so that a later start in which that
 //! broker is away for a moment doesn't take its place either.
+//!
+//! Rejected: a tool for this change. The broker must be stopped for it, and knows best what it has.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io;

@@ -1,8 +1,7 @@
 //! Blocks of producer ids from the znode /latest_producer_id_block, which brokers of all versions
 //! count up by compare and set. Mirrors ZkProducerIdManager.getNewProducerIdBlock.
 //!
-//! Producer ids come from blocks that brokers of all versions count up in one znode. A broker whose logs are newer than
-//! ZooKeeper's data moves that counter ahead by at least 10^12 before it registers.
+//! A broker whose logs are newer than ZooKeeper's data moves that counter ahead by at least 10^12 before it registers.
 #![allow(clippy::disallowed_methods, reason = "waits with a limit of time")]
 
 use std::future::Future;

@@ -2,7 +2,7 @@
 //!
 //! `machine` gathers the facts, `plan` turns facts and options into steps, and the script carries the steps out.
 //!
-//! The script takes this program from the package and runs it on the machines, so the user's computer needs no native build.
+//! The planner runs on the machines so that the user's computer needs no native build.
 #![warn(clippy::match_bool)]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 

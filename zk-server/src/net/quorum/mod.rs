@@ -5,7 +5,7 @@
 //! | module | what it is |
 //! | --- | --- |
 //! | [`link`] | one connection, shared |
-//! | `talk` | its task: reads packets, streams snapshots |
+//! | `link_task` | its task: reads packets, streams snapshots |
 //! | `dial` | connecting to a server: all its addresses, names resolved each time |
 //! | `listen` | accepting: learners while leading, observers while a master of observers |
 //!

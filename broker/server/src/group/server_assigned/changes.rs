@@ -1,6 +1,6 @@
 //! The changes that follow the record of a large group: the members and the partitions that differ from the log's state.
 //!
-//! - They follow the key of an offset's tombstone, whose topic is `(changes)` and whose partition counts from the last record.
+//! - Changes follow the key of an offset's tombstone, whose topic is `(changes)` and whose partition counts from the last record.
 //! - Apache's brokers ignore bytes after a key, and tombstones of offsets that do not exist. Compaction removes these by itself.
 //!   Rejected: a record for each member. Apache's brokers would list it as a group or as an offset.
 //! - A load applies changes up to the first gap. Members that are ahead of that state are fenced, and join again.

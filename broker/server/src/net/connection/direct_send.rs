@@ -1,6 +1,8 @@
 //! A short answer leaves from the thread that completes it. While a connection sleeps with one such request and nothing else
 //! to write, it lends the request and its socket to the request's waker. The connection takes both back whenever it wakes, so
 //! answers keep their order.
+//!
+//! Consumers are not answered in this way. A partition may have thousands of them, and its appends would wait.
 
 use std::io::IoSlice;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,5 +1,7 @@
 //! The log directories as a whole: their locks and their `meta.properties`. Mirrors Java's
 //! `FileLock`, `BrokerMetadataCheckpoint` and the checks of `KafkaServer.startup`.
+//!
+//! A disk that is gone at the start is left out. A partition that may be there is not created again in another directory.
 
 use std::collections::HashSet;
 use std::fs::File;

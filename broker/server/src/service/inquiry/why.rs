@@ -17,7 +17,7 @@ use crate::service::Broker;
 const MAX_DESCRIBED_PARTITIONS: usize = 5;
 
 /// Answers a question to this broker.
-pub async fn answer(broker: &Broker, question: &Question) -> Answer {
+pub(crate) async fn answer(broker: &Broker, question: &Question) -> Answer {
     let asked = question.clone();
     let search = move || Answer::new(history::search(&asked));
     let mut answer = history::run_search(Box::new(search)).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use broker_common::config::KafkaConfig;
 use broker_common::config::node::Node;
 use broker_common::meta_properties::FILE_NAME;
-use broker_common::node::storage::StorageError;
+use broker_common::node::storage::{StorageError, read_folder};
 use proto_runtime::logging::STARTUP;
 use proto_runtime::net::port_holder;
 use proto_status::tool::sample;
@@ -26,15 +26,34 @@ pub(crate) fn explain(error: StorageError, config: &KafkaConfig, node: &Node) ->
         return to_start_error(error);
     }
 
-    let is_alone = node.controller.is_some() && !node.connect_string().contains(',');
+    let is_alone = is_only_voter(node);
     let needs_voters = node.controller.is_some() && node.voters.is_empty();
-    let options = match (is_alone, needs_voters) {
-        (true, true) => format!("--standalone -t {NEW_ID}"),
-        (true, false) => format!("-t {NEW_ID}"),
-        (false, true) => "--initial-controllers ALL_VOTERS -t ID_OF_THE_CLUSTER".to_owned(),
-        (false, false) => "-t ID_OF_THE_CLUSTER".to_owned(),
+    let voters = match (needs_voters, is_alone) {
+        (true, true) => " --standalone",
+        (true, false) => " --initial-controllers ALL_VOTERS",
+        (false, _) => "",
     };
-    StartError(format!("{error} {options} -c {}", config.settings.file_name()))
+
+    // A node that gets a further disk keeps its cluster.
+    let meta = read_folder(&node.metadata_dir).ok().and_then(|folder| folder.meta);
+    let cluster = match meta.as_ref().and_then(|meta| meta.get("cluster.id")) {
+        Some(id) => format!("--ignore-formatted --cluster-id={id}"),
+        None if is_alone => format!("-t {NEW_ID}"),
+        None => "-t ID_OF_THE_CLUSTER".to_owned(),
+    };
+    StartError(format!("{error}{voters} {cluster} -c {}", config.settings.file_name()))
+}
+
+/// Returns whether the file names no other controller. Only such a node may be advised to found a cluster.
+fn is_only_voter(node: &Node) -> bool {
+    let Some(own) = &node.controller else { return false };
+    if !node.voters.is_empty() {
+        return node.voters.iter().all(|voter| voter.id == node.id);
+    }
+
+    let own_hosts = [own.host.as_str(), "localhost", "127.0.0.1"];
+    let mut servers = node.bootstrap_servers.iter();
+    servers.all(|server| server.port == own.port && own_hosts.contains(&server.host.as_str()))
 }
 
 /// Waits for a broker's first session with ZooKeeper. With an empty folder, the shipped file may also be meant for a node. The

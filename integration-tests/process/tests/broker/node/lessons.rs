@@ -52,6 +52,33 @@ fn advice_for_a_forgotten_format_starts_the_node() {
 }
 
 #[test]
+fn node_that_names_another_controller_is_not_advised_to_found_a_cluster() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [first, second] = dirs.each_ref().map(|dir| NodeConfig::single(dir.path(), &[]));
+    configure_without_voters(&second, &first, &[]);
+
+    let refusal = second.refusal();
+    assert!(
+        refusal.contains("ID_OF_THE_CLUSTER") && !refusal.contains("--standalone"),
+        "{refusal}"
+    );
+}
+
+#[test]
+fn advice_for_a_further_disk_starts_the_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = NodeConfig::single(dir.path(), &[]);
+    let one = format!("log.dirs={}", dir.path().join("first").display());
+    let both = format!("{one},{}", dir.path().join("second").display());
+
+    for log_dirs in [one, both] {
+        configure_without_voters(&node, &node, &[&log_dirs]);
+        follow_advice(&node.refusal());
+        node.start().stop();
+    }
+}
+
+#[test]
 fn shipped_file_on_an_empty_folder_names_the_format_while_it_waits() {
     let Some(_net) = enter_network() else { return };
     let dir = tempfile::tempdir().unwrap();

@@ -137,7 +137,8 @@ pub(super) enum BackupError {
     )]
     PartsFailed(usize),
     #[error(
-        "the offsets {0} were deleted before a backup had them. Back up more often, or name the topic with --skip-records"
+        "the offsets {0} were deleted before a backup had them. Back up more often. Only if you need none of the topic's \
+         records, name it with --skip-records"
     )]
     DeletedFirst(Offsets),
     #[error(

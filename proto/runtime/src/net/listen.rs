@@ -198,10 +198,13 @@ impl Listener {
         look_up(&self.host, port).await.unwrap_or_default()
     }
 
-    /// Keeps the present socket if it has one of these addresses, or if none of them can be bound.
+    /// Keeps the present socket if its address is still valid, or if none of these addresses can be bound.
     fn move_to(&mut self, mut addresses: Vec<SocketAddr>) {
         if let Ok(bound) = self.local_addr() {
-            if addresses.contains(&bound) {
+            // Clients may know the present address by its number, so it stays open while the machine has it.
+            let is_reachable =
+                !bound.ip().is_loopback() && UdpSocket::bind((bound.ip(), 0)).is_ok();
+            if is_reachable || addresses.contains(&bound) {
                 return;
             }
             // Some systems give their own name a loopback address while the network is down.

@@ -227,7 +227,15 @@ impl Controller {
             return BTreeMap::new();
         }
         let partitions = self.partitions_of(&OFFSETS_TOPIC.into());
-        partitions.iter().filter_map(|tp| Some((tp.partition, self.leader_in_state(tp)?))).collect()
+        let awaited = partitions.iter().filter(|tp| self.awaits_coordinator(tp));
+        awaited.filter_map(|tp| Some((tp.partition, self.leader_in_state(tp)?))).collect()
+    }
+
+    /// Apache's sample file gives the offsets one replica. One absent broker must not then block each deletion in such a cluster.
+    fn awaits_coordinator(&self, tp: &TopicPartition) -> bool {
+        let Some(partition) = self.context.partition(tp) else { return false };
+        let [only] = partition.assignment.replicas[..] else { return true };
+        self.rules.deletes_without_absent_brokers || self.context.brokers.contains_key(&only)
     }
 
     pub(super) fn on_offsets_cleared(

@@ -468,6 +468,19 @@ fn name_stays_taken_until_the_present_coordinator_has_cleared_its_offsets() {
 
 /// One broker is away and still has its replica; the others have forgotten the topic.
 #[test]
+fn absent_broker_with_the_only_replica_of_offsets_blocks_no_other_topic() {
+    let mut world = World::new(&[0, 1]);
+    world.create("__consumer_offsets", &[&[1]]);
+    world.on(Event::Brokers(vec![broker(0)]));
+    world.create("t", &[&[0]]);
+
+    world.on(Event::Deletions(vec!["t".into()]));
+    let results = vec![(TopicPartition::new("t", 0), ErrorCode::NONE)];
+    world.on(Event::Stopped { broker: BrokerId(0), results });
+    assert!(world.leader("t", 0).is_none());
+}
+
+#[test]
 fn a_new_controller_does_not_announce_topics_in_deletion() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[0, 1]]);

@@ -99,7 +99,8 @@ pub(super) async fn check_deletion(broker: &Broker, name: &str) -> Result<(), Re
 /// Names the absent brokers for which the deletion of a topic waits.
 async fn describe_absent_replicas(broker: &Broker, name: &str) -> Result<Option<String>, ZkError> {
     let mut awaited = Vec::new();
-    if !missed_deletions::is_enabled(&broker.config()) {
+    let skips_absent = missed_deletions::is_enabled(&broker.config());
+    if !skips_absent {
         let topic = broker.zk.read_topic(name).await?;
         let partitions = topic.into_iter().flat_map(|(topic, _)| topic.partitions);
         awaited.extend(partitions.flat_map(|(_, assignment)| assignment.replicas));
@@ -107,6 +108,7 @@ async fn describe_absent_replicas(broker: &Broker, name: &str) -> Result<Option<
 
     let image = broker.metadata.load();
     let offsets = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|one| one.partitions.values());
+    let offsets = offsets.filter(|one| skips_absent || one.replicas.len() > 1);
     awaited.extend(offsets.filter(|one| one.leader < 0).flat_map(|one| &one.isr));
     Ok(describe_absent_brokers(&image, awaited))
 }

@@ -37,6 +37,7 @@ use super::catch_up::CatchUp;
 use super::connections::Connections;
 use super::deleted_topics::DeletedOffsets;
 use super::group_support::GroupSupport;
+use super::local_logs::election_settings;
 use super::share::LazyShares;
 use super::shared_lease::SharedLease;
 use super::stored_settings::StoredSettings;
@@ -148,7 +149,10 @@ impl Broker {
             checkers: Arc::new(Semaphore::new(cores.max(2))),
             producer_ids: OnceLock::new(),
             clock: Clock::start(),
-            lease: Arc::new(SharedLease::new(config.lease_ms().unwrap_or(0))),
+            lease: Arc::new(SharedLease::new(
+                config.lease_ms().unwrap_or(0),
+                election_settings(BrokerId(id), &config).eligible_wait_ms(),
+            )),
             id,
             cluster_id,
             config: ArcSwap::from_pointee(config),

@@ -80,10 +80,11 @@ fn all_replicas_keep_a_tombstone_until_an_absent_one_has_fetched_it() {
     // The absent replica fetches from the former follower.
     brokers.processes[0].stop();
     brokers.processes[2] = brokers.configs[2].start();
-    wait_for_isr(&brokers.addrs, "t", &[1, 2]);
+    wait_for_isr(&brokers.addrs[1..], "t", &[1, 2]);
     wait_until("the deletion", || read(brokers.addrs[2], "t", 0) == Ok(content_of(0..1)));
 
     brokers.processes[0] = brokers.configs[0].start();
+    wait_for_isr(&brokers.addrs, "t", &[0, 1, 2]);
     for id in 0..3 {
         brokers.write_until("the tombstone to go", || {
             brokers.has_purged(id) && !brokers.has_leaver(id)

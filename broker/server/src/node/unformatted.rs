@@ -36,7 +36,7 @@ pub(crate) fn explain(error: StorageError, config: &KafkaConfig, node: &Node) ->
 
     // A node that gets a further disk keeps its cluster.
     let meta = read_folder(&node.metadata_dir).ok().and_then(|folder| folder.meta);
-    let cluster = match meta.as_ref().and_then(|meta| meta.get("cluster.id")) {
+    let cluster = match meta.and_then(|meta| meta.cluster_id) {
         Some(id) => format!("--ignore-formatted --cluster-id={id}"),
         None if is_alone => format!("-t {NEW_ID}"),
         None => "-t ID_OF_THE_CLUSTER".to_owned(),

@@ -30,7 +30,7 @@ fn broker_command(file: &Path) -> Command {
 
 /// Runs the format that a log advises, as it is printed.
 fn follow_advice(log: &str) {
-    let (_, rest) = log.split_once("kafka-storage.sh format").unwrap();
+    let (_, rest) = log.rsplit_once("kafka-storage.sh format").unwrap();
     let (options, _) = rest.split_once("server.properties").unwrap();
     let line = format!("kafka-storage.sh format{options}server.properties");
 

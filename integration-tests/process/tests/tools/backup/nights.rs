@@ -10,7 +10,7 @@ use harness::broker::{BrokerConfig, Client, fetch, produce};
 use harness::proc::{Finished, Process, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::ZkConfig;
-use proto::records::{BatchBuilder, BatchOptions, Batches};
+use proto::records::{Batch, BatchBuilder, BatchOptions, Batches};
 
 use super::topic_faults::tool_in;
 use super::{text, zk_backup};
@@ -131,7 +131,7 @@ impl<'a> Site<'a> {
             let bytes = answer.records.bytes().filter(|bytes| !bytes.is_empty())?;
             for batch in Batches::new(bytes).map(Result::unwrap) {
                 view.end = batch.header.next_offset();
-                view.bytes += batch.bytes.len() as u64;
+                view.bytes += count_bytes(&batch);
                 let records = batch.records(&mut scratch, 1 << 20).unwrap().map(Result::unwrap);
                 for record in records.filter(|record| record.offset >= start) {
                     view.records
@@ -179,10 +179,17 @@ impl<'a> Site<'a> {
     }
 }
 
+/// An empty batch does not count, because a fetch that begins with one skips it.
+fn count_bytes(batch: &Batch<'_>) -> u64 {
+    if batch.header.count == 0 { 0 } else { batch.bytes.len() as u64 }
+}
+
 fn segment_bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.map(|entry| segment_bytes(&entry.unwrap().path())).sum(),
-        Err(_) if text(path).ends_with(".log") => path.metadata().unwrap().len(),
+        Err(_) if text(path).ends_with(".log") => {
+            Batches::new(&fs::read(path).unwrap()).map(|batch| count_bytes(&batch.unwrap())).sum()
+        }
         Err(_) => 0,
     }
 }

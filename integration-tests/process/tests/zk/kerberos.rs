@@ -134,7 +134,8 @@ fn failed_kerberos_logins_name_their_cause() {
     );
     logs("failed to SASL authenticate: its ticket is refused");
     let cache = "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true;";
-    fails(&client(&kdc, "cache", cache), "run kinit");
+    // This login asks no other program, so it may fail before or after the command has begun.
+    (0..20).for_each(|_| fails(&client(&kdc, "cache", cache), "run kinit"));
     for token in [&b""[..], b"\x60\x03abc", &vec![0x60; 1_000_000]] {
         assert_eq!(answer_to(&server, token), ErrorCode::AuthFailed.code());
     }

@@ -345,7 +345,9 @@ impl Shell {
             _ => {}
         }
 
-        if !self.zk.state().is_alive() {
+        // A login may fail before a command of the arguments begins. That command has to fail too, because scripts read its status.
+        let is_at_prompt = !self.history.is_empty();
+        if is_at_prompt && !self.zk.state().is_alive() {
             out!("Not connected");
             return Ok(Flow::Continue);
         }

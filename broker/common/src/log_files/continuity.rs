@@ -39,6 +39,7 @@ pub struct Continuity<'a> {
 }
 
 /// Returns the first offset of a batch. The header of an old format has only the last one.
+#[inline]
 pub fn first_offset(header: &BatchHeader) -> i64 {
     match header.magic {
         2.. => header.offset,
@@ -81,6 +82,21 @@ impl<'a> Continuity<'a> {
             return Err(Flaw::Checksum);
         }
         self.judge_header(&batch.header, following)
+    }
+
+    /// Passes the next batch if it is intact, and continues the offsets and the epoch of the previous one. Returns whether it did.
+    #[inline]
+    pub fn pass_continuous(&mut self, batch: &Batch) -> bool {
+        let header = &batch.header;
+        let is_continuous = first_offset(header) == self.next_offset
+            && (self.next_offset..self.end_offset).contains(&header.last_offset())
+            && self.previous_epoch == Some(header.leader_epoch)
+            && batch.computed_crc() == header.crc;
+        if is_continuous {
+            self.disputed_end = None;
+            self.next_offset = header.next_offset();
+        }
+        is_continuous
     }
 
     /// Judges the next batch without its checksum.

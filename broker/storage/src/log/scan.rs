@@ -315,6 +315,34 @@ impl<'a> Scanner<'a> {
         Ok(Step::Intact(judged))
     }
 
+    /// Judges the buffered batches that continue their predecessors, while `accept` returns true. Returns its last answer.
+    ///
+    /// Such a batch needs no look at the following header, which halves the cost of tiny ones. Any other batch is left to
+    /// [`Self::judge_next`].
+    pub(super) fn pass_continuous(
+        &mut self,
+        continuity: &mut Continuity<'_>,
+        mut accept: impl FnMut(u64, &BatchHeader) -> bool,
+    ) -> bool {
+        let mut position = self.position;
+        let mut bytes = if self.unreadable.is_empty() { self.buffered_from(position) } else { &[] };
+        debug_assert!(position + bytes.len() as u64 <= self.end);
+
+        let mut wants_more = true;
+        while wants_more {
+            let Ok(Some(batch)) = Batch::first(bytes) else { break };
+            if !continuity.pass_continuous(&batch) {
+                break;
+            }
+            wants_more = accept(position, &batch.header);
+            position += batch.header.size as u64;
+            bytes = &bytes[batch.header.size..];
+        }
+
+        self.position = position;
+        wants_more
+    }
+
     /// Checks a batch without holding it in memory.
     fn has_right_checksum(&mut self, position: u64, header: &BatchHeader) -> io::Result<bool> {
         let is_legacy = header.magic < 2;

@@ -59,14 +59,17 @@ fn be<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     out
 }
 
+#[inline]
 fn i64_at(bytes: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(be(bytes, at))
 }
 
+#[inline]
 fn i32_at(bytes: &[u8], at: usize) -> i32 {
     i32::from_be_bytes(be(bytes, at))
 }
 
+#[inline]
 fn i16_at(bytes: &[u8], at: usize) -> i16 {
     i16::from_be_bytes(be(bytes, at))
 }
@@ -74,6 +77,7 @@ fn i16_at(bytes: &[u8], at: usize) -> i16 {
 impl BatchHeader {
     /// Whole size of the batch whose first 17 bytes these are, once size and magic are plausible.
     /// `None`: fewer bytes are here.
+    #[inline(always)]
     pub fn peek_size(bytes: &[u8]) -> Result<Option<usize>, RecordsError> {
         if bytes.len() < LOG_OVERHEAD {
             return Ok(None);
@@ -114,6 +118,7 @@ impl BatchHeader {
     }
 
     /// Parses the fixed part; `None`: fewer bytes are here than it has.
+    #[inline(always)]
     pub fn parse(bytes: &[u8]) -> Result<Option<Self>, RecordsError> {
         let Some(size) = Self::peek_size(bytes)? else {
             return Ok(None);
@@ -267,6 +272,7 @@ pub struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// The first batch in `bytes`; `None` if it is not whole.
+    #[inline(always)]
     pub fn first(bytes: &'a [u8]) -> Result<Option<Self>, RecordsError> {
         match BatchHeader::parse(bytes)? {
             Some(header) if header.size <= bytes.len() => {
@@ -282,6 +288,7 @@ impl<'a> Batch<'a> {
     }
 
     /// The checksum over the bytes as they are.
+    #[inline]
     pub fn computed_crc(&self) -> u32 {
         if self.header.magic >= 2 {
             crate::checksum::crc32c(&self.bytes[ATTRIBUTES_V2..])

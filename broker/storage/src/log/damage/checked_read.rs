@@ -352,14 +352,20 @@ impl Log {
                 return found.ok_or(NoSpan::Flawed);
             }
 
-            let first = found.map_or(batch, |walked| walked.first);
-            let has_transactions = judged.header.is_transactional()
-                || found.is_some_and(|walked| walked.has_transactions);
-            found = Some(Walked { first, last: batch, has_transactions });
-            *limits.budget = limits.budget.saturating_sub(batch.size);
+            let walked =
+                found.get_or_insert(Walked { first: batch, last: batch, has_transactions: false });
+            let mut accept = |position: u64, header: &BatchHeader| {
+                walked.last = BatchPosition::new(position, header);
+                walked.has_transactions |= header.is_transactional();
+                *limits.budget = limits.budget.saturating_sub(header.size);
 
-            let has_enough = judged.end_position() - first.position >= max_bytes as u64;
-            if has_enough || batch.last_offset + 1 >= bound || *limits.budget == 0 {
+                let bytes = position + header.size as u64 - walked.first.position;
+                bytes < max_bytes as u64 && header.next_offset() < bound && *limits.budget > 0
+            };
+            if !accept(judged.position, &judged.header) {
+                break;
+            }
+            if !scanner.pass_continuous(&mut continuity, accept) {
                 break;
             }
         }

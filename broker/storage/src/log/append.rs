@@ -339,6 +339,7 @@ impl Log {
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;
         let interval = self.config.index_interval_bytes;
         self.segments.active_mut().append(header, content, interval)?;
+        self.resume.later_bytes += header.size as u64;
         self.log_end = header.next_offset();
         if let Some(aborted) = self.producers.apply(header, marker, now_ms).and_then(aborted_entry)
         {

@@ -30,7 +30,9 @@ mod attributes;
 pub(super) mod crash;
 pub(crate) mod overlay;
 
-pub(super) use attributes::{END_NOTE, attribute, remove_attribute, set_attribute};
+pub(super) use attributes::{
+    END_NOTE, attribute, numbers, remove_attribute, set_attribute, set_numbers,
+};
 
 /// Whether a read may wait for the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Opening a partition's log: leftovers of interrupted work, index checks, recovery of what was not
 //! flushed, producer state. Mirrors Java's `LogLoader`.
 //!
-//! After an unclean stop only what lies past the recovery point is read and checked.
+//! After an unclean stop only what lies past the recovery point is read and checked. A closed segment with a summary is not read.
 //!
 //! If a log ends before its checkpointed start after a crash, records were deleted and then its end was lost. It continues at the
 //! checkpointed start, and its former data is kept next to it.
@@ -23,6 +23,7 @@ use super::markers::Marker;
 use super::partition_log::Log;
 use super::producer::ProducerState;
 use super::recover::{Recovery, Written};
+use super::resume::{Resume, ResumePoint};
 use super::segment::Segment;
 use super::segments::Segments;
 use super::set_aside::{SetAsideState, remove_unfinished_cut};
@@ -60,7 +61,7 @@ pub struct Checkpointed {
 pub type Observer<'a> = &'a dyn Fn(u64) -> bool;
 
 /// Returns the base offsets of the data files among `names`.
-fn segment_bases(names: &[String]) -> BTreeSet<i64> {
+pub(super) fn segment_bases(names: &[String]) -> BTreeSet<i64> {
     let data_files = names.iter().filter(|name| name.ends_with(".log"));
     data_files.filter_map(|name| base_offset_of(name)).collect()
 }
@@ -91,6 +92,12 @@ impl Log {
         };
         let stored_epochs = epochs.clone();
 
+        let resume_point = ResumePoint::find(dir, &names, recovery_point);
+        let recovery_point = match resume_point {
+            Some(point) if !clean => recovery_point.max(point.offset),
+            _ => recovery_point,
+        };
+
         let mut log = Self {
             producers: ProducerState::new(&name, dir, &names),
             name,
@@ -102,6 +109,7 @@ impl Log {
             log_end: 0,
             high_watermark: 0,
             recovery_point,
+            resume: Resume::default(),
             poisoned: false,
             free_space: FreeSpace::default(),
             set_aside: SetAsideState::default(),
@@ -139,6 +147,7 @@ impl Log {
             stored_epochs: stored_epochs.entries(),
             stored_epochs_end: recovery_point,
             stored_batch_ends: [recovery_point, high_watermark],
+            resume_point,
             now_ms,
             observer,
         };
@@ -167,6 +176,7 @@ impl Log {
         log.high_watermark = log.log_start();
 
         log.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
+        log.restore_resume_point(resume_point);
         log.restore_producers(clean, has_no_producers, now_ms)?;
         log.cut_unread(log_end);
 
@@ -253,7 +263,8 @@ impl Log {
         let is_built_by_recovery = !clean
             && self.producers.map_end_offset() == self.log_end
             && bases.last().is_some_and(|base| self.log_start() <= *base);
-        self.producers.remove_stray_snapshots(&bases)?;
+        let kept = bases.iter().copied().chain(self.resume.offset);
+        self.producers.remove_stray_snapshots(&kept.collect())?;
 
         if !is_built_by_recovery {
             self.producers.forget_all();
@@ -295,7 +306,8 @@ impl Log {
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
             let next = bases.range(base + 1..).next();
             let to_recover = !clean && next.is_none_or(|next| *next > self.recovery_point);
-            if !to_recover && !segment.are_indexes_sane()? {
+            let is_summarized = !to_recover && next.is_some() && segment.load_summary().is_some();
+            if !to_recover && !is_summarized && !segment.are_indexes_sane()? {
                 tracing::warn!(
                     "[{}] Rebuilding the indexes of segment {base}, which are missing or damaged",
                     self.name

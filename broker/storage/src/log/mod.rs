@@ -34,6 +34,7 @@
 //!   only entries past the recovery point, which are rebuilt. After a roll or a close the bytes are Java's.
 //! - After a kill, recovery reads headers and compares few checksums, since the kernel still has all that was
 //!   written. After a reboot or an unplugged disk it checks everything past the recovery point. So it keeps no torn batch.
+//! - Recovery begins at a resume point inside a segment (`resume.rs`), so its time does not grow with the log.
 //! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. That batch
 //!   is repaired, and the acknowledged records after it stay.
 //! - A full disk does not fail the log. So retention can still free space, and no restart is needed.
@@ -72,6 +73,7 @@ mod producer;
 mod read;
 mod recover;
 mod replay;
+mod resume;
 mod retention;
 mod retention_report;
 mod retries;
@@ -117,6 +119,7 @@ pub(crate) use offer::Gauge;
 pub(crate) use output::MAX_SEGMENT_BYTES;
 pub use partition_log::{FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};
 pub use read::{EpochEnd, Isolation, LastWrite, ReadPlan, TimestampAndOffset};
+pub(crate) use resume::bytes_to_check;
 pub use retention_report::RetentionReport;
 pub use sectors::simulated as simulated_sectors;
 pub use segments::FileToDelete;

@@ -131,6 +131,9 @@ impl Output {
         for file in self.segment.files_to_sync()? {
             file::sync(&file)?;
         }
+        if let Some(end) = self.segment.find_end()? {
+            self.segment.store_summary(end.offset);
+        }
         self.segment.close_handles();
         Ok(self.segment)
     }

@@ -24,6 +24,7 @@ use super::file::{self, WriteBack};
 use super::full_disk::FreeSpace;
 use super::known_producers::KnownProducers;
 use super::producer::{Producer, ProducerState};
+use super::resume::{PendingPoint, Resume};
 use super::segment::{Segment, damaged_path, file_name};
 use super::segments::{Lineage, Segments};
 use super::set_aside::SetAsideState;
@@ -54,6 +55,7 @@ pub struct Log {
     pub(super) high_watermark: i64,
     /// everything below is on stable storage
     pub(super) recovery_point: i64,
+    pub(super) resume: Resume,
     pub(super) poisoned: bool,
     pub(super) free_space: FreeSpace,
     pub(super) set_aside: SetAsideState,
@@ -91,10 +93,10 @@ pub enum ProducerTxnStatus {
 pub struct FlushJob {
     files: Vec<Arc<File>>,
     epochs: Option<EpochWrite>,
-    snapshot: Option<PathBuf>,
+    pub(super) snapshot: Option<PathBuf>,
     /// only when files came or went since it was last synced
     pub(super) dir: Option<PathBuf>,
-    ticket: FlushTicket,
+    pub(super) ticket: FlushTicket,
     times: Option<Arc<Latency>>,
 }
 
@@ -103,6 +105,7 @@ pub struct FlushJob {
 pub struct FlushTicket {
     lineage: Lineage,
     up_to: i64,
+    pub(super) resume_point: Option<Arc<PendingPoint>>,
 }
 
 impl FlushJob {
@@ -370,6 +373,7 @@ impl Log {
             .is_ok_and(|end| end.is_some_and(|end| end.offset == base))
         {
             self.segments.active_mut().write_end_note();
+            self.segments.active_mut().store_summary(base);
         }
 
         let note = self.commit_note();
@@ -436,35 +440,40 @@ impl Log {
         }
 
         self.flush_jobs.clear(); // this one covers them
-        let from = self.segments.index_of(self.recovery_point).unwrap_or(0);
-        let active = self.segments.active_index();
-        let mut files = Vec::new();
-        for i in from..active {
-            let more = self.segments[i].files_to_sync();
-            files.extend(self.poison_on_error(more)?);
-        }
 
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
-        let data = self.segments[active].handle();
-        files.push(self.poison_on_error(data)?);
+        let data = self.segments.active_mut().handle();
+        let job = data.and_then(|data| self.job_with(vec![data]));
+        self.poison_on_error(job).map(Some)
+    }
+
+    /// Returns a job for the closed segments that are not flushed yet, and for these files of the active one.
+    pub(super) fn job_with(&mut self, active_files: Vec<Arc<File>>) -> io::Result<FlushJob> {
+        let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let mut files = Vec::new();
+        for index in first..self.segments.active_index() {
+            files.extend(self.segments[index].files_to_sync()?);
+        }
+        files.extend(active_files);
+
         let ticket = self.flush_ticket(self.log_end);
         if self.segments.take_dir_changed() {
             self.dir_sync_end = self.log_end;
         }
 
         let dir = (self.recovery_point < self.dir_sync_end).then(|| self.dir.clone());
-        Ok(Some(FlushJob {
+        Ok(FlushJob {
             files,
             epochs: self.epoch_file.to_write(&self.epochs),
             snapshot: None,
             dir,
             ticket,
             times: self.flush_times.clone(),
-        }))
+        })
     }
 
     fn flush_ticket(&self, up_to: i64) -> FlushTicket {
-        FlushTicket { lineage: self.segments.lineage(), up_to }
+        FlushTicket { lineage: self.segments.lineage(), up_to, resume_point: None }
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
@@ -484,11 +493,15 @@ impl Log {
 
         self.poison_on_error(result)?;
         self.check_usable()?;
-        if ticket.lineage == self.segments.lineage() {
-            self.recovery_point = self.recovery_point.max(ticket.up_to);
-            self.last_flush_ms = now_ms;
+        if ticket.lineage != self.segments.lineage() {
+            return Ok(());
         }
-        Ok(())
+        self.recovery_point = self.recovery_point.max(ticket.up_to);
+        self.last_flush_ms = now_ms;
+
+        let Some(point) = ticket.resume_point else { return Ok(()) };
+        let stored = self.store_resume_point(ticket.up_to, &point);
+        self.poison_on_error(stored)
     }
 
     /// Flushes here and now.

@@ -149,10 +149,14 @@ fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
     dir.join(format!("{offset:020}.snapshot"))
 }
 
+/// Returns the offsets of the snapshots among the names of a log's files.
+pub(super) fn snapshot_offsets(names: &[String]) -> BTreeSet<i64> {
+    names.iter().filter_map(|name| name.strip_suffix(".snapshot")?.parse().ok()).collect()
+}
+
 impl ProducerState {
     /// With the snapshots that are among the folder's files.
     pub(super) fn new(partition: &str, dir: &Path, files: &[String]) -> Self {
-        let snapshots = files.iter().filter_map(|n| n.strip_suffix(".snapshot")?.parse().ok());
         Self {
             partition: partition.to_owned(),
             dir: dir.to_owned(),
@@ -161,7 +165,7 @@ impl ProducerState {
             ongoing: BTreeMap::new(),
             unreplicated: BTreeMap::new(),
             ends_known_from: 0,
-            snapshots: snapshots.collect(),
+            snapshots: snapshot_offsets(files),
             map_end_offset: 0,
             last_snapshot_offset: 0,
             verifying: HashMap::new(),

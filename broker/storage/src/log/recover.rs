@@ -19,6 +19,7 @@ use super::file;
 use super::header_walk::Sequences;
 use super::load::Observer;
 use super::partition_log::Log;
+use super::resume::ResumePoint;
 use super::scan::{Judged, Step};
 use super::segment::{DamageEvent, Segment, SegmentEnd};
 
@@ -37,6 +38,7 @@ pub(super) struct Recovery<'a> {
     pub(super) stored_epochs_end: i64,
     /// The recovery point and the high watermark. They are ends of batches, unless a truncation has left one in a gap.
     pub(super) stored_batch_ends: [i64; 2],
+    pub(super) resume_point: Option<ResumePoint>,
     pub(super) now_ms: i64,
     pub(super) observer: Observer<'a>,
 }
@@ -126,7 +128,42 @@ impl Log {
         self.has_lost_at_load
     }
 
-    /// Reads a segment from its start, checks the batches and rebuilds the indexes. Returns where the sound batches end.
+    /// Takes the producers and a segment's indexes back to its resume point, or else to its start. Returns that place.
+    fn begin_recovery(
+        &mut self,
+        segment: &mut Segment,
+        written: Written,
+        recovery: &Recovery<'_>,
+    ) -> Result<SoundEnd, LogError> {
+        let base = segment.base_offset;
+        let start = SoundEnd { position: 0, offset: base, flaw: None, has_gaps: false };
+
+        // A flushed segment is recovered only for a flaw, which may be anywhere. Compaction outdates a snapshot.
+        let is_usable = |point: &ResumePoint| {
+            let is_compacted = self.cleaned_to.is_some_and(|to| to > point.offset);
+            point.base == base && written != Written::Flushed && !is_compacted
+        };
+        if let Some(ResumePoint { offset, prefix, .. }) = recovery.resume_point.filter(is_usable) {
+            if self.producers.resume_at(offset)? {
+                segment.cut_indexes_to(prefix)?;
+                let skipped = recovery.stored_epochs.iter();
+                for entry in skipped.filter(|entry| (base..offset).contains(&entry.start_offset)) {
+                    self.epochs.recover(entry.epoch, entry.start_offset);
+                }
+                return Ok(SoundEnd { position: prefix.data_bytes(), offset, ..start });
+            }
+        }
+
+        // a power cut may have brought back snapshots that were removed
+        if written != Written::Cached || self.producers.map_end_offset() != base {
+            self.producers.forget_all();
+            self.rebuild_producers(self.first_offset(), base, false, recovery.now_ms)?;
+        }
+        segment.reset_indexes()?;
+        Ok(start)
+    }
+
+    /// Reads a segment from its resume point or its start, checks the batches and rebuilds the indexes. Returns where the sound batches end.
     /// `next_base` is the base offset of the following segment.
     pub(super) fn recover_segment(
         &mut self,
@@ -136,18 +173,13 @@ impl Log {
         recovery: &Recovery<'_>,
     ) -> Result<SoundEnd, LogError> {
         let base = segment.base_offset;
-        // a power cut may have brought back snapshots that were removed
-        if written != Written::Cached || self.producers.map_end_offset() != base {
-            self.producers.forget_all();
-            self.rebuild_producers(self.first_offset(), base, false, recovery.now_ms)?;
-        }
-        segment.reset_indexes()?;
+        let mut end = self.begin_recovery(segment, written, recovery)?;
 
         let max_end = base + i64::from(i32::MAX) + 1;
-        let mut continuity = Continuity::new(base, max_end).with_epochs(recovery.stored_epochs);
-        let mut end = SoundEnd { position: 0, offset: base, flaw: None, has_gaps: false };
+        let mut continuity =
+            Continuity::new(end.offset, max_end).with_epochs(recovery.stored_epochs);
         let mut sequences = Sequences::default();
-        let mut position = 0;
+        let mut position = end.position;
         loop {
             let (found, mut last_step) =
                 read_intact(segment, position, &mut continuity, &mut sequences, written)?;

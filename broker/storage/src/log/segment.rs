@@ -28,10 +28,13 @@ mod damage;
 mod end;
 mod holes;
 mod indexes;
+mod prefix;
+mod summary;
 
 pub(super) use damage::{DamageEvent, Hole, SegmentDamage, Signs};
 pub(super) use end::SegmentEnd;
 pub(super) use holes::IntactPart;
+pub(super) use prefix::Prefix;
 
 /// Positions of the newest batches are remembered, so that consumers at the tail cost no read.
 const MAX_RECENT_POSITIONS: usize = 32;
@@ -565,10 +568,14 @@ impl Segment {
     }
 
     fn close_indexes(&mut self) -> io::Result<()> {
+        self.txns.store_checksum(&self.log);
+        self.write_indexes()
+    }
+
+    fn write_indexes(&mut self) -> io::Result<()> {
         if let Some((timestamp, offset)) = self.max_timestamp {
             self.times.maybe_append(timestamp, offset)?;
         }
-        self.txns.store_checksum(&self.log);
         self.offsets.write()?;
         self.times.write()
     }

@@ -67,6 +67,13 @@ fn append(log: &mut Log, values: &[Vec<u8>], timestamp: i64) -> AppendInfo {
     info
 }
 
+fn add_resume_point(log: &mut Log) {
+    log.add_resume_point().unwrap();
+    for job in log.take_flush_jobs() {
+        log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
+    }
+}
+
 /// Inspects the suspect segments, as a broker does soon after a read or a start has met a flaw.
 fn inspect_suspects(log: &mut Log) {
     while let Some(inspection) = log.next_inspection() {
@@ -107,6 +114,7 @@ enum Op {
     /// several batches, written together
     Together(Vec<Vec<Vec<u8>>>),
     Flush,
+    AddResumePoint,
     Truncate(f64),
     AdvanceStart(f64),
     RetainBytes(u16),
@@ -121,6 +129,7 @@ fn op() -> impl Strategy<Value = Op> {
         4 => prop::collection::vec(value.clone(), 1..5).prop_map(Op::Append),
         4 => prop::collection::vec(prop::collection::vec(value, 1..5), 1..6).prop_map(Op::Together),
         2 => Just(Op::Flush),
+        2 => Just(Op::AddResumePoint),
         1 => (0.0..1.0).prop_map(Op::Truncate),
         1 => (0.0..1.0).prop_map(Op::AdvanceStart),
         1 => (1000u16..9000).prop_map(Op::RetainBytes),
@@ -170,6 +179,7 @@ impl World {
                 log.set_high_watermark(log.log_end());
             }
             Op::Flush => self.log().flush(NOW).unwrap(),
+            Op::AddResumePoint => add_resume_point(self.log()),
             Op::Truncate(share) => self.truncate(*share),
             Op::AdvanceStart(share) => {
                 let start = self.log().log_start();

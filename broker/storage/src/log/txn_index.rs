@@ -20,7 +20,7 @@ const CHECKSUM_NOTE: &str = "user.txn";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TxnChecksum {
     pub(super) len: usize,
-    crc: u32,
+    pub(super) crc: u32,
 }
 
 impl TxnChecksum {
@@ -127,8 +127,13 @@ impl TxnIndex {
 
     /// Removes all entries, before the batches are read again.
     pub(super) fn clear(&mut self) -> io::Result<()> {
-        self.crc = Some(crc32c(&[]));
-        self.file.truncate(0)
+        self.cut_to(0, Some(crc32c(&[])))
+    }
+
+    /// Keeps the first `len` bytes, whose checksum was noted as `crc`.
+    pub(super) fn cut_to(&mut self, len: u64, crc: Option<u32>) -> io::Result<()> {
+        self.crc = crc;
+        self.file.truncate(len)
     }
 
     /// Removes the entries whose markers lie at `offset` or above. Returns false if the index is damaged.

@@ -195,6 +195,8 @@ pub(super) struct LogCheckpoint {
     pub(super) sole_isr_epoch: Option<LeaderEpoch>,
     /// bytes of its segments
     pub(super) size: u64,
+    /// bytes that a resume point would spare its next recovery
+    pub(super) bytes_to_recover: u64,
     /// it has a role here
     pub(super) is_assigned: bool,
     /// all is flushed and closed, as far as asked for

@@ -1,7 +1,7 @@
 //! State that the partitions of all shards share: the clock of followers' delays, the brokers that live,
 //! and the way to the controller for their ISRs.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -68,6 +68,8 @@ pub(super) struct ShardContext {
     pub(super) refused: Mutex<RefusedBatches>,
     /// a high watermark may have moved since the last checkpoint
     has_commits: AtomicBool,
+    /// the sum of all changes of the logs' bytes to recover, in either direction
+    pub(super) changed_bytes: AtomicU64,
     /// when a pause of this broker was last logged
     pause_logged_ms: AtomicI64,
 }
@@ -100,6 +102,7 @@ impl ShardContext {
             producers: Arc::default(),
             refused: Mutex::default(),
             has_commits: AtomicBool::new(true),
+            changed_bytes: AtomicU64::new(0),
             pause_logged_ms: AtomicI64::new(i64::MIN / 2),
         }
     }

@@ -72,6 +72,8 @@ pub struct Partition {
     pub(super) failure_reported: bool,
     /// the control thread knows that a write has found the disk full
     pub(super) full_disk_reported: bool,
+    /// the log's bytes to recover at the end of its last operation
+    pub(super) bytes_to_recover: u64,
     pub(super) room: ReplicaSpace,
     pub(super) handover: Option<Box<Handover>>,
     /// since its last role, the controller has assigned another topic of this name
@@ -99,6 +101,7 @@ impl Partition {
             is_syncing: false,
             failure_reported: false,
             full_disk_reported: false,
+            bytes_to_recover: 0,
             room: ReplicaSpace::default(),
             handover: None,
             is_of_former_topic: false,

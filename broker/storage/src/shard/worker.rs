@@ -2,6 +2,7 @@
 //! A read never waits for the disk here: what is not in memory is read elsewhere first.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::task::Waker;
 
@@ -18,6 +19,7 @@ use super::command::{
 };
 use super::context::ShardContext;
 use super::disk::flusher::{DiskTask, FlushTask};
+use super::disk::resume_points::STEP_BYTES;
 use super::partition::{Partition, Role};
 use super::serve::append::StagedAppends;
 use super::serve::commit_wait::{FinishedAppend, WaitingAppends};
@@ -455,6 +457,11 @@ fn checkpoint_of(hosted: &Partition, sound: bool) -> LogCheckpoint {
         cleaned_to: hosted.log.cleaned_to(),
         sole_isr_epoch: hosted.log.sole_isr_epoch(),
         size: hosted.log.size(),
+        bytes_to_recover: if hosted.log.can_add_resume_point() {
+            hosted.bytes_to_recover
+        } else {
+            0
+        },
         is_assigned: !matches!(hosted.role(), Role::Unknown),
         sound,
     }
@@ -478,6 +485,20 @@ fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
     }
 }
 
+/// Notifies the control thread after each step by which the logs' bytes to recover have changed.
+fn count_bytes_to_recover(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
+    let bytes = hosted.log.bytes_to_recover();
+    let change = bytes.abs_diff(std::mem::replace(&mut hosted.bytes_to_recover, bytes));
+    if change == 0 {
+        return;
+    }
+
+    let before = hosted.context.changed_bytes.fetch_add(change, Ordering::AcqRel);
+    if before % STEP_BYTES + change >= STEP_BYTES {
+        let _ = events.send(Event::BytesToRecoverChanged);
+    }
+}
+
 /// Files to be removed go to the control thread.
 fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
     let files_to_delete = log.take_files_to_delete();
@@ -497,6 +518,7 @@ pub(super) fn finish_operation(
     to_wake: &mut Vec<TopicPartition>,
 ) {
     report_failure(hosted, events);
+    count_bytes_to_recover(hosted, events);
     hosted.publish_damage();
     let rolled = hosted.log.take_flush_jobs().into_iter();
     let urgent = hosted.sync_due();

@@ -383,6 +383,14 @@ impl World {
             };
             node.volume.checkpoints.insert(partition, checkpoint);
         }
+
+        // Simulated logs are far below the budget of a directory. So a third of the plans add resume points by the clock, and
+        // faults can strike before their flushes end.
+        if self.plan.seed % 3 == 2 && self.now / SECOND % 3 == 0 && !process.is_stopping {
+            for partition in process.shard.offsets().into_keys() {
+                let _ = process.shard.run_on(&partition, |hosted| hosted.log.add_resume_point());
+            }
+        }
     }
 
     /// Producers wait for these, and the power may fail meanwhile.

@@ -139,11 +139,17 @@ fn damage(
     let anywhere = rng.below(bytes.len());
 
     let file = OpenOptions::new().write(true).open(path)?;
+    // A medium that rots leaves the time of the file as it is.
+    let modified = file.metadata()?.modified()?;
+    let overwrite = |bytes: &[u8], position: usize| {
+        file.write_all_at(bytes, position as u64)?;
+        file.set_modified(modified)
+    };
     let flip = |position: usize, bit: usize| {
         // No reader can notice an offset that moves within a gap of a compacted log. The promises name this limit.
         let is_small_move = is_compacted && (6..8).contains(&(position - start));
         let position = if is_small_move { start } else { position };
-        file.write_all_at(&[bytes[position] ^ (1 << bit)], position as u64)
+        overwrite(&[bytes[position] ^ (1 << bit)], position)
     };
     match kind {
         // Half of them hit the fields that no checksum covers.
@@ -152,7 +158,7 @@ fn damage(
         RotKind::FlippedRecord => flip(start + sizes[number] - 1, rng.below(8)),
         RotKind::ZeroedSector => {
             let sector = anywhere - anywhere % 512;
-            file.write_all_at(&vec![0; 512.min(bytes.len() - sector)], sector as u64)
+            overwrite(&vec![0; 512.min(bytes.len() - sector)], sector)
         }
         RotKind::UnreadableSector => simulated_sectors::set_unreadable(path, anywhere as u64),
         RotKind::LostEnd => file.set_len(if rng.chance(50) { start } else { anywhere } as u64),

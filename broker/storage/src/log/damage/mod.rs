@@ -342,7 +342,11 @@ impl Log {
         }
 
         for index in 0..self.segments.active_index() {
-            let end = self.segments[index].find_end()?.map(|end| end.offset);
+            let summarized = self.segments[index].load_summary();
+            let end = match summarized {
+                None => self.segments[index].find_end()?.map(|end| end.offset),
+                known => known,
+            };
             self.segments[index].close_handles();
             let next_base = self.end_of_segment(index);
             let fits = end.is_some_and(|end| {
@@ -350,6 +354,11 @@ impl Log {
             });
             if !fits {
                 self.suspect(index);
+            }
+
+            let needs_summary = summarized.is_none() && !self.segments[index].damage().is_present();
+            if let Some(end) = end.filter(|_| needs_summary) {
+                self.segments[index].store_summary(end);
             }
         }
 

@@ -18,6 +18,17 @@ impl ProducerState {
         Ok(bytes.and_then(|bytes| ProducerEntry::parse_all(&bytes)))
     }
 
+    pub(in crate::log) fn has_snapshot_at(&self, offset: i64) -> bool {
+        self.snapshots.contains(&offset)
+    }
+
+    /// Goes back to the snapshot at this offset, and removes the later ones. Returns false if that snapshot is of no use.
+    pub(in crate::log) fn resume_at(&mut self, offset: i64) -> io::Result<bool> {
+        self.forget_all();
+        self.remove_snapshots(|later| later > offset)?;
+        Ok(self.load_snapshot(offset)?.is_ok())
+    }
+
     /// Fills the empty state from a snapshot. The inner error says why that snapshot is of no use.
     pub(in crate::log) fn load_snapshot(&mut self, offset: i64) -> io::Result<Result<(), String>> {
         debug_assert!(self.is_empty(), "{}", self.partition);

@@ -19,6 +19,7 @@ mod ends;
 mod hints;
 mod lawful;
 mod random;
+mod short_starts;
 mod starts;
 
 /// Offset and value of a record.

@@ -9,6 +9,7 @@ pub(super) mod full_disk;
 pub(super) mod high_watermarks;
 pub(super) mod moves;
 pub(super) mod removal;
+pub(super) mod resume_points;
 pub(super) mod retirement;
 pub(super) mod space;
 pub(super) mod sync;

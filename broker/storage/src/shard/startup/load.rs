@@ -17,7 +17,7 @@ use super::dirs::{DirKind, StartError, advice_for, parse_dir};
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
     CheckpointStamp, Checkpointed, LoadOptions, Log, LogConfig, LogError, Observer,
-    Offsets as LogOffsets, file,
+    Offsets as LogOffsets, bytes_to_check, file,
 };
 use crate::shard::command::{Command, LogCheckpoint};
 use crate::shard::disk::folders;
@@ -37,7 +37,7 @@ fn millis_since(start: Instant) -> u128 {
 pub(in crate::shard) struct Job {
     pub(in crate::shard) partition: TopicPartition,
     dir: PathBuf,
-    /// bytes from the segment on that has the recovery point
+    /// bytes that its recovery reads
     pub(in crate::shard) to_check: u64,
     log_start: i64,
     recovery_point: i64,
@@ -92,6 +92,7 @@ impl Job {
             cleaned_to: self.cleaned_to,
             sole_isr_epoch: self.sole_isr_epoch,
             size: file::size_of_logs(&self.dir, 0)?,
+            bytes_to_recover: 0,
             is_assigned: false,
             sound: false,
         })
@@ -226,7 +227,7 @@ impl DirCheckpoints {
         let recovery_points = read_checkpoint(
             dir,
             checkpoint::RECOVERY_POINT,
-            "all its logs are recovered from their start",
+            "all its logs are recovered from their start, or from their last resume point",
         )?;
 
         let log_starts =
@@ -262,7 +263,7 @@ impl DirCheckpoints {
         let recovery_point = offset_in(&self.recovery_points);
         let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
         let move_note = file::read_if_exists(&folder.join(REPLACED_BY))?;
-        let to_check = if self.clean { 0 } else { file::size_of_logs(&folder, recovery_point)? };
+        let to_check = if self.clean { 0 } else { bytes_to_check(&folder, recovery_point)? };
 
         Ok(Job {
             dir: folder,

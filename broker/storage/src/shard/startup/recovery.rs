@@ -296,6 +296,7 @@ mod tests {
             cleaned_to: None,
             sole_isr_epoch: None,
             size: 0,
+            bytes_to_recover: 0,
             is_assigned: false,
             sound: false,
         };

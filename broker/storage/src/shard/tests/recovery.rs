@@ -1,4 +1,4 @@
-//! Logs for which a start does not wait.
+//! Logs for which a start does not wait, and the limit of what it reads.
 
 use super::*;
 use crate::log::checkpoint;
@@ -72,6 +72,31 @@ fn partition_can_be_deleted_and_recreated_before_its_log_is_ready() {
             lead(&manager, partition).await;
             assert_eq!(append(manager.shards(), partition, b"y").await, 0);
         }
+    });
+    manager.close(BrokerEpoch(7));
+}
+
+#[test]
+fn directory_that_exceeds_its_budget_gets_resume_points() {
+    let dir = tempfile::tempdir().unwrap();
+    let manager = start(dir.path());
+    let to_check = |partition| {
+        crate::log::bytes_to_check(&dir.path().join(tp(partition).to_string()), 0).unwrap()
+    };
+
+    run(async {
+        for partition in 0..4 {
+            lead(&manager, partition).await;
+            for _ in 0..45 {
+                append(manager.shards(), partition, &vec![0; 1_000_000]).await;
+            }
+        }
+        let is_within_budget = async {
+            while (0..4).map(to_check).sum::<u64>() > 150_000_000 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(120), is_within_budget).await.unwrap();
     });
     manager.close(BrokerEpoch(7));
 }

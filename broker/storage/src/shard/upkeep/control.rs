@@ -16,6 +16,7 @@ use crate::log::{FileToDelete, KnownProducers, checkpoint, file};
 use crate::shard::command::{Command, LogCheckpoint};
 use crate::shard::disk::checkpoints::{Written, collect_checkpoints, write_checkpoints};
 use crate::shard::disk::removal::{Removal, Removals};
+use crate::shard::disk::resume_points;
 use crate::shard::disk::space::{self, SpaceWatch};
 use crate::shard::manager::Dirs;
 use crate::shard::partition::Partition;
@@ -28,6 +29,8 @@ pub(in crate::shard) enum Event {
     CheckpointRecoveryPoints,
     /// a leader that is alone in sync has everything on its disk, and the next power cut may come at any moment
     SoleIsrFlushed,
+    /// logs may need resume points
+    BytesToRecoverChanged,
     /// logs were deleted; answered once the checkpoints know nothing of them any more, with the directories that had no room for that
     Deleted(oneshot::Sender<Vec<PathBuf>>),
     /// a renamed directory is to be removed
@@ -98,14 +101,14 @@ impl Timer {
     }
 }
 
-/// Schedules the checkpoint of the logs that are alone in sync. Thousands of logs ask for it one after another when a broker
-/// stops, and each checkpoint visits all logs. So the first request is served at once, and later ones after a pause.
-struct SoleIsrCheckpoint {
+/// Schedules a task that visits all logs. Thousands of logs may ask for it one after another, for example when a broker stops.
+/// So the first request is served at once, and later ones after a pause.
+struct PacedTask {
     timer: Timer,
     earliest: Instant,
 }
 
-impl SoleIsrCheckpoint {
+impl PacedTask {
     const PAUSE_PER_LOG: Duration = Duration::from_micros(100);
 
     fn new(now: Instant) -> Self {
@@ -116,8 +119,8 @@ impl SoleIsrCheckpoint {
         self.timer.due = Some(self.earliest);
     }
 
-    /// Starts the pause after a checkpoint of this number of logs.
-    fn on_written(&mut self, now: Instant, logs: usize) {
+    /// Starts the pause after a visit of this number of logs.
+    fn on_done(&mut self, now: Instant, logs: usize) {
         self.timer.due = None;
         self.earliest = now + Self::PAUSE_PER_LOG * u32::try_from(logs).unwrap_or(u32::MAX);
     }
@@ -163,7 +166,8 @@ struct Timers {
     /// Returns free memory to the system, once after each deletion of logs.
     trim: Timer,
     clock: Timer,
-    sole_isr: SoleIsrCheckpoint,
+    sole_isr: PacedTask,
+    resume_points: PacedTask,
 }
 
 impl Timers {
@@ -187,7 +191,8 @@ impl Timers {
             },
             trim: never(),
             clock: Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL),
-            sole_isr: SoleIsrCheckpoint::new(Instant::now()),
+            sole_isr: PacedTask::new(Instant::now()),
+            resume_points: PacedTask::new(Instant::now()),
         }
     }
 
@@ -204,6 +209,7 @@ impl Timers {
             &self.trim,
             &self.clock,
             &self.sole_isr.timer,
+            &self.resume_points.timer,
         ];
         timers.into_iter().filter_map(|timer| timer.due)
     }
@@ -276,6 +282,9 @@ pub(in crate::shard) fn run_control_loop(
             send_to_all(shards, || Command::FlushDue);
         }
         control.expire_producers_if_due(now);
+        if control.timers.resume_points.timer.is_due(now) {
+            control.add_resume_points();
+        }
 
         // The checkpoints are written before deletions are confirmed, because they know logs only by name.
         control.add_due_checkpoints(&mut work.checkpoints, now);
@@ -314,6 +323,7 @@ impl Control<'_> {
                 work.checkpoints.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
             }
             Event::SoleIsrFlushed => self.timers.sole_isr.request(),
+            Event::BytesToRecoverChanged => self.timers.resume_points.request(),
             Event::Deleted(done) => {
                 work.checkpoints.extend(checkpoint::ALL_FILES);
                 work.deletions.push(done);
@@ -399,6 +409,20 @@ impl Control<'_> {
         }
     }
 
+    /// Adds resume points in the directories whose recovery would take too long.
+    fn add_resume_points(&mut self) {
+        let logs = collect_checkpoints(self.shards);
+        for dir in self.dirs.usable() {
+            let here = logs.iter().filter(|log| log.dir.parent() == Some(dir));
+            let sizes = here.map(|log| (log.bytes_to_recover, &log.partition));
+            for partition in resume_points::choose(sizes.collect()) {
+                // A log that fails reports that itself.
+                let _ = self.shards.blocking_run_on(partition, |one| one.log.add_resume_point());
+            }
+        }
+        self.timers.resume_points.on_done(Instant::now(), logs.len());
+    }
+
     /// Adds the checkpoint files whose timers are due to `names`.
     fn add_due_checkpoints(&mut self, names: &mut IndexSet<&'static str>, now: Instant) {
         if self.timers.recovery_points.is_due(now) {
@@ -447,7 +471,7 @@ impl Control<'_> {
         }
 
         if names.contains(&checkpoint::SOLE_ISR) {
-            self.timers.sole_isr.on_written(Instant::now(), logs.len());
+            self.timers.sole_isr.on_done(Instant::now(), logs.len());
         }
 
         // Large checkpoints are written less often, to limit the wear of a memory card.
@@ -516,12 +540,12 @@ mod tests {
     fn logs_that_become_alone_one_after_another_share_checkpoints() {
         for logs in [1_200, 12_000] {
             let mut now = Instant::now();
-            let mut alone = SoleIsrCheckpoint::new(now);
+            let mut alone = PacedTask::new(now);
             let mut written_at = Vec::new();
             for log in 0..logs {
                 alone.request();
                 if alone.timer.is_due(now) {
-                    alone.on_written(now, logs);
+                    alone.on_done(now, logs);
                     written_at.push(log);
                 }
                 now += Duration::from_millis(1);

@@ -65,6 +65,7 @@ impl Replica {
             for name in ["user.end", "user.txn"] {
                 let _ = file::remove_attribute(&self.path(index, ".log"), name);
             }
+            let _ = file::remove_attribute(&self.path(index, ".timeindex"), "user.sum");
         }
     }
 

@@ -48,7 +48,7 @@ fn restart() -> impl Strategy<Value = Restart> {
 }
 
 /// Returns records of three transactional producers and a plain one, in several epochs. No transaction stays open.
-fn history(steps: &[u8]) -> History {
+pub(super) fn history(steps: &[u8]) -> History {
     let mut history = History::default();
     let mut is_open = [false; 3];
     for step in steps {

@@ -5,7 +5,6 @@ integration-tests/README.md describes the test and its variables.
 """
 
 import argparse
-import dataclasses
 import itertools
 import json
 import os
@@ -17,6 +16,7 @@ import sys
 import tempfile
 import time
 
+import complaints
 import failover
 import programs
 import report
@@ -124,14 +124,13 @@ def run_plans(plans, python, orders, reporter):
 
 def run_topics(kind: str, count: int | None) -> bool:
     """Runs one plan with many topics, and returns whether it has passed."""
-    plan = topic_plans.Plan(kind, count or topic_plans.DEFAULT_TOPICS[kind], next(draw_seeds(0)))
+    plan = complaints.Plan(kind, count or topic_plans.DEFAULT_TOPICS[kind], next(draw_seeds(0)))
     servers = programs.find_servers("ours")
-    order = {"card": programs.build_library("card"), "servers": servers, "tools": programs.find_scripts(servers), **dataclasses.asdict(plan)}
+    order = {"card": programs.build_library("card"), "servers": servers, "tools": programs.find_scripts(servers)}
+    order |= {"kind": kind, "topics": plan.count, "seed": plan.seed}
     if kind == topic_plans.ALARMS:
         servers.update({"broker-1": programs.find_apaches_broker("2.7.0"), "broker-2": programs.find_apaches_broker("3.9.2")})
-    (outcome,) = run_plans(iter([plan]), programs.install_python(), {"ours": order}, topic_plans)
-    print(f"{int(outcome.has_passed)} passed, {int(not outcome.has_passed)} failed, 0 skipped")
-    return outcome.has_passed
+    return complaints.report_sum(run_plans(iter([plan]), programs.install_python(), {"ours": order}, complaints))
 
 
 def run_ordinary_days(side: str, count: int) -> bool:
@@ -143,10 +142,8 @@ def run_ordinary_days(side: str, count: int) -> bool:
 
     first = next(draw_seeds(0))
     plans = map(ordinary_plans.draw, range(first, first + count))
-    outcomes = run_plans(plans, programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, ordinary_plans)
-    passed = sum(outcome.has_passed for outcome in outcomes)
-    print(f"{passed} passed, {count - passed} failed, 0 skipped")
-    return passed == count
+    outcomes = run_plans(plans, programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, complaints)
+    return complaints.report_sum(outcomes)
 
 
 def draw_seeds(minutes):

@@ -1,8 +1,9 @@
-"""Draws the circumstances of an ordinary day, and reports its result for run.py."""
+"""Draws the circumstances of an ordinary day."""
 
 import dataclasses
 import random
-from typing import Any
+
+import complaints
 
 NAME = "ordinary"
 # Each is a method of episodes.Day.
@@ -17,8 +18,7 @@ OPTIONAL_SETTINGS = [
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
-    seed: int
+class Plan(complaints.Plan):
     has_nodes: bool
     replicas: int
     offsets_replicas: int
@@ -29,16 +29,6 @@ class Plan:
     settings: list[str]
     episodes: list[str]
 
-    @property
-    def name(self) -> str:
-        return f"{NAME}-{self.seed}"
-
-
-@dataclasses.dataclass
-class Outcome:
-    plan: Plan
-    has_passed: bool
-
 
 def draw(seed: int) -> Plan:
     rng = random.Random(seed)
@@ -47,6 +37,8 @@ def draw(seed: int) -> Plan:
     # A node's voter cannot stop alone.
     possible = [name for name in EPISODES if name != "zookeeper_away" or (replicas == 3 and not has_nodes)]
     return Plan(
+        kind=NAME,
+        count=1,
         seed=seed,
         has_nodes=has_nodes,
         replicas=replicas,
@@ -58,15 +50,3 @@ def draw(seed: int) -> Plan:
         settings=[line for line in OPTIONAL_SETTINGS if rng.random() < 0.4],
         episodes=rng.sample(possible, EPISODES_A_DAY),
     )
-
-
-def repeat_command(plan: Plan) -> str:
-    return f"TEST_SEED={plan.seed} scripts/soak.sh {NAME} 1"
-
-
-def report_plan(plan: Plan, results: dict[str, Any]) -> Outcome:
-    (result,) = results.values()
-    complaints = [result["problem"]] if "problem" in result else result["complaints"]
-    for complaint in complaints:
-        print(f"FAILED {plan.name}: {complaint}")
-    return Outcome(plan, not complaints)

@@ -59,6 +59,7 @@ class Machines:
         for machine in numbers:
             self.card_of(machine).mkdir()
             self.card_state_of(machine).write_bytes(bytes(CARD_STATE_BYTES))
+            self.clock_of(machine).write_bytes(bytes(4))
 
     def connect(self, numbers):
         devices = {host: plug_in(host) for host in [*numbers, CLIENT_HOST]}
@@ -73,12 +74,16 @@ class Machines:
     def card_state_of(self, machine):
         return pathlib.Path(f"/run/card{machine}")
 
+    def clock_of(self, machine: int) -> pathlib.Path:
+        return pathlib.Path(f"/run/clock{machine}")
+
     def command_on(self, machine, command):
         variables = {
             "LD_PRELOAD": self.card_library,
             "CARD_FOLDER": self.card_of(machine),
             "CARD_STATE": self.card_state_of(machine),
             "CARD_CORES": self.cores,
+            "CLOCK_STATE": self.clock_of(machine),
         }
         return [*enter(machine), "env", *(f"{name}={value}" for name, value in variables.items()), *command]
 
@@ -86,6 +91,11 @@ class Machines:
         with self.card_state_of(machine).open("r+b") as state:
             state.seek(CARD_FIELDS[field])
             state.write(struct.pack("i", round(value)))
+
+    def set_clock(self, machine: int, ahead_s: int) -> None:
+        """Takes effect if clock.c is among the preloaded libraries."""
+        with self.clock_of(machine).open("r+b") as state:
+            state.write(struct.pack("i", ahead_s))
 
     def set_unreadable(self, machine, inode, position):
         """Makes one sector of a file unreadable, in place of the former one."""

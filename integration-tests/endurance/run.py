@@ -136,13 +136,17 @@ def run_topics(kind: str, count: int | None) -> bool:
 def run_ordinary_days(side: str, count: int) -> bool:
     """Runs plans without an accident on one side, and returns whether all have passed."""
     servers = programs.find_servers(side)
-    order = {"card": programs.build_library("card"), "servers": servers, "go_clients": programs.build_go_clients()}
+    order = {"card": programs.build_library("card"), "clock": programs.build_library("clock")}
+    order |= {"servers": servers, "go_clients": programs.build_go_clients()}
     if side == "ours":
         order["tools"] = programs.find_scripts(servers)
 
     first = next(draw_seeds(0))
-    plans = map(ordinary_plans.draw, range(first, first + count))
-    outcomes = run_plans(plans, programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, complaints)
+    plans = [ordinary_plans.draw(seed) for seed in range(first, first + count)]
+    if any(plan.has_java for plan in plans):
+        order["java_clients"] = programs.build_java_clients()
+
+    outcomes = run_plans(iter(plans), programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, complaints)
     return complaints.report_sum(outcomes)
 
 

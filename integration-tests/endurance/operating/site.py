@@ -13,7 +13,6 @@ import re
 import shlex
 import shutil
 import signal
-import struct
 import subprocess
 import threading
 import time
@@ -109,10 +108,8 @@ class Site:
         subprocess.run(["ip", "address", "add", STRANGER, "dev", f"link{CLIENT_HOST}"], check=True)
         for machine in MACHINES:
             card = self.machines.card_of(machine)
-            self.clock_of(machine).write_bytes(bytes(4))
             for service, servers, file in [("zookeeper", self.zookeepers, "zoo.cfg"), ("broker", self.brokers, "server.properties")]:
-                command = [f"CLOCK_STATE={self.clock_of(machine)}", *order["servers"][service], card / file]
-                command = self.machines.command_on(machine, command)
+                command = self.machines.command_on(machine, [*order["servers"][service], card / file])
                 servers[machine] = Server(f"{service}-{machine}", command, card / f"{service}.log", journal)
             self.install_zookeeper(machine)
             self.configure_broker(machine)
@@ -122,13 +119,9 @@ class Site:
 
     # Machines
 
-    def clock_of(self, machine):
-        return pathlib.Path(f"/run/clock{machine}")
-
     def set_clock(self, machine, ahead_s):
         self.log(f"the clock of machine {machine} is {ahead_s} s ahead")
-        with self.clock_of(machine).open("r+b") as state:
-            state.write(struct.pack("i", ahead_s))
+        self.machines.set_clock(machine, ahead_s)
 
     def disks_of(self, machine):
         return [self.machines.card_of(machine) / "data" / name for name in self.disk_names[machine]]

@@ -16,9 +16,10 @@ from machines import NUMBERS
 
 from . import plans
 from .site import SESSION_S, Site, log
-from .users import CONFIGS, DEADLINE_S, Users, await_metadata
+from .users import DEADLINE_S, Users, await_metadata, switch_to_tls
 
 LATE_S = 15
+NIGHT_S = 10 * 3600
 # The time in which the last transactions become visible, and the doctor's findings pass.
 SETTLE_S = 20
 
@@ -35,7 +36,7 @@ def paused(pids: list[int]) -> Iterator[None]:
 class Day:
     def __init__(self, site: Site) -> None:
         self.site, self.plan = site, site.plan
-        self.users = Users(self.plan.replicas)
+        self.users = Users(self.plan)
         self.rng = random.Random(f"episodes {self.plan.seed}")
 
     def shuffle_machines(self) -> list[int]:
@@ -139,32 +140,56 @@ class Day:
         for machine in self.shuffle_machines()[:2]:
             self.site.stop(machine)
 
+    def clock_jump(self) -> None:
+        """All machines boot with the time of their shutdown. One after the other then learns that a night has passed."""
+        for machine in self.shuffle_machines():
+            self.site.stop(machine)
+        self.site.start(*NUMBERS)
+        for machine in self.shuffle_machines():
+            time.sleep(self.rng.uniform(0, SESSION_S))
+            self.site.machines.set_clock(machine, NIGHT_S)
+
+    def run_episode(self, episode: str) -> None:
+        # Apache's leader too loses what its followers are about to fetch. So a record of acks=all follows those of acks=1.
+        self.users.write(["sensors"], acks="1")
+        self.users.write(["sensors", "table", "orders", "readings"])
+        self.users.commit()
+        self.await_health()
+
+        log(f"episode {episode}")
+        getattr(self, episode)()
+        self.site.start(*NUMBERS)
+        self.await_health()
+        self.users.check_offsets()
+
     def run(self) -> None:
-        site, users = self.site, self.users
+        plan, site, users = self.plan, self.site, self.users
         site.start(*NUMBERS)
         self.await_health()
-        for topic in CONFIGS:
+        for topic in users.configs:
             users.create(topic)
+        if plan.has_tls:
+            switch_to_tls(site.folder)
         users.run_go_clients(site.order["go_clients"])
         writer = threading.Thread(target=users.write_all_day, daemon=True)
         writer.start()
 
-        for episode in self.plan.episodes:
-            # Apache's leader too loses what its followers are about to fetch. So a record of acks=all follows those of acks=1.
-            users.write(["sensors"], acks="1")
-            users.write(["sensors", "table", "orders"])
-            users.commit()
-            self.await_health()
-
-            log(f"episode {episode}")
-            getattr(self, episode)()
-            site.start(*NUMBERS)
-            self.await_health()
-            users.check_offsets()
+        # The jump would end any transaction by its timeout, so it precedes them.
+        if plan.has_clock_jump:
+            self.run_episode("clock_jump")
+        with users.run_java_clients(site) if plan.has_java else contextlib.nullcontext():
+            for episode in plan.episodes:
+                with users.open_transaction() if plan.has_open_transaction else contextlib.nullcontext():
+                    self.run_episode(episode)
 
         log("audit")
         users.is_over.set()
         writer.join()
+        if plan.has_short_retention:
+            expired = users.records.pop("readings")
+            # Our retention waits after a jump of the clock: see docs/design/differences.md.
+            if not plan.has_clock_jump:
+                users.deleted.update(expired)
         cluster.wait_for(users.find_record_problem, SETTLE_S)
         if "tools" in site.order:
             cluster.wait_for(lambda: site.ask_doctor(1), SETTLE_S)

@@ -28,6 +28,12 @@ class Plan(complaints.Plan):
     listens_by_name: bool
     settings: list[str]
     episodes: list[str]
+    has_tls: bool
+    has_full_disks: bool
+    has_short_retention: bool
+    has_open_transaction: bool
+    has_clock_jump: bool
+    has_java: bool
 
 
 def draw(seed: int) -> Plan:
@@ -49,4 +55,11 @@ def draw(seed: int) -> Plan:
         listens_by_name=rng.random() < 0.5,
         settings=[line for line in OPTIONAL_SETTINGS if rng.random() < 0.4],
         episodes=rng.sample(possible, EPISODES_A_DAY),
+        has_tls=rng.random() < 0.3,
+        has_full_disks=rng.random() < 0.3,
+        has_short_retention=rng.random() < 0.4,
+        has_open_transaction=rng.random() < 0.4,
+        has_clock_jump=rng.random() < 0.25,
+        # A JVM takes much processor time.
+        has_java=rng.random() < 0.1,
     )

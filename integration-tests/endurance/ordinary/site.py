@@ -16,6 +16,7 @@ from operating.audit import HOST_FINDINGS
 from servers import Server
 from workload import Journal
 
+from . import tls
 from .plans import Plan
 
 # All times of a plan are about a third of the usual ones.
@@ -25,7 +26,7 @@ AS_USER = ["setpriv", f"--reuid={USER_ID}", f"--regid={USER_ID}", "--clear-group
 # None of these can be true on a day without an accident.
 FALSE_ALARMS = re.compile("panicked|is damaged|copied again|older copy|is older than the logs|does not have committed records|has lost power")
 # The findings about the drawn settings, and about the host of the test.
-EXPECTED_FINDINGS = HOST_FINDINGS | {"one-copy", "min-one", "min-all"}
+EXPECTED_FINDINGS = HOST_FINDINGS | {"one-copy", "min-one", "min-all", "retention"}
 
 
 def name_of(machine: int) -> str:
@@ -38,9 +39,9 @@ def log(text: str) -> None:
 
 class Site:
     def __init__(self, folder: pathlib.Path, order: dict[str, Any], plan: Plan) -> None:
-        self.plan, self.order = plan, order
+        self.folder, self.plan, self.order = folder, plan, order
         self.journal = Journal(folder / "events.jsonl")
-        self.machines = BridgedMachines(folder, order["card"], cores=2)
+        self.machines = BridgedMachines(folder, f"{order['card']}:{order['clock']}", cores=2)
         self.addresses = {machine: address_of(machine) for machine in NUMBERS}
         folder.parent.chmod(0o755)
         self.hosts = folder / "hosts"
@@ -48,6 +49,12 @@ class Site:
         (folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
         for name in ["hosts", "resolv.conf"]:
             subprocess.run(["mount", "-n", "--bind", folder / name, f"/etc/{name}"], check=True)
+
+        if plan.has_tls:
+            tls.issue_certificates(folder, [name_of(machine) for machine in NUMBERS])
+        if plan.has_full_disks:
+            for machine in NUMBERS:
+                self.machines.set_card(machine, "used_percent", 92)
 
         # A user namespace has no second user.
         self.as_user = [] if subprocess.run([*AS_USER, "true"]).returncode else AS_USER
@@ -71,26 +78,32 @@ class Site:
         limits = ["tickTime=500", "initLimit=40", "syncLimit=8", "autopurge.purgeInterval=1"]
         return [f"dataDir={data}", "clientPort=2181", "admin.enableServer=false", *limits, *members]
 
+    def format_listeners(self, host: str) -> str:
+        return f"PLAINTEXT://{host}:9092" + (f",SSL://{host}:{tls.PORT}" if self.plan.has_tls else "")
+
     def broker_settings(self, data: pathlib.Path, machine: int) -> list[str]:
         plan = self.plan
         host = name_of(machine) if plan.listens_by_name else ""
         if plan.has_nodes:
             voters = ",".join(f"{one}@{name_of(one)}:2181" for one in NUMBERS)
             role = ["process.roles=broker,controller", f"node.id={machine}", f"controller.quorum.voters={voters}"]
-            role += ["controller.listener.names=CONTROLLER", f"listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:2181"]
+            role += ["controller.listener.names=CONTROLLER", f"listeners={self.format_listeners(host)},CONTROLLER://{host}:2181"]
         else:
             role = [f"broker.id={machine}", "zookeeper.connect=" + ",".join(f"{name_of(one)}:2181" for one in NUMBERS)]
-            role += ["zookeeper.connection.timeout.ms=120000", f"listeners=PLAINTEXT://{host}:9092"]
+            role += ["zookeeper.connection.timeout.ms=120000", f"listeners={self.format_listeners(host)}"]
 
         return [
             *role,
             *(line for line in cluster.SHARED_BROKER_SETTINGS if not line.startswith("min.insync")),
             *plan.settings,
-            f"advertised.listeners=PLAINTEXT://{name_of(machine)}:9092",
+            *(tls.broker_settings(self.folder, plan.has_nodes) if plan.has_tls else []),
+            f"advertised.listeners={self.format_listeners(name_of(machine))}",
             "log.dirs=" + ",".join(f"{data}/disk{number}" for number in range(plan.log_dirs)),
             f"min.insync.replicas={plan.min_isr}",
             f"offsets.topic.replication.factor={plan.offsets_replicas}",
             f"zookeeper.session.timeout.ms={SESSION_S * 1000}",
+            "log.initial.task.delay.ms=1000",
+            "log.retention.check.interval.ms=2000",
             "replica.lag.time.max.ms=10000",
             "replica.socket.timeout.ms=10000",
         ]
@@ -112,12 +125,12 @@ class Site:
         if self.as_user:
             subprocess.run(["chown", "-R", f"{USER_ID}:{USER_ID}", card], check=True)
 
-        command = [*enter(machine), "prlimit", f"--nofile={self.plan.open_files}", *self.as_user, *self.order["servers"][service], file]
-        return Server(f"{service}-{machine}", command, card / f"{service}.log", self.journal)
+        command = ["prlimit", f"--nofile={self.plan.open_files}", *self.as_user, *self.order["servers"][service], file]
+        return Server(f"{service}-{machine}", self.machines.command_on(machine, command), card / f"{service}.log", self.journal)
 
     def run_tool(self, machine: int, tool: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         script = f"{self.order['tools'][-1]}/kafka-{tool}.sh"
-        return subprocess.run([*enter(machine), script, *arguments], stdout=subprocess.PIPE, text=True)
+        return subprocess.run(self.machines.command_on(machine, [script, *arguments]), stdout=subprocess.PIPE, text=True)
 
     def start(self, *machines: int) -> None:
         """Starts all servers of these machines that do not run."""

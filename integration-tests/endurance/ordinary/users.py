@@ -6,18 +6,23 @@ Each step uses a new client of librdkafka, which would otherwise remember addres
 import collections
 import contextlib
 import itertools
+import pathlib
 import subprocess
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AclBinding, AdminClient, NewTopic
 
 import cluster
+import ledger
 from machines import NUMBERS
+from workload import Program
 
-from .site import name_of
+from . import tls
+from .plans import Plan
+from .site import Site, name_of
 
 DEADLINE_S = 60
 BROKERS = ",".join(f"{name_of(machine)}:9092" for machine in NUMBERS)
@@ -67,7 +72,8 @@ def ask_coordinator(group: str, method: str, **arguments: Any) -> dict[tuple[str
 
 
 def await_metadata(machine: int, what: str, holds: Callable[[Any], bool]) -> Any:
-    admin = AdminClient(SETTINGS | {"bootstrap.servers": f"{name_of(machine)}:9092"})
+    address = str(SETTINGS["bootstrap.servers"]).split(",")[NUMBERS.index(machine)]
+    admin = AdminClient(SETTINGS | {"bootstrap.servers": address})
     answers = []
 
     def find_problem() -> str | None:
@@ -81,10 +87,23 @@ def await_metadata(machine: int, what: str, holds: Callable[[Any], bool]) -> Any
     return answers[-1]
 
 
-def read_all() -> list[Any]:
-    """Returns the committed records of all topics."""
+def switch_to_tls(folder: pathlib.Path) -> None:
+    """Grants the clients' certificate its rights, and lets all further clients of librdkafka use it."""
+    admin = AdminClient(SETTINGS)
+    for resource in ["GROUP", "TRANSACTIONAL_ID", "TOPIC"]:
+        acl = AclBinding(resource, "*", "LITERAL", "User:CN=client", "*", "ALL", "ALLOW")
+        admin.create_acls([acl])[acl].result()
+
+    SETTINGS.update(tls.client_settings(folder))
+    SETTINGS["bootstrap.servers"] = ",".join(f"{name_of(machine)}:{tls.PORT}" for machine in NUMBERS)
+    for machine in NUMBERS:
+        await_metadata(machine, "the topics that the last ACL allows", lambda known: bool(known.topics))
+
+
+def read_all(topics: list[str]) -> list[Any]:
+    """Returns the committed records of these topics."""
     consumer = Consumer(SETTINGS | {"group.id": "ledger", "enable.auto.commit": False, "enable.partition.eof": True})
-    unfinished = set(itertools.product(CONFIGS, PARTITIONS))
+    unfinished = set(itertools.product(topics, PARTITIONS))
     consumer.assign([TopicPartition(topic, number, OFFSET_BEGINNING) for topic, number in unfinished])
     records = []
     while unfinished:
@@ -100,8 +119,11 @@ def read_all() -> list[Any]:
 
 
 class Users:
-    def __init__(self, replicas: int) -> None:
-        self.assignment = [order[:replicas] for order in cluster.REPLICAS]
+    def __init__(self, plan: Plan) -> None:
+        self.assignment = [order[: plan.replicas] for order in cluster.REPLICAS]
+        self.configs = CONFIGS | {"readings": {"retention.ms": "5000"} if plan.has_short_retention else {}}
+        if plan.has_java:
+            self.configs |= {topic: {} for topic in cluster.CHECKED_TOPICS}
         self.numbers = itertools.count(1)
         # The acknowledged values, each with its partition and offset if the client has reported them.
         self.records: dict[str, dict[bytes, tuple[int, int] | None]] = collections.defaultdict(dict)
@@ -112,7 +134,7 @@ class Users:
         self.is_over = threading.Event()
 
     def create(self, topic: str) -> None:
-        new = NewTopic(topic, len(PARTITIONS), replica_assignment=self.assignment, config=CONFIGS.get(topic, {}))
+        new = NewTopic(topic, len(PARTITIONS), replica_assignment=self.assignment, config=self.configs.get(topic, {}))
         ask("create_topics", new, "TOPIC_ALREADY_EXISTS")
 
     def delete(self, topic: str) -> None:
@@ -154,13 +176,39 @@ class Users:
         except (KafkaException, SystemError) as error:
             self.complaints.append(f"the idempotent producer ends with {error}")
 
+    @contextlib.contextmanager
+    def open_transaction(self) -> Iterator[None]:
+        """Keeps a transaction open, also in the compacted topic. Its commit must succeed."""
+        producer = Producer(SETTINGS | {"transactional.id": "open", "transaction.timeout.ms": 600_000, "socket.timeout.ms": 10000})
+        producer.init_transactions(DEADLINE_S)
+        producer.begin_transaction()
+        for partition in PARTITIONS:
+            for topic, key in [("transfers", None), ("table", f"{partition}-open")]:
+                producer.produce(topic, str(next(self.numbers)), key, partition, on_delivery=self.on_delivery)
+        producer.flush(DEADLINE_S)
+
+        yield
+        producer.commit_transaction(DEADLINE_S)
+
+    @contextlib.contextmanager
+    def run_java_clients(self, site: Site) -> Iterator[None]:
+        """Runs an idempotent producer, a transactional one and a consumer. The site's journal gets their fatal errors."""
+        java = Program("java", ["env", "CLIENT_COPIES=1", *site.order["java_clients"], BROKERS], site.folder, site.journal)
+        cluster.wait_for(lambda: java.find_problem("served"), 3 * DEADLINE_S)
+
+        yield
+        java.process.stdin.close()
+        cluster.wait_for(lambda: java.find_problem("finished"), 3 * DEADLINE_S)
+        java.kill()
+        self.records["java"] = {record.encode(): None for record in ledger.records_of(site.journal.events, "acknowledged")}
+
     def commit(self) -> None:
         for group in GROUPS:
             offsets = [TopicPartition(topic, 0, next(self.numbers)) for topic in CONSUMED]
             self.offsets |= ask_coordinator(group, "commit", offsets=offsets, asynchronous=False)
 
     def run_go_clients(self, program: str) -> None:
-        for library in ["sarama", "kafka-go"]:
+        for library in ["sarama", "kafka-go", "franz-go"]:
             done = subprocess.run([program, library, f"{name_of(1)}:9092", "transfers"], capture_output=True, timeout=3 * DEADLINE_S)
             self.records["transfers"].update(dict.fromkeys(done.stdout.split()))
             if done.returncode:
@@ -174,12 +222,12 @@ class Users:
             self.complaints.append(f"the groups have the offsets {found} instead of {self.offsets}")
 
     def find_record_problem(self) -> str | None:
-        stored = read_all()
+        stored = read_all(list(self.configs))
         values = collections.Counter(record.value() for record in stored)
         table = {record.key(): record.value() for record in stored if record.key()}
         wrong = {
             "lost": [value for topic in self.records.values() for value in topic if value not in values and value not in self.deleted],
-            "back after their deletion": [value for value in self.deleted if value in values],
+            "present after their deletion or retention": [value for value in self.deleted if value in values],
             "stored twice": [value for value in self.records["events"] if values[value] > 1],
             "outdated": [key for key, value in self.table.items() if table.get(key) != value],
         }

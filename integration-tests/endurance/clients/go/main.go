@@ -1,4 +1,4 @@
-// Commits transactions with Sarama or kafka-go, and prints each committed value. The arguments are the library, a broker and a topic.
+// Commits transactions with Sarama, kafka-go or franz-go, and prints each committed value. The arguments are the library, a broker and a topic.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/segmentio/kafka-go"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -113,8 +114,21 @@ func shareClient(broker, topic string) {
 	producers.Wait()
 }
 
+// commitInARow begins each transaction while the markers of the previous one are on their way.
+func commitInARow(broker, topic string) {
+	ctx := context.Background()
+	client := must(kgo.NewClient(kgo.SeedBrokers(broker), kgo.DefaultProduceTopic(topic), kgo.TransactionalID("row")))
+	for number := range 4 {
+		value := fmt.Sprint("franz-go-", number)
+		check(client.BeginTransaction())
+		check(client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
+		check(client.EndTransaction(ctx, kgo.TryCommit))
+		fmt.Println(value)
+	}
+}
+
 func main() {
 	log.SetFlags(0)
-	libraries := map[string]func(broker, topic string){"sarama": takeTurns, "kafka-go": shareClient}
+	libraries := map[string]func(broker, topic string){"sarama": takeTurns, "kafka-go": shareClient, "franz-go": commitInARow}
 	libraries[os.Args[1]](os.Args[2], os.Args[3])
 }

@@ -34,7 +34,7 @@ pub struct Peer {
     spent_ns: AtomicU64,
     /// counts the connection for the software that it has named, before or after its login
     pub(super) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
-    /// produce requests that may still be in flight behind one that was appended and not acknowledged
+    /// produce requests that may still be in flight behind one that may be stored, and was not acknowledged
     pub(super) behind_unacknowledged: AtomicU8,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,

@@ -359,7 +359,6 @@ impl Produce {
             }
         }
 
-        self.hide_gaps_behind_unacknowledged(&done);
         // Every successor has what is committed, so acks=all needs no lease.
         if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
             Box::pin(self.wait_for_lease()).await;
@@ -367,13 +366,14 @@ impl Produce {
         self.respond()
     }
 
-    /// Lets the requests behind a batch with an unknown fate be retried like that batch. If this broker has lost its leadership
-    /// and got it back meanwhile, they find a gap in their sequence. librdkafka takes a new epoch for that error, and then writes
+    /// Lets the requests behind a batch with an unknown fate be retried like that batch. If this broker has got its leadership or
+    /// its lease back meanwhile, they find a gap in their sequence. librdkafka takes a new epoch for that error, and then writes
     /// the first batch again although it may be committed. Java's broker reports the gap.
-    fn hide_gaps_behind_unacknowledged(&mut self, done: &[Appended]) {
+    fn hide_gaps_behind_unacknowledged(&mut self) {
+        let mut answers = self.response.responses.iter().flat_map(|t| &t.partition_responses);
         let behind = &self.call.peer.behind_unacknowledged;
         let left = behind.load(Ordering::Acquire);
-        let next = if done.iter().any(|appended| appended.uncommitted.is_some()) {
+        let next = if answers.any(|answer| is_fate_unknown(answer.error_code)) {
             MAX_IN_FLIGHT - 1
         } else {
             left.saturating_sub(1)
@@ -463,6 +463,8 @@ impl Produce {
     }
 
     fn respond(mut self) -> Answer {
+        self.hide_gaps_behind_unacknowledged();
+
         let failed = |p: &PartitionProduceResponse| p.error_code != ErrorCode::NONE;
         let mut partitions = self.response.responses.iter().flat_map(|t| &t.partition_responses);
         if self.acks == 0 {
@@ -520,6 +522,18 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     Ok(())
+}
+
+/// Whether a batch with this answer may be in the log. Even one that was not appended may be the retry of a stored batch.
+fn is_fate_unknown(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::REQUEST_TIMED_OUT
+            | ErrorCode::NOT_LEADER_OR_FOLLOWER
+            | ErrorCode::NOT_ENOUGH_REPLICAS
+            | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+            | ErrorCode::KAFKA_STORAGE_ERROR
+    )
 }
 
 /// Errors that every cluster has at times.

@@ -186,6 +186,34 @@ fn leader_serves_without_zookeeper_while_its_followers_vouch() {
     wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
 }
 
+/// After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka would write the first batch again with a new epoch.
+#[test]
+fn batch_behind_a_retry_that_found_no_lease_is_retried_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let (zookeeper, mut brokers) = start(dir.path(), "failover.lease.ms=3000");
+    let mut producer = brokers[1].connect();
+    let mut send = |base_sequence| {
+        let options =
+            BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence, ..Default::default() };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(-1, None, Some(b"x"), std::iter::empty());
+        producer.append("t", builder.build().unwrap()).error_code
+    };
+    wait_until("the first batch", || send(0) == ErrorCode::NONE);
+
+    drop(zookeeper);
+    brokers[2].firewall.reject();
+    wait_until("a refusal", || brokers[1].write() == ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!([send(0), send(1)], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 2]);
+
+    brokers[2].allow();
+    wait_until("a write", || brokers[1].write() == ErrorCode::NONE);
+    assert_eq!(send(2), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    for sequence in 0..3 {
+        wait_until("the retry", || send(sequence) == ErrorCode::NONE);
+    }
+}
+
 /// The end of its watcher shortens the leader's lease, and ZooKeeper is too late to renew it.
 #[test]
 fn leader_delays_answers_while_its_lease_is_in_doubt() {

@@ -2,6 +2,7 @@
 //! Mirrors kafka.server.AclApis, and AclAuthorizer.createAcls and deleteAcls.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 
 use broker_common::security::{
     AclEntry, AclFilter, LITERAL_CHANGES, Operation, PatternType, Permission, Principal, Resource,
@@ -280,18 +281,20 @@ async fn delete_matching(
     timer: &StallTimer,
     resource: &Resource,
     filters: &[&IndexedFilter],
-) -> (Vec<(usize, AclEntry)>, Result<(), Refusal>) {
-    let mut found = Vec::new();
-    let delete = update_acls(call, resource, |entries| {
-        found.clear();
+) -> (BTreeSet<(usize, AclEntry)>, Result<(), Refusal>) {
+    // The ACLs of all attempts count, because an attempt may have deleted them without an answer.
+    let found = Mutex::new(BTreeSet::new());
+    let remove = |entries: &mut Vec<AclEntry>| {
+        let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
         entries.retain(|entry| {
             let finder = filters.iter().find(|(_, filter)| filter.matches_entry(entry));
             found.extend(finder.map(|(at, _)| (*at, entry.clone())));
             finder.is_none()
         });
-    });
-    let done = timer.run(delete).await;
-    (found, done)
+    };
+
+    let done = timer.repeat(|| update_acls(call, resource, remove)).await;
+    (found.into_inner().unwrap_or_else(PoisonError::into_inner), done)
 }
 
 fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {

@@ -50,17 +50,17 @@ fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
     store.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
-fn zk_client(call: &Call) -> Result<ZkClient, ErrorCode> {
-    call.broker.zk.client().map_err(|error| zk_refusal(&error).code)
-}
-
-/// Limits the time of a write. The answers have no field for a message, so the log has it.
-async fn write_with_timeout<T>(
-    call: &Call,
-    write: impl Future<Output = Result<T, Error>>,
-) -> Result<T, ErrorCode> {
-    let write = async { write.await.map_err(|error| zk_refusal(&error.into())) };
-    StallTimer::new().run(write).await.map_err(|refusal| {
+/// Repeats a write in each session of the broker until the request's time is over. The answers have no field for a message, so
+/// the log has it.
+async fn repeat_write<T, F>(call: &Call, write: impl Fn(ZkClient) -> F) -> Result<T, ErrorCode>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let attempt = || async {
+        let client = call.broker.zk.client().map_err(|error| zk_refusal(&error))?;
+        write(client).await.map_err(|error| zk_refusal(&error.into()))
+    };
+    StallTimer::new().repeat(attempt).await.map_err(|refusal| {
         warn!("{} of {}: {}", call.api_key, call.peer.address, refusal.text());
         refusal.code
     })
@@ -135,7 +135,7 @@ async fn issue_token(
         return Err(ErrorCode::INVALID_REQUEST);
     }
 
-    write_with_timeout(call, store.create(&zk_client(call)?, &token)).await?;
+    repeat_write(call, |client| store.create(client, &token)).await?;
     info!("Created a delegation token: {} for owner: {:?}", token.id, token.owner.as_str());
     let hmac = store.rules.hmac(&token.id);
     Ok((token, hmac))
@@ -176,7 +176,7 @@ async fn apply(call: &Call, hmac: &[u8], change: TokenChange) -> Result<i64, Err
         let token = &stored.token;
         let now = now_ms();
         let expiry = store.rules.new_expiry(token, principal, change, now)?;
-        if write_with_timeout(call, store.update(&zk_client(call)?, &stored, expiry)).await? {
+        if repeat_write(call, |client| store.update(client, &stored, expiry)).await? {
             let expiry = expiry.unwrap_or(now);
             info!(
                 "{} of {principal}: token {} expires in {} ms",

@@ -57,7 +57,7 @@ async fn delete_expired(
 ) -> Result<(), Error> {
     for stored in store.all() {
         let token = &stored.token;
-        if token.is_expired(earliest_ms) && store.update(client, &stored, None).await? {
+        if token.is_expired(earliest_ms) && store.update(client.clone(), &stored, None).await? {
             info!(
                 "Delegation token expired for token: {} for owner: {:?}",
                 token.id,

@@ -111,21 +111,21 @@ impl TokenStore {
 
     pub(crate) async fn create(
         &self,
-        client: &ZkClient,
+        client: ZkClient,
         token: &DelegationToken,
     ) -> Result<(), Error> {
         let create = create_op(DelegationToken::path(&token.id), token.encode());
-        match self.write(client, &token.id, create).await {
+        match self.write(&client, &token.id, create).await {
             // the id is random: the first attempt has succeeded without an answer
             Err(error) if error.code() == Some(ErrorCode::NodeExists) => Ok(()),
             done => done,
         }
     }
 
-    /// Sets a token's expiry time, or deletes it. Returns false if the token has changed since it was read.
+    /// Sets a token's expiry time, or deletes it. Returns false if the token has changed in another way since it was read.
     pub(crate) async fn update(
         &self,
-        client: &ZkClient,
+        client: ZkClient,
         stored: &StoredToken,
         expires_ms: Option<i64>,
     ) -> Result<bool, Error> {
@@ -141,10 +141,14 @@ impl TokenStore {
             }
         };
 
-        match self.write(client, &stored.token.id, change).await {
+        match self.write(&client, &stored.token.id, change).await {
             Ok(()) => Ok(true),
             Err(Error::Multi { index: 0, code: ErrorCode::NoNode }) => Ok(expires_ms.is_none()),
-            Err(Error::Multi { index: 0, code: ErrorCode::BadVersion }) => Ok(false),
+            Err(Error::Multi { index: 0, code: ErrorCode::BadVersion }) => {
+                // An earlier attempt may have succeeded without an answer.
+                let present = self.get(&stored.token.id);
+                Ok(present.is_some_and(|one| Some(one.token.expires_ms) == expires_ms))
+            }
             Err(error) => Err(error),
         }
     }

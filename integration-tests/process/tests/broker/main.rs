@@ -49,6 +49,7 @@ mod scale;
 mod scrub;
 mod secured;
 mod security;
+mod session_ender;
 mod set_aside;
 mod slow_disk;
 mod start;

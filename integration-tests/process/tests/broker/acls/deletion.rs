@@ -16,6 +16,7 @@ use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::zk::OpCode;
 
 use super::{LITERAL, TOPICS, WITH_ACLS, kafka_acls};
+use crate::session_ender::SessionEnder;
 
 const ANY: i8 = 1;
 const PERSISTENT: i32 = 0;
@@ -24,15 +25,19 @@ const SEQUENTIAL: i32 = 2;
 /// A broker at which `User:leaver` may use the topic `wages`, and `User:other` the topic `other`.
 fn start(dir: &Path) -> (ZkServer, BrokerConfig, Process) {
     let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
-    let connect = zookeeper.connect_string();
+    let (config, broker) = start_broker(dir, &zookeeper.connect_string());
+    (zookeeper, config, broker)
+}
+
+fn start_broker(dir: &Path, connect: &str) -> (BrokerConfig, Process) {
     for (user, topic) in [("leaver", "wages"), ("other", "other")] {
         let to = format!("--authorizer-properties zookeeper.connect={connect}");
         kafka_acls(&format!("{to} --add --allow-principal User:{user} --topic {topic}")).success();
     }
     let lines = [WITH_ACLS, "super.users=User:ANONYMOUS", "zookeeper.session.timeout.ms=30000"];
-    let config = BrokerConfig::new(&dir.join("b"), 0, &connect, &lines);
+    let config = BrokerConfig::new(&dir.join("b"), 0, connect, &lines);
     let broker = config.start();
-    (zookeeper, config, broker)
+    (config, broker)
 }
 
 /// Deletes the ACLs of `User:leaver` on one topic, or on all resources.
@@ -110,4 +115,18 @@ fn deletion_finds_an_acl_that_another_broker_has_just_added() {
     let answer = admin.receive::<DeleteAclsRequest>(3).unwrap();
     assert_eq!(answer.filter_results[0].matching_acls.len(), 2, "{answer:?}");
     assert_eq!(zk.synced(&acls_path(&group)).unwrap(), None);
+}
+
+#[test]
+fn deletion_outlasts_the_brokers_session() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let ender = SessionEnder::start(zookeeper.addr());
+    let (config, _broker) = start_broker(dir.path(), &ender.connect_string);
+    let mut admin = RawKafka::connect(config.addr()).unwrap();
+
+    let answer = ender.interrupt("/kafka-acl", || admin.call(3, &remove_leaver(None)).unwrap());
+    let [deleted] = &answer.filter_results[0].matching_acls[..] else { panic!("{answer:?}") };
+    assert_eq!(deleted.error_code, ErrorCode::NONE);
+    assert_eq!(deleted.resource_name, "wages");
 }

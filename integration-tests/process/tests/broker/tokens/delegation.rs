@@ -1,11 +1,12 @@
-//! Delegation tokens in a cluster with Apache's broker: each step runs with the two brokers in both roles.
+//! Delegation tokens. In a cluster with Apache's broker, each step runs with the two brokers in both roles.
 
 use std::net::SocketAddr;
 use std::path::Path;
 
-use harness::broker::{Cluster, RawKafka};
-use harness::proc::wait_until;
-use harness::zk::Kind;
+use broker_common::security::TOKENS;
+use harness::broker::{BrokerConfig, Cluster, RawKafka};
+use harness::proc::{Port, wait_until};
+use harness::zk::{Kind, ZkConfig};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_delegation_token::{
     CreatableRenewers, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
@@ -19,6 +20,7 @@ use proto::sasl::scram::{Mechanism, ScramClient};
 
 use super::provider::base64;
 use super::{PLAIN, SCRAM, authenticate, client_file, handshake, tool};
+use crate::session_ender::SessionEnder;
 
 type Token = CreateDelegationTokenResponse;
 
@@ -210,4 +212,37 @@ pub(crate) fn check(dir: &Path, cluster: &mut Cluster, [theirs, ours]: [SocketAd
         describe(user(ours, "alice"), None).is_empty()
     });
     assert!(!logs_in(ours));
+}
+
+#[test]
+fn each_change_outlasts_the_brokers_session() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let ender = SessionEnder::start(zookeeper.addr());
+    let ports = [Port::reserve(), Port::reserve()];
+    let [plain, sasl] = ports.each_ref().map(Port::addr);
+    let lines = [
+        &format!("listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{sasl}"),
+        &format!("listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_bob=\"bob\";"),
+        "sasl.enabled.mechanisms=PLAIN",
+        "delegation.token.secret.key=secret",
+    ];
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &ender.connect_string, &lines);
+    let _broker = config.spawn();
+    wait_until("the broker", || RawKafka::connect(plain).is_ok());
+    RawKafka::connect(plain).unwrap().await_leaders("t");
+    let bob = || user(sasl, "bob");
+
+    let token = ender.interrupt(TOKENS, || create(bob(), None, ("User", "eve")));
+    assert_eq!(token.error_code, ErrorCode::NONE);
+
+    let renewal = ender.interrupt(TOKENS, || renew(bob(), &token, 900_000));
+    let [stored] = &describe(bob(), None)[..] else { panic!("there must be one token") };
+    assert_eq!(renewal, (ErrorCode::NONE, stored.expiry_timestamp));
+
+    // The second attempts find the token expired, and then deleted.
+    for period_ms in [0, -1] {
+        assert_eq!(ender.interrupt(TOKENS, || expire(bob(), &token, period_ms)), ErrorCode::NONE);
+    }
+    assert_eq!(describe(bob(), None), []);
 }

@@ -2,10 +2,11 @@
 //! addresses a server, all addresses of a machine. Our servers run together with Apache's.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: makes folders")]
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream};
 use std::process::Command;
+use std::time::Duration;
 
-use harness::proc::{skipped, wait_until};
+use harness::proc::{let_time_pass, skipped, wait_until};
 use harness::zk::{Ensemble, Gone, Kind, ZkClient, reconfig};
 use harness::{java_or_skip, netns};
 use proto::zk::ErrorCode;
@@ -387,4 +388,29 @@ fn members_serve_without_their_second_network() {
     ensemble.start_all(&[OURS; 3]);
     serves(&ensemble, "first");
     ensemble.wait_log(1, "until it can bind 10.99.0.1:3888");
+}
+
+#[test]
+fn port_follows_its_name_only_when_its_address_is_gone() {
+    if let Some(why) = netns::unavailable() {
+        return skipped(&why);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0).unwrap().line("server.1=zk1:2888:3888");
+    let net = ensemble.net().unwrap();
+    net.join_second().unwrap();
+    let (host, cable, wlan) = (net.host(1), net.addr(1), net.second(1));
+    let is_open = |address: IpAddr| TcpStream::connect((address, 3888)).is_ok();
+    ensemble.names(1, &format!("{cable} zk1\n"));
+    ensemble.start(1, OURS);
+    wait_until("the port at the first address", || is_open(cable));
+
+    // The server looks its name up every 5 s.
+    ensemble.names(1, &format!("{wlan} zk1\n"));
+    let_time_pass(Duration::from_secs(8));
+    assert!(is_open(cable), "{}", ensemble.log(1));
+
+    let removal = Command::new("ip").args(["-n", &host, "address", "flush", "eth0"]).status();
+    assert!(removal.unwrap().success());
+    wait_until("the port at the second address", || is_open(wlan));
 }

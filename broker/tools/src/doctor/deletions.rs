@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
 use broker_common::zk::protection::apply_login_and_tls;
 use proto_client::zk_client::{ClientConfig, ZkClient};
@@ -10,7 +11,6 @@ use proto_status::doctor::facts::{ConfigFile, Deletion};
 use proto_status::doctor::zookeeper::{
     ANSWER_TIMEOUT, Quorum, READ_TIMEOUT, SESSION_TIMEOUT, open_session,
 };
-use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::shared::znodes;
@@ -56,13 +56,10 @@ async fn read_deletions(client: &ZkClient) -> Option<Vec<Deletion>> {
 
         let assignment = znodes::read(client, &paths::topic(&topic), false).await;
         let assignment = assignment.ok().flatten().unwrap_or_default();
-        let assignment: Value = serde_json::from_slice(&assignment).unwrap_or_default();
-        let partitions = assignment["partitions"].as_object().into_iter().flatten();
-        let replicas = partitions.filter_map(|(_, ids)| ids.as_array()).flatten();
-        let absent: BTreeSet<i64> = replicas
-            .filter_map(Value::as_i64)
-            .filter(|id| !running.contains(&id.to_string()))
-            .collect();
+        let assignment = TopicAssignment::decode(&assignment).unwrap_or_default();
+        let replicas = assignment.partitions.into_values().flat_map(|one| one.replicas);
+        let absent: BTreeSet<i64> =
+            replicas.map(i64::from).filter(|id| !running.contains(&id.to_string())).collect();
         found.push(Deletion {
             topic,
             waited_ms: now_ms() - mark.ctime,

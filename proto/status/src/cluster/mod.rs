@@ -1,5 +1,5 @@
-//! The model of a cluster's health. A broker fills it in from its metadata, zk-server from znodes, and the doctor from the
-//! servers' answers. All three get their verdict from `findings` and `outage`, and the notifier posts that of the doctor.
+//! The model of a cluster's health. A broker fills it in from its metadata, zk-server and the planner from znodes, and the doctor
+//! from the servers' answers. Pages and doctor get their verdict from `findings` and `outage`, and the notifier posts that of the doctor.
 
 pub mod findings;
 pub mod outage;
@@ -133,10 +133,34 @@ pub struct Cluster {
 }
 
 /// A partition with its topic's name and its state.
-pub(crate) type Rated<'a> = (&'a str, &'a Partition, Health);
+pub type Rated<'a> = (&'a str, &'a Partition, Health);
 
 pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
+}
+
+impl State {
+    /// Parses the mode that `srvr` prints.
+    pub fn from_mode(mode: &str) -> Self {
+        match mode {
+            "leader" => Self::Leader,
+            "follower" => Self::Follower,
+            "observer" => Self::Observer,
+            "standalone" => Self::Standalone,
+            "read-only" => Self::ReadOnly,
+            _ => Self::Running,
+        }
+    }
+
+    /// Whether the server accepts writes.
+    pub fn is_serving(self) -> bool {
+        self.proves_quorum() || self == Self::Standalone
+    }
+
+    /// A server keeps such a role only while its ensemble has a quorum, whichever other members can be asked.
+    pub(crate) fn proves_quorum(self) -> bool {
+        matches!(self, Self::Leader | Self::Follower | Self::Observer)
+    }
 }
 
 impl Topic {
@@ -176,6 +200,13 @@ impl Cluster {
         }
     }
 
+    /// A broker that has just ended is still in the lists of its partitions.
+    pub fn is_in_sync(&self, partition: &Partition, id: i32) -> bool {
+        let is_registered =
+            self.brokers.get(&id).is_some_and(|one| one.state != BrokerState::Unregistered);
+        partition.leader >= 0 && partition.in_sync.contains(&id) && is_registered
+    }
+
     /// Returns the address of a broker for a command, if possible of one that answers.
     pub fn bootstrap_address(&self) -> String {
         let best = self
@@ -186,7 +217,7 @@ impl Cluster {
     }
 
     /// All partitions: the worst first, and of these the internal ones last.
-    pub(crate) fn partitions_by_health(&self) -> Vec<Rated<'_>> {
+    pub fn partitions_by_health(&self) -> Vec<Rated<'_>> {
         let mut all = Vec::new();
         for (name, topic) in &self.topics {
             all.extend(topic.partitions.iter().map(|one| (name.as_str(), one, topic.health(one))));

@@ -430,9 +430,10 @@ impl Facts {
         })
     }
 
-    /// Whether the member serves any of the machines.
-    pub fn is_serving(&self, member: &Member) -> bool {
-        self.views_of(member).any(|one| one.mode.is_some())
+    /// Returns the address by which other machines know a member.
+    pub(super) fn address_of<'a>(&'a self, member: &'a Member) -> &'a str {
+        let remote = self.views_of(member).find(|one| !is_local(host_of(&one.address)));
+        &remote.unwrap_or(member).address
     }
 
     pub fn tree(&self) -> Option<&Tree> {

@@ -1,6 +1,6 @@
 //! Fills the model of the cluster with the doctor's facts.
 
-use super::facts::{Facts, Member, host_of, is_local};
+use super::facts::{Facts, Member, host_of};
 use crate::cluster::{Broker, BrokerState, Cluster, LogDir, Partition, Server, State, Topic};
 
 impl Facts {
@@ -54,7 +54,8 @@ impl Facts {
         Some(cluster)
     }
 
-    pub(super) fn servers(&self) -> Vec<Server> {
+    /// Returns the servers in the order of [`Self::members`].
+    pub fn servers(&self) -> Vec<Server> {
         self.members().iter().map(|member| self.to_server(member)).collect()
     }
 
@@ -64,12 +65,12 @@ impl Facts {
             Some(mode) => State::from_mode(mode),
             None if views().any(|one| one.is_waiting) => State::NotServing,
             // A server that takes connections may only refuse the doctor.
-            None if views().any(|one| one.is_electing || one.is_open()) => State::Unknown,
+            None if views().any(Member::is_open) => State::Unknown,
+            None if views().any(|one| one.is_electing) => State::Running,
             None => State::Down,
         };
 
-        let remote = views().find(|one| !is_local(host_of(&one.address)));
-        let host = host_of(&remote.unwrap_or(member).address).to_owned();
+        let host = host_of(self.address_of(member)).to_owned();
         Server { id: member.id, host, is_of_node: member.is_of_node, state, ..Server::default() }
     }
 }

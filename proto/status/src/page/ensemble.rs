@@ -18,18 +18,6 @@ use crate::probe::{Probe, Timeouts, probe_server};
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 impl State {
-    /// Parses the mode that `srvr` prints.
-    pub fn from_mode(mode: &str) -> Self {
-        match mode {
-            "leader" => Self::Leader,
-            "follower" => Self::Follower,
-            "observer" => Self::Observer,
-            "standalone" => Self::Standalone,
-            "read-only" => Self::ReadOnly,
-            _ => Self::Running,
-        }
-    }
-
     fn cell(self) -> Cell {
         match self {
             Self::Leader => Cell::State(Level::Ok, "leader"),

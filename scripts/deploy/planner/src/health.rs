@@ -1,7 +1,9 @@
 //! The brokers' state as ZooKeeper has it, and the conditions that a plan waits for.
+//! The structs are the JSON that planners exchange. The conditions judge the model that the doctor and the page use.
 
 use std::collections::BTreeMap;
 
+use proto_status::cluster::{self as model, Broker, BrokerState};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::{Facts, Runs, SERVICES};
@@ -31,12 +33,30 @@ impl Cluster {
         self.partitions.iter().filter(move |partition| partition.replicas.contains(&id))
     }
 
-    /// A broker that has just ended is still in the lists of its partitions.
-    pub(crate) fn is_in_sync(&self, partition: &Partition, id: i64) -> bool {
-        partition.leader.is_some()
-            && partition.in_sync.contains(&id)
-            && self.brokers.contains_key(&id)
+    pub(crate) fn to_model(&self) -> model::Cluster {
+        let mut cluster = model::Cluster::default();
+        for id in self.brokers.keys() {
+            let broker = Broker { state: BrokerState::Up, ..Broker::default() };
+            cluster.brokers.insert(to_model_id(*id), broker);
+        }
+
+        for one in &self.partitions {
+            let topic = cluster.topics.entry(one.topic.clone()).or_default();
+            topic.partitions.push(model::Partition {
+                index: one.index,
+                leader: one.leader.map_or(-1, to_model_id),
+                replicas: one.replicas.iter().copied().map(to_model_id).collect(),
+                in_sync: one.in_sync.iter().copied().map(to_model_id).collect(),
+                ..model::Partition::default()
+            });
+        }
+        cluster
     }
+}
+
+/// A file may have a larger number, but no broker starts with it.
+pub(crate) fn to_model_id(id: i64) -> i32 {
+    i32::try_from(id).unwrap_or(-1)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,23 +103,13 @@ impl Condition {
                 facts.kafka.runs.is_some() && is_registered(cluster),
                 "the broker is not registered",
             ),
-            (Self::InSync(gone), Some(cluster)) => {
-                describe_lag(cluster.partitions.iter().filter(|partition| {
-                    let mut ids = partition.replicas.iter().filter(|id| Some(**id) != gone);
-                    ids.any(|id| !cluster.is_in_sync(partition, *id))
-                }))
+            (Self::InSync(gone), Some(cluster)) => describe_lag(cluster, |_, id| Some(id) != gone),
+            (Self::CaughtUp(own), Some(cluster)) => {
+                describe_lag(cluster, |one, id| id == own && one.leader >= 0)
             }
-            (Self::CaughtUp(id), Some(cluster)) => describe_lag(
-                cluster
-                    .partitions_on(id)
-                    .filter(|one| one.leader.is_some() && !cluster.is_in_sync(one, id)),
-            ),
-            (Self::Leads(id), Some(cluster)) => describe_lag(
-                cluster
-                    .partitions
-                    .iter()
-                    .filter(|one| one.replicas == [id] && one.leader.is_none()),
-            ),
+            (Self::Leads(own), Some(cluster)) => describe_lag(cluster, |one, id| {
+                id == own && one.replicas.len() == 1 && one.leader < 0
+            }),
             (Self::Drained(id), Some(cluster)) => {
                 let Partition { topic, index, .. } = cluster.partitions_on(id).next()?;
                 Some(format!("broker {id} still has a replica of {topic}-{index}"))
@@ -108,22 +118,29 @@ impl Condition {
     }
 }
 
-fn describe_lag<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Option<String> {
-    let all = Vec::from_iter(partitions);
-    let first = all.first()?;
+/// Names the partitions in which an awaited replica is not in sync, the worst first.
+fn describe_lag(
+    cluster: &Cluster,
+    is_awaited: impl Fn(&model::Partition, i64) -> bool,
+) -> Option<String> {
+    let cluster = cluster.to_model();
+    let mut all = cluster.partitions_by_health();
+    all.retain(|(_, one, _)| {
+        one.replicas.iter().any(|&id| is_awaited(one, id.into()) && !cluster.is_in_sync(one, id))
+    });
+
+    let (topic, worst, _) = all.first()?;
+    let name = format!("{topic}-{}", worst.index);
     let more = if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
-    let advice = match all.iter().find(|partition| partition.leader.is_none()) {
-        Some(Partition { topic, index, replicas, .. }) if replicas.len() == 1 => format!(
-            "{topic}-{index} has no leader, and its only replica is on broker {}. If that log is lost for good, give it up \
-             with kafka-recover.sh, and run this again",
-            replicas[0]
+    let advice = match &worst.replicas[..] {
+        _ if worst.leader >= 0 => "kafka-doctor.sh on a machine names the reason".into(),
+        [id] => format!(
+            "{name} has no leader, and its only replica is on broker {id}. If that log is lost for good, give it up \
+             with kafka-recover.sh, and run this again"
         ),
-        Some(Partition { topic, index, replicas, .. }) => {
-            format!(
-                "{topic}-{index} has no leader, and kafka-recover.sh on one of the brokers {replicas:?} says why"
-            )
-        }
-        None => "kafka-doctor.sh on a machine names the reason".into(),
+        ids => format!(
+            "{name} has no leader, and kafka-recover.sh on one of the brokers {ids:?} says why"
+        ),
     };
-    Some(format!("replicas are not in sync: {}-{}{more}. {advice}", first.topic, first.index))
+    Some(format!("replicas are not in sync: {name}{more}. {advice}"))
 }

@@ -1,6 +1,7 @@
 //! The check of `--restart`: whether a broker can stop now without stopping a partition.
 
-use proto_status::doctor::facts::{Facts, Member, Partition, Topic};
+use proto_status::cluster::Server;
+use proto_status::doctor::facts::{Facts, Partition, Topic};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -61,11 +62,11 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
 
 /// Whether the quorum has no majority without the voter of the node of `--restart`, although it has voters to spare.
 pub(in crate::doctor) fn ends_quorum(facts: &Facts) -> bool {
-    let voters = facts.members();
-    let is_stopped = |voter: &Member| {
+    let voters = facts.servers();
+    let is_stopped = |voter: &Server| {
         voter.is_of_node && facts.restart.is_some_and(|id| voter.id == Some(id.into()))
     };
-    let remaining = voters.iter().filter(|voter| !is_stopped(voter) && facts.is_serving(voter));
+    let remaining = voters.iter().filter(|voter| !is_stopped(voter) && voter.state.is_serving());
     let has_spare = voters.len() > 2;
     has_spare && voters.iter().any(is_stopped) && remaining.count() * 2 <= voters.len()
 }

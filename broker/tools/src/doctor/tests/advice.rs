@@ -33,6 +33,14 @@ fn only_a_servers_own_line_may_have_all_interfaces() {
 }
 
 #[test]
+fn leader_proves_a_quorum_although_most_members_are_down() {
+    // The two others may be observers.
+    let mut facts = sound();
+    stop_members(&mut facts, 2);
+    assert!(!texts(&facts).contains("no majority"));
+}
+
+#[test]
 fn server_that_runs_is_not_started() {
     let mut facts = sound();
     stop_members(&mut facts, 3);

@@ -9,10 +9,9 @@ use proto_runtime::format::text::format_size;
 use proto_runtime::net::listen::is_every_interface;
 
 use super::service::start_command;
+use crate::cluster::State;
 use crate::cluster::findings::lag_finding;
-use crate::doctor::facts::{
-    ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Member, host_of, is_local,
-};
+use crate::doctor::facts::{ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine};
 use crate::findings::{Finding, Level, Rule};
 
 /// Default of `jute.maxbuffer`.
@@ -290,44 +289,39 @@ pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
 
 /// Members that do not serve. Without a majority it is an error.
 pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
-    let members = facts.members();
-    let away: Vec<_> = members.iter().filter(|one| !facts.is_serving(one)).collect();
-    let serving = members.len() - away.len();
-
-    // A leader or a follower shows a quorum, also of members that cannot be asked.
-    let is_in_quorum = |one: &Member| matches!(one.mode.as_deref(), Some("leader" | "follower"));
-    let is_unasked = |one: &Member| one.is_electing && !one.is_open();
-    let unasked = away.iter().filter(|one| is_unasked(one)).count();
-    let has_quorum = serving * 2 > members.len()
-        || members.iter().any(is_in_quorum) && (serving + unasked) * 2 > members.len();
-    let finding = |member: &&Member| {
-        let views = || facts.views_of(member);
-        let remote = views().find(|one| !is_local(host_of(&one.address)));
-        let address = &remote.unwrap_or(member).address;
-        let (state, command) = if views().any(|one| one.is_waiting) {
-            let command = "leave it running. Start the servers that do not answer, and read in its log which ones it cannot reach";
-            ("runs, and is in no quorum", command.to_owned())
-        } else if views().any(Member::is_open) {
-            let command =
-                "read its log: it may hang, or refuse this client's certificate or address";
-            ("accepts connections, and does not answer", command.to_owned())
-        } else if views().any(is_unasked) {
-            let command = "if it has another port for clients, end its server.N line with ;PORT. Else open this port for this machine";
-            ("runs, and takes no connection at this port", command.to_owned())
-        } else {
-            let kind = if member.is_of_node { Kind::Broker } else { Kind::ZooKeeper };
-            ("does not answer", start_command(facts, kind))
-        };
-
-        let (level, rest) = match (has_quorum, members.len()) {
-            (_, 1) => (Level::Error, String::new()),
-            (true, _) => (Level::Warning, format!("; {serving} others serve")),
-            (false, _) => (Level::Error, "; there is no majority".to_owned()),
-        };
-        let name = member.name_at(address);
-        Rule::ServerDown.finding(level, format!("{name} {state}{rest}"), command)
+    let servers = facts.servers();
+    let serving = servers.iter().filter(|one| one.state.is_serving()).count();
+    let has_quorum = servers.iter().any(|one| one.state.proves_quorum());
+    let (level, rest) = match (has_quorum, servers.len()) {
+        (_, 1) => (Level::Error, String::new()),
+        (true, _) => (Level::Warning, format!("; {serving} others serve")),
+        (false, _) => (Level::Error, "; there is no majority".to_owned()),
     };
-    away.iter().map(finding).collect()
+
+    let mut found = Vec::new();
+    for (member, server) in facts.members().iter().zip(&servers) {
+        let kind = if server.is_of_node { Kind::Broker } else { Kind::ZooKeeper };
+        let start = start_command(facts, kind);
+        let (problem, command) = match server.state {
+            State::Leader | State::Follower | State::Observer | State::Standalone => continue,
+            State::NotServing | State::ReadOnly => (
+                "runs, and is in no quorum",
+                "leave it running. Start the servers that do not answer, and read in its log which ones it cannot reach",
+            ),
+            State::Unknown => (
+                "accepts connections, and does not answer",
+                "read its log: it may hang, or refuse this client's certificate or address",
+            ),
+            State::Running => (
+                "runs, and takes no connection at this port",
+                "if it has another port for clients, end its server.N line with ;PORT. Else open this port for this machine",
+            ),
+            State::Down => ("does not answer", start.as_str()),
+        };
+        let name = member.name_at(facts.address_of(member));
+        found.push(Rule::ServerDown.finding(level, format!("{name} {problem}{rest}"), command));
+    }
+    found
 }
 
 pub(super) fn check_lag(facts: &Facts) -> Vec<Finding> {

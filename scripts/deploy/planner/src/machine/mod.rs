@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use proto::java::properties::escape_value;
+use proto_client::four_letter::Srvr;
+use proto_status::cluster::State;
 
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
@@ -86,9 +88,9 @@ impl Host {
 
     /// Returns the facts that a condition needs.
     fn read_health(&self, condition: Condition) -> Facts {
-        let mode = self.ask_zookeeper("Mode").unwrap_or_default();
-        // A server in the mode read-only has no quorum.
-        let is_serving = matches!(&*mode, "leader" | "follower" | "observer" | "standalone");
+        let mode = self.ask_zookeeper().and_then(|answer| Srvr::parse(&answer).mode);
+        let state = mode.as_deref().map_or(State::Unknown, State::from_mode);
+        let is_serving = state.is_serving();
         let cluster = match condition {
             _ if !is_serving => None,
             Condition::Serving | Condition::InUnits => None,
@@ -105,7 +107,7 @@ impl Host {
             zookeeper,
             kafka,
             is_serving,
-            is_leader: mode == "leader",
+            is_leader: state == State::Leader,
             cluster,
             ..Facts::default()
         }

@@ -330,7 +330,8 @@ impl Found {
         let (numbers, oldest) = match service {
             _ if !process.is_java => return Ok(found),
             ZooKeeper => {
-                let version = host.ask_zookeeper("Zookeeper version").unwrap_or_default();
+                let answer = host.ask_zookeeper().unwrap_or_default();
+                let version = answer.strip_prefix("Zookeeper version: ").unwrap_or_default();
                 let numbers = version.split('.').take(2).filter_map(|part| part.parse().ok());
                 (Vec::<u32>::from_iter(numbers), [3, 6])
             }

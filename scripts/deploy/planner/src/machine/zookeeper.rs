@@ -1,14 +1,14 @@
 //! Asks the machine's ZooKeeper server, whose local port needs no keys.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use broker_common::config::def::Update;
 use broker_common::config::keys;
+use broker_common::zk::json::{LeaderAndIsr, TopicAssignment};
 use broker_common::zk::protection::apply_login_and_tls;
 use broker_common::zk::{access, json, paths};
+use proto_client::four_letter::{self, Limits};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_status::doctor::zookeeper::{READ_TIMEOUT, SESSION_TIMEOUT, open_session};
 use serde_json::Value;
@@ -43,21 +43,13 @@ impl Host {
         ))
     }
 
-    /// Returns a field of the answer to `srvr`.
-    pub(super) fn ask_zookeeper(&self, field: &str) -> Option<String> {
+    /// Returns the answer to `srvr`.
+    pub(super) fn ask_zookeeper(&self) -> Option<String> {
         self.zookeeper.process.as_ref()?;
-        let mut addresses = self.zookeeper_address()?.to_socket_addrs().ok()?;
-        let mut stream = addresses
-            .find_map(|address| TcpStream::connect_timeout(&address, ANSWER_TIMEOUT).ok())?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT)).ok()?;
-        stream.write_all(b"srvr").ok()?;
-
-        let mut answer = String::new();
-        // A reset after the answer does no harm.
-        let _ = stream.take(MAX_FILE_BYTES).read_to_string(&mut answer);
-        answer
-            .lines()
-            .find_map(|line| Some(line.strip_prefix(field)?.strip_prefix(": ")?.to_owned()))
+        let address = self.zookeeper_address()?;
+        let (host, port) = address.rsplit_once(':')?;
+        let limits = Limits { step: ANSWER_TIMEOUT, answer_bytes: MAX_FILE_BYTES };
+        block_on(four_letter::send(host, port.parse().ok()?, None, "srvr", limits))?.ok()
     }
 
     /// Runs requests below the brokers' path, with the login of the environment.
@@ -68,12 +60,12 @@ impl Host {
         let connect = self.zookeeper_address()? + self.kafka.server.settings.chroot();
         let mut config = ClientConfig::new(&connect, SESSION_TIMEOUT);
         apply_login_and_tls(&mut config, None).ok()?;
-        tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?.block_on(async {
+        block_on(async {
             let client = open_session(config).await.ok()??;
             let result = timeout(READ_TIMEOUT, work(&client)).await;
             let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
             result.ok()?
-        })
+        })?
     }
 
     /// Returns a line `BROKER TOPIC-PARTITION` for each replica.
@@ -106,6 +98,7 @@ impl Host {
         self.with_session(async |client| {
             let mut cluster = Cluster::default();
             for (id, broker) in read_children(client, paths::BROKER_IDS).await? {
+                let broker: Value = serde_json::from_slice(&broker).ok()?;
                 let addresses = serde_json::from_value(broker["endpoints"].clone());
                 cluster.brokers.insert(id.parse().ok()?, addresses.unwrap_or_default());
             }
@@ -117,19 +110,20 @@ impl Host {
     }
 }
 
+fn block_on<T>(work: impl Future<Output = T>) -> Option<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+    Some(runtime.block_on(work))
+}
+
 /// Returns `None` if any child cannot be read, because a missing topic would look like one that is in sync.
-async fn read_children(client: &ZkClient, path: &str) -> Option<Vec<(String, Value)>> {
+async fn read_children(client: &ZkClient, path: &str) -> Option<Vec<(String, Vec<u8>)>> {
     let mut names = access::children(client, path, false).await.ok()?;
     names.sort();
     let nodes =
         access::get_all(client, names.iter().map(|name| format!("{path}/{name}")).collect(), false)
             .await
             .ok()?;
-    names
-        .into_iter()
-        .zip(nodes)
-        .map(|(name, node)| Some((name, serde_json::from_slice(&node?.0).ok()?)))
-        .collect()
+    names.into_iter().zip(nodes).map(|(name, node)| Some((name, node?.0.to_vec()))).collect()
 }
 
 async fn read_configs(client: &ZkClient, path: &str) -> Option<BTreeMap<String, Settings>> {
@@ -142,20 +136,16 @@ async fn read_configs(client: &ZkClient, path: &str) -> Option<BTreeMap<String, 
 }
 
 async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
-    let ids = |list: &Value| {
-        Vec::from_iter(list.as_array().into_iter().flatten().filter_map(Value::as_i64))
-    };
+    let widen = |ids: &[i32]| Vec::from_iter(ids.iter().copied().map(i64::from));
     let mut partitions = Vec::new();
-    for (topic, assignment) in read_children(client, paths::TOPICS).await? {
-        for (index, replicas) in assignment["partitions"].as_object()? {
-            let replicas = ids(replicas);
-            let factor =
-                replicas.len().saturating_sub(ids(&assignment["removing_replicas"][index]).len());
+    for (topic, data) in read_children(client, paths::TOPICS).await? {
+        let znode = TopicAssignment::decode(&data).ok().filter(|one| !one.partitions.is_empty())?;
+        for (index, assignment) in znode.partitions {
             partitions.push(Partition {
                 topic: topic.clone(),
-                index: index.parse().ok()?,
-                replicas,
-                factor,
+                index,
+                replicas: widen(&assignment.replicas),
+                factor: assignment.replicas.len().saturating_sub(assignment.removing.len()),
                 ..Partition::default()
             });
         }
@@ -164,10 +154,11 @@ async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
     let states = partitions.iter().map(|one| paths::partition_state(&one.topic, one.index));
     let states = access::get_all(client, states.collect(), false).await.ok()?;
     for (partition, node) in partitions.iter_mut().zip(states) {
-        let state: Value =
-            node.and_then(|node| serde_json::from_slice(&node.0).ok()).unwrap_or_default();
-        partition.leader = state["leader"].as_i64().filter(|id| *id >= 0);
-        partition.in_sync = ids(&state["isr"]);
+        let Some(state) = node.and_then(|node| LeaderAndIsr::decode(&node.0).ok()) else {
+            continue;
+        };
+        partition.leader = (state.leader >= 0).then_some(state.leader.into());
+        partition.in_sync = widen(&state.isr);
     }
     Some(partitions)
 }

@@ -9,7 +9,7 @@ use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, add_lines_for_apach
 use super::{Edit, Keys, Step, Timeout};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
-use crate::health::{Condition, START_EMPTY_KEY};
+use crate::health::{Condition, START_EMPTY_KEY, to_model_id};
 use crate::settings::Settings;
 
 struct Rollout<'a> {
@@ -390,7 +390,10 @@ impl Rollout<'_> {
         };
         let Some(addresses) = cluster.brokers.get(&id) else { return true };
         let settings = self.layout.settings(n, Kafka);
-        let own = cluster.partitions_on(id);
+        let cluster = cluster.to_model();
+        let id = to_model_id(id);
+        let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
+        let own = all.filter(|one| one.replicas.contains(&id));
         let mut shared = own.clone().filter(|one| one.replicas.len() > 1).peekable();
 
         // A changed file can repair a broker that is in sync nowhere, has registered a wrong address, or may start lost logs empty.
@@ -403,7 +406,7 @@ impl Rollout<'_> {
             !host.is_empty() && registered.any(|old| old.0 == name && old != new)
         });
         let starts_empty =
-            settings.has(START_EMPTY_KEY, "true") && own.clone().any(|one| one.leader.is_none());
+            settings.has(START_EMPTY_KEY, "true") && own.clone().any(|one| one.leader < 0);
         self.layout.is_edited(n, Kafka) && (is_useless || (is_cut_off && has_moved) || starts_empty)
     }
 

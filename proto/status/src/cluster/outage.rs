@@ -1,7 +1,7 @@
 //! Joins the findings that follow from lost servers and disks, under a sentence that says what still works.
 //!
-//! That sentence uses only the facts that the doctor and both pages have, so all of them print the same one. The findings
-//! stay as its details, because scripts read their ids.
+//! That sentence uses only the facts that the doctor and both pages have, so all of them print the same one. Only where
+//! `min.insync.replicas` is unknown does it name that condition. The findings stay as its details, because scripts read their ids.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -27,8 +27,10 @@ pub struct Cause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
     None,
+    /// A replica is missing, and the znodes do not have the brokers' default of `min.insync.replicas`.
+    UnknownReserve,
     NoReserve,
-    /// The znodes do not have the brokers' default of `min.insync.replicas`.
+    /// As `UnknownReserve`, with only one replica in sync.
     UnknownMinimum,
     NoWrites,
     NoReads,
@@ -248,15 +250,17 @@ impl<'a> Outage<'a> {
     }
 
     fn judge(&self, partition: &Partition, min_in_sync: Option<usize>) -> Effect {
-        let in_sync = partition.in_sync.iter().filter(|id| !self.brokers.contains(id)).count();
+        let remaining = partition.replicas.iter().filter(|id| !self.brokers.contains(id));
+        let in_sync = remaining.filter(|id| self.cluster.is_in_sync(partition, **id)).count();
         let needed = min_in_sync.map(|count| count.min(partition.replicas.len()));
         match needed {
-            _ if partition.leader < 0 || in_sync == 0 => Effect::NoReads,
+            _ if in_sync == 0 => Effect::NoReads,
             Some(needed) if in_sync < needed => Effect::NoWrites,
             _ if in_sync == partition.replicas.len() => Effect::None,
             Some(needed) if in_sync == needed => Effect::NoReserve,
             None if in_sync == 1 => Effect::UnknownMinimum,
-            _ => Effect::None,
+            None => Effect::UnknownReserve,
+            Some(_) => Effect::None,
         }
     }
 
@@ -292,9 +296,12 @@ impl<'a> Outage<'a> {
         };
         let sentence = match worst {
             Effect::None => works,
+            Effect::UnknownReserve => format!(
+                "{works} One more failure stops writes, unless min.insync.replicas allows it."
+            ),
             Effect::NoReserve => format!("{works} One more failure stops writes."),
             Effect::UnknownMinimum => {
-                "Clients can still read. Writes depend on min.insync.replicas.".to_owned()
+                "Clients can still read, and write if min.insync.replicas is 1. One more failure stops writes.".to_owned()
             }
             Effect::NoWrites => {
                 format!("Clients can still read, but cannot write to {partitions} with acks=all.")
@@ -310,5 +317,39 @@ impl<'a> Outage<'a> {
             }
         };
         (worst, sentence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{Broker, Topic};
+
+    fn describe(in_sync: &[i32], min_in_sync: Option<usize>) -> String {
+        let mut cluster = Cluster::default();
+        for id in in_sync {
+            cluster.brokers.insert(*id, Broker { state: BrokerState::Up, ..Broker::default() });
+        }
+        let partition = Partition {
+            leader: 1,
+            replicas: vec![1, 2, 3],
+            in_sync: in_sync.to_vec(),
+            ..Partition::default()
+        };
+        cluster.topics.insert("t".into(), Topic { min_in_sync, partitions: vec![partition] });
+        cluster.add_missing_brokers();
+        Outage::new(&cluster, &[]).describe_effect().1
+    }
+
+    #[test]
+    fn unknown_minimum_does_not_hide_the_last_reserve() {
+        const WARNING: &str = "One more failure stops writes";
+        for in_sync in [&[1, 2][..], &[1]] {
+            assert!(describe(in_sync, Some(in_sync.len())).contains(WARNING));
+            let unknown = describe(in_sync, None);
+            assert!(unknown.contains(WARNING) && unknown.contains("min.insync.replicas"));
+        }
+        assert!(!describe(&[1, 2], Some(1)).contains(WARNING));
+        assert!(!describe(&[1, 2, 3], None).contains(WARNING));
     }
 }

@@ -81,19 +81,19 @@ pub struct Outages {
     /// The names whose deletion has not ended. A deletion waits for all replicas.
     pub deletions: BTreeSet<String>,
     pub registered: BTreeSet<i32>,
-    /// The brokers that have replicas of the groups' offsets, and are not registered.
-    pub absent_coordinators: BTreeSet<i32>,
+    /// The brokers that have replicas, and are not registered. A broker that has left without replicas is retired.
+    pub absent: BTreeSet<i32>,
 }
 
 impl Outages {
     pub fn prevents_return(&self, note: &DeletionNote) -> bool {
         let is_away = |partition: &FormerPartition| {
-            !partition.isr.is_empty()
+            partition.isr.iter().any(|id| self.absent.contains(id))
                 && partition.isr.iter().all(|id| !self.registered.contains(id))
         };
         self.deletions.contains(&note.topic)
             || note.partitions.values().any(is_away)
-            || !self.absent_coordinators.is_disjoint(&note.coordinators)
+            || !self.absent.is_disjoint(&note.coordinators)
     }
 }
 

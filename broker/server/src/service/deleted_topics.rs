@@ -232,11 +232,16 @@ async fn read_outages(broker: &Broker) -> Option<Outages> {
 
     let image = broker.metadata.load_full();
     let registered = BTreeSet::from_iter(image.nodes.keys().copied());
-    let partitions = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|one| one.partitions.values());
-    let coordinators = BTreeSet::from_iter(partitions.flat_map(|one| &one.replicas).copied());
+    // Before the first metadata, all brokers would look retired.
+    if registered.is_empty() {
+        return None;
+    }
+
+    let partitions = image.topics.values().flat_map(|one| one.partitions.values());
+    let owners = BTreeSet::from_iter(partitions.flat_map(|one| &one.replicas).copied());
     Some(Outages {
         deletions: deletions.into_iter().collect(),
-        absent_coordinators: &coordinators - &registered,
+        absent: &owners - &registered,
         registered,
     })
 }

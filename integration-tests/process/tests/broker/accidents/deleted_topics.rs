@@ -237,6 +237,23 @@ fn copy_does_not_age_while_its_deletion_waits_for_a_broker() {
 }
 
 #[test]
+fn copy_does_not_wait_for_a_retired_broker() {
+    let mut machines = Machines::keeping(&[1], &[]);
+    machines.start(2, &KEEP);
+    wait_until("a partition on broker 2", || {
+        let line = "kafka-topics --alter --topic orders --partitions 2 --replica-assignment 1,2";
+        machines.tool(line).status.success()
+    });
+    wait_until("its log", || machines.disk(2).join("orders-1").exists());
+    machines.delete_topic();
+    machines.stop(&[2, 1]);
+    assert!(is_kept_below(&machines.disk(1), "order-0009"));
+
+    machines.start(1, &[&KEEP[..], &["deleted.topic.retention.ms=300"]].concat());
+    machines.await_removal(1);
+}
+
+#[test]
 fn replica_that_a_reassignment_removes_is_not_kept() {
     let machines = Machines::keeping(&[1, 2], &[]);
     let file = machines.aside();

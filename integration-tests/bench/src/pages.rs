@@ -142,7 +142,7 @@ fn goal_line(
 }
 
 /// Returns a page with new contents for the named sections.
-fn with_sections(root: &Path, path: &str, sections: &[(&str, String)]) -> Result<String> {
+pub fn with_sections(root: &Path, path: &str, sections: &[(&str, String)]) -> Result<String> {
     let mut text =
         fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"))?;
     for (name, content) in sections {

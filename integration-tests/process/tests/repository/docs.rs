@@ -6,12 +6,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bench::pages;
-use bench::report::Report;
-use broker_common::config::def::VersionSpan;
 use proto::kafka::ApiKey;
 
-const OWN_KEYS: &str = "docs/reference/keys.md";
 const PROMISES: &str = "docs/reference/promises.md";
 const EVIDENCE: &str = "docs/design/evidence.md";
 
@@ -381,15 +377,6 @@ fn requests_that_are_refused_are_listed() {
     );
 }
 
-#[test]
-fn figures_and_chart_are_those_of_the_recorded_rounds() {
-    let report = Report::from_csv(&read(pages::CSV)).expect("the rounds of a run");
-    let files = pages::render(harness::proc::repo_root(), &report).expect("the pages");
-    for (path, text) in files {
-        assert!(read(path) == text, "{path} should be:\n{text}");
-    }
-}
-
 /// Text of all Rust sources below a folder.
 fn rust_sources(folder: &Path) -> String {
     let entries = fs::read_dir(folder).expect("a readable folder");
@@ -474,56 +461,6 @@ fn each_promise_has_evidence() {
     }
     for name in shown.difference(&promised) {
         complaints.push(format!("{EVIDENCE} names \"{name}\", which is no promise of {PROMISES}"));
-    }
-    none(complaints);
-}
-
-/// A key that Apache's servers do not have.
-struct OwnKey {
-    name: &'static str,
-    file: &'static str,
-    /// empty if the key has no default
-    default: &'static str,
-}
-
-fn own_keys() -> Vec<OwnKey> {
-    let mut keys = Vec::new();
-    for key in zk_server::config::keys::all().filter(|key| key.since == "none") {
-        keys.push(OwnKey { name: key.name, file: "zoo.cfg", default: key.default });
-    }
-    for key in broker_common::config::keys::broker_keys() {
-        if key.age == VersionSpan::Ours {
-            let default = key.default.unwrap_or_default();
-            keys.push(OwnKey { name: key.name, file: "server.properties", default });
-        }
-    }
-    keys
-}
-
-#[test]
-fn table_of_our_own_keys_matches_the_code() {
-    let page = read(OWN_KEYS);
-    let mut unmatched = rows(&page, "| key | file | default |");
-
-    let mut complaints = Vec::new();
-    for OwnKey { name, file, default } in own_keys() {
-        let is_its_row = |row: &Vec<&str>| spans(row[0]) == [name] && spans(row[1]) == [file];
-        let Some(position) = unmatched.iter().position(is_its_row) else {
-            complaints.push(format!(
-                "add this row to the table \"Our own keys\" in {OWN_KEYS}:\n\
-                 | `{name}` | `{file}` | `{default}` | One sentence, with a link to the details. |"
-            ));
-            continue;
-        };
-
-        let row = unmatched.remove(position);
-        if !default.is_empty() && !row[2].starts_with(&format!("`{default}`")) {
-            complaints.push(format!("{OWN_KEYS}: the default of {name} is `{default}`"));
-        }
-    }
-
-    for row in unmatched {
-        complaints.push(format!("{OWN_KEYS}: {} is no key of our own in {}", row[0], row[1]));
     }
     none(complaints);
 }

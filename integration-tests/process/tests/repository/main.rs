@@ -1,6 +1,7 @@
 //! Rules of the repository that no compiler checks, and the runner of the tests.
 
 mod docs;
+mod generated;
 mod release;
 mod runner;
 mod share;

@@ -26,12 +26,13 @@ pub(super) const KEYS: &[Key] = &[
     Key::cfg("syncLimit", Int, "", "3.0",
         "ticks between syncs").tested_by("stalled_learner_is_dropped_and_returns"),
     Key::prop("failureDetectionMs", Int, "0", "none",
-        "milliseconds of silence after which a server whose machine does not answer has failed; 0: syncLimit, as in Apache's")
+        "The members treat a silent machine as [failed](zookeeper.md#failure-detection) after this time. With 0, only `syncLimit` applies.")
         .tested_by("leader_that_is_cut_off_gives_up_and_its_client_keeps_its_session"),
     Key::prop("voter.clusterId", Text, "", "none",
-        "makes this server the voter of a Kafka node, which writes this key: clients, elections and ZAB share clientPort")
+        "The server is [the voter of a Kafka node](../../zk-server/ARCHITECTURE.md#voters) in this cluster. The node writes this key.")
         .tested_by("voters_of_another_cluster_or_list_are_refused"),
-    Key::prop("voter.securityFile", Text, "", "none", "the file with the TLS and the users of a voter's port, which its node writes")
+    Key::prop("voter.securityFile", Text, "", "none",
+        "This file has the TLS and the users of a voter's port. The node writes the key and the file.")
         .tested_by("each_channel_needs_the_password_of_a_super_user"),
     Key::cfg("connectToLearnerMasterLimit", Int, "", "3.6",
         "ticks for connecting to the leader").tested_by("names_are_looked_up_at_every_dial"),

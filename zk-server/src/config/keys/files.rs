@@ -43,14 +43,13 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("closeSessionTxn.enabled", Bool, "true", "3.6", "closeSession transactions list the ephemerals they remove")
         .tested_by("digests_trailers_and_lists_are_written_where_they_are_on"),
     Key::prop("diskMinFreeBytes", Long, "-1", "none",
-        "bytes on the disk of a data folder below which writes that need more room are refused; -1: 32 MB, \
-         but at most 2 % of the disk; 0: none are, and a full disk ends the server, as Apache's")
+        "With less free space, the server treats its disk as [full](recovery.md#disks). -1 means 32 MB, or 2 % of a small disk. With 0, a full disk ends the server.")
         .tested_by("nearly_full_disk_refuses_only_what_needs_more_room"),
     Key::prop("scrub.interval.ms", Long, "2592000000", "none",
-        "time between two background checks of the snapshots and logs; 0 or less: only zkServer.sh scrub starts one")
+        "The server [checks its snapshots and logs](zookeeper.md#the-scrub) at this interval. With 0 or -1, it does so only on request. The default is 30 days.")
         .tested_by("background_scrub_continues_at_its_place_and_repairs"),
     Key::prop("scrub.bytes.per.second", Long, "8388608", "none",
-        "speed at which that check reads; 0 or less: no limit").tested_by("slow_scrub_shows_its_progress"),
+        "[The scrub](zookeeper.md#the-scrub) reads at most at this speed. 0 means no limit.").tested_by("slow_scrub_shows_its_progress"),
     Key::cfg("autopurge.snapRetainCount", Int, "3", "3.4",
         "snapshots that a purge keeps, at least 3").tested_by("autopurge_keeps_the_newest_snapshots_and_their_logs"),
     Key::cfg("autopurge.purgeInterval", Hours, "0", "3.4",

@@ -42,7 +42,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("ssl.quorum.crl", Bool, "false", "3.5.5",
         "fetch the lists of revoked certificates from the URLs in the certificates").tested_by(REVOKED),
     Key::prop("ssl.quorum.crl.location", Text, "", "none",
-        "file with the lists of revoked certificates").tested_by(REVOKED),
+        "This file lists the revoked certificates of members.").tested_by(REVOKED),
     Key::prop("ssl.quorum.ocsp", Bool, "false", "3.5.5",
         "ask whether certificates are revoked").with_refusal(&["false"], Revocation::NO_OCSP),
     Key::prop("ssl.quorum.context.supplier.class", Text, "", "3.5.5", "a class that makes the TLS context")

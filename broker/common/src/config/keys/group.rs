@@ -80,7 +80,7 @@ pub(super) const KEYS: &[Key] = &[
     key("group.share.max.share.sessions", Int, Some("2000"), AtLeast(1), Medium, ReadOnly, Kafka4, Effective,
         "Most share sessions on one broker."),
     key("new.group.protocols.enable", Bool, Some("true"), Any, Medium, ReadOnly, Ours, Effective,
-        "Whether group.protocol=consumer and share groups are served. A key of this broker alone.").internal(),
+        "The broker serves [Kafka 4's groups](groups.md#brokers-without-the-new-protocols).").internal(),
     key("offset.metadata.max.bytes", Int, Some("4096"), Any, High, ReadOnly, Both, Effective,
         "Largest metadata of a committed offset."),
     key("offsets.commit.required.acks", Short, Some("-1"), Any, High, ReadOnly, Both, Replication,

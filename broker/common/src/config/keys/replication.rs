@@ -7,9 +7,9 @@ use crate::config::def::{Key, key};
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[
     key("internal.topics.start.small", Bool, Some("false"), Any, Low, ReadOnly, Ours, Effective,
-        "Creates the topics of offsets and transactions on the brokers that live, even on one. Further brokers get replicas later. A key of this broker alone.").internal(),
+        "One broker alone may [create the internal topics](containers.md#replicas-of-the-internal-topics). Later brokers get the missing replicas.").internal(),
     key("absent.brokers.get.replicas", Bool, Some("false"), Any, Low, ReadOnly, Ours, Effective,
-        "If too few brokers run, new partitions also get replicas on brokers that are down. A node always does that. A key of this broker alone.").internal(),
+        "You can [create topics while a broker is down](kafka.md#create-topics-while-a-broker-is-down). A node always allows that.").internal(),
     key("replica.fetch.backoff.ms", Int, Some("1000"), AtLeast(0), Medium, ReadOnly, Both, Effective,
         "Sleep of a fetcher after an error."),
     key("replica.fetch.max.bytes", Int, Some("1048576"), AtLeast(0), Medium, ReadOnly, Both, Effective,

@@ -29,10 +29,13 @@ mod attributes;
 #[cfg(test)]
 pub(super) mod crash;
 pub(crate) mod overlay;
+mod write_back;
 
 pub(super) use attributes::{
     END_NOTE, attribute, numbers, remove_attribute, set_attribute, set_numbers,
 };
+use write_back::WRITE_BACK_BYTES;
+pub use write_back::WriteBack;
 
 /// Whether a read may wait for the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,41 +94,6 @@ pub const MAX_COPIED_BYTES: usize = 32 << 10;
 
 /// Batches that one call writes at most.
 const MAX_BATCHES_PER_WRITE: usize = 32;
-
-/// Write-back is started for each piece of this size once it is complete, so no page is written twice.
-const WRITE_BACK_BYTES: u64 = 8 << 20;
-
-/// Bytes that one call hands to the disk. The kernel keeps the processor for a whole call, and requests wait behind it.
-const WRITE_BACK_STEP_BYTES: u64 = 256 << 10;
-
-/// A range of a file that is complete and can go to the disk. The fsync of a segment then has little left to write. It commits
-/// the file system's journal, and appends to all files wait for that.
-#[derive(Debug)]
-pub struct WriteBack {
-    file: Arc<File>,
-    range: Range<u64>,
-}
-
-impl WriteBack {
-    /// Queues the range for the disk. Blocks while that queue is full. The next fsync reports any error.
-    #[allow(unsafe_code, reason = "neither nix nor rustix has sync_file_range")]
-    pub fn start(&self) {
-        use nix::libc::{SYNC_FILE_RANGE_WRITE, sync_file_range};
-        if proto_runtime::process::syncs::are_off() {
-            return;
-        }
-
-        for start in self.range.clone().step_by(WRITE_BACK_STEP_BYTES as usize) {
-            let len = WRITE_BACK_STEP_BYTES.min(self.range.end - start);
-            let (Ok(offset), Ok(len)) = (i64::try_from(start), i64::try_from(len)) else {
-                return;
-            };
-            // SAFETY: the call takes no pointers, and `self.file` keeps the descriptor open.
-            unsafe { sync_file_range(self.file.as_raw_fd(), offset, len, SYNC_FILE_RANGE_WRITE) };
-            std::thread::yield_now();
-        }
-    }
-}
 
 /// A file that is written at its end and read anywhere. Opened when first used.
 #[derive(Debug)]

@@ -117,6 +117,15 @@ impl FlushJob {
     #[allow(clippy::disallowed_methods, reason = "measures the disk")]
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
+
+        // Files that go to the disk together share one commit of the file system's journal.
+        if let Some(snapshot) = &self.snapshot {
+            let snapshot = File::open(snapshot).ok().map(Arc::new);
+            for handle in self.files.iter().chain(&snapshot).rev() {
+                WriteBack::last_piece(handle.clone()).start();
+            }
+        }
+
         for handle in &self.files {
             // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;

@@ -1,11 +1,13 @@
 //! The client of a connection, with its quotas: handlers say until when it is left alone, and the connection says how
 //! much time of threads it has taken. Mirrors ThrottledChannel, and the times in RequestChannel.Request.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use broker_common::names::TopicPartition;
 use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
 
@@ -34,8 +36,8 @@ pub struct Peer {
     spent_ns: AtomicU64,
     /// counts the connection for the software that it has named, before or after its login
     pub(super) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
-    /// produce requests that may still be in flight behind one that may be stored, and was not acknowledged
-    pub(super) behind_unacknowledged: AtomicU8,
+    /// each partition's batches that may still be in flight behind one that may be stored, and was not acknowledged
+    pub(super) behind_unacknowledged: Mutex<BTreeMap<TopicPartition, u8>>,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,
     /// ends the share sessions of the connection
@@ -61,7 +63,7 @@ impl Peer {
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
             software_count: Arc::default(),
-            behind_unacknowledged: AtomicU8::new(0),
+            behind_unacknowledged: Mutex::default(),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
             software: Arc::default(),

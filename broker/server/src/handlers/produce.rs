@@ -2,7 +2,7 @@
 //! request's frame until the log writes them. Mirrors kafka.server.KafkaApis.handleProduceRequest
 //! and ReplicaManager.appendRecords.
 
-use std::sync::atomic::Ordering;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
@@ -370,22 +370,30 @@ impl Produce {
     /// its lease back meanwhile, they find a gap in their sequence. librdkafka takes a new epoch for that error, and then writes
     /// the first batch again although it may be committed. Java's broker reports the gap.
     fn hide_gaps_behind_unacknowledged(&mut self) {
-        let mut answers = self.response.responses.iter().flat_map(|t| &t.partition_responses);
-        let behind = &self.call.peer.behind_unacknowledged;
-        let left = behind.load(Ordering::Acquire);
-        let next = if answers.any(|answer| is_fate_unknown(answer.error_code)) {
-            MAX_IN_FLIGHT - 1
-        } else {
-            left.saturating_sub(1)
-        };
-        behind.store(next, Ordering::Release);
-        if left == 0 {
-            return;
+        // A partition stays listed if its producer has gone to another leader.
+        const MAX_LISTED_PARTITIONS: usize = 4096;
+        let behind = self.call.peer.behind_unacknowledged.lock();
+        let mut behind = behind.unwrap_or_else(PoisonError::into_inner);
+        if behind.len() > MAX_LISTED_PARTITIONS {
+            behind.clear();
         }
 
-        for answer in self.response.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {
-            if answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
-                answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        for topic in &mut self.response.responses {
+            for answer in &mut topic.partition_responses {
+                let is_unknown = is_fate_unknown(answer.error_code);
+                if behind.is_empty() && !is_unknown {
+                    continue;
+                }
+
+                let partition = TopicPartition::new(&topic.name, answer.index);
+                let left = behind.remove(&partition).unwrap_or(0);
+                if left > 0 && answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
+                    answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+                }
+                let next = if is_unknown { MAX_IN_FLIGHT - 1 } else { left.saturating_sub(1) };
+                if next > 0 {
+                    behind.insert(partition, next);
+                }
             }
         }
     }

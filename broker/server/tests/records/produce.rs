@@ -105,9 +105,12 @@ async fn without_acks_there_is_no_answer_but_a_closed_connection() {
 async fn gap_behind_an_unacknowledged_batch_is_retried_before_it_is_reported() {
     let server = start();
     server.topic("t", 1, LogConfig::default(), false).await;
+    server.topic("other", 1, LogConfig::default(), false).await;
     let mut client = server.client().await;
     let mut codes = Vec::new();
     for base_sequence in [0, 2, 3, 4, 5, 6] {
+        // The lasting trouble of another partition must not hide the gap for longer.
+        client.call(9, &produce("other", 0, values(&["a"]), -1)).await;
         let options =
             BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence, ..Default::default() };
         let response = client.call(9, &produce("t", 0, batch(options, &["a"]), -1)).await;

@@ -93,7 +93,8 @@ pub enum ProducerTxnStatus {
 pub struct FlushJob {
     files: Vec<Arc<File>>,
     epochs: Option<EpochWrite>,
-    pub(super) snapshot: Option<PathBuf>,
+    /// small files, which take no descriptor while the job waits
+    pub(super) paths: Vec<PathBuf>,
     /// only when files came or went since it was last synced
     pub(super) dir: Option<PathBuf>,
     pub(super) ticket: FlushTicket,
@@ -119,10 +120,10 @@ impl FlushJob {
         let begun = Instant::now();
 
         // Files that go to the disk together share one commit of the file system's journal.
-        if let Some(snapshot) = &self.snapshot {
-            let snapshot = File::open(snapshot).ok().map(Arc::new);
-            for handle in self.files.iter().chain(&snapshot).rev() {
-                WriteBack::last_piece(handle.clone()).start();
+        if !self.paths.is_empty() {
+            let opened = self.paths.iter().filter_map(|path| File::open(path).ok().map(Arc::new));
+            for handle in opened.chain(self.files.iter().cloned()) {
+                WriteBack::last_piece(handle).start();
             }
         }
 
@@ -132,7 +133,7 @@ impl FlushJob {
         }
 
         self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
-        if let Some(path) = &self.snapshot {
+        for path in &self.paths {
             file::sync_path(path)?;
         }
 
@@ -395,7 +396,7 @@ impl Log {
         self.flush_jobs.push(FlushJob {
             files,
             epochs: self.epoch_file.to_write(&self.epochs),
-            snapshot,
+            paths: Vec::from_iter(snapshot),
             dir: Some(self.dir.clone()),
             ticket,
             times: self.flush_times.clone(),
@@ -449,21 +450,19 @@ impl Log {
         }
 
         self.flush_jobs.clear(); // this one covers them
-
-        // The active segment's indexes are rebuilt after a crash, so its data is enough.
-        let data = self.segments.active_mut().handle();
-        let job = data.and_then(|data| self.job_with(vec![data]));
+        let job = self.job_up_to_end();
         self.poison_on_error(job).map(Some)
     }
 
-    /// Returns a job for the closed segments that are not flushed yet, and for these files of the active one.
-    pub(super) fn job_with(&mut self, active_files: Vec<Arc<File>>) -> io::Result<FlushJob> {
+    pub(super) fn job_up_to_end(&mut self) -> io::Result<FlushJob> {
         let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
         let mut files = Vec::new();
         for index in first..self.segments.active_index() {
             files.extend(self.segments[index].files_to_sync()?);
         }
-        files.extend(active_files);
+
+        // The active segment's indexes are rebuilt after a crash, so its data is enough.
+        files.push(self.segments.active_mut().handle()?);
 
         let ticket = self.flush_ticket(self.log_end);
         if self.segments.take_dir_changed() {
@@ -474,7 +473,7 @@ impl Log {
         Ok(FlushJob {
             files,
             epochs: self.epoch_file.to_write(&self.epochs),
-            snapshot: None,
+            paths: Vec::new(),
             dir,
             ticket,
             times: self.flush_times.clone(),

@@ -145,7 +145,7 @@ struct Verification {
 /// Limit of the producers that wait for verification. Further ones may begin with any sequence number.
 const MAX_VERIFYING: usize = 10_000;
 
-fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
+pub(super) fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
     dir.join(format!("{offset:020}.snapshot"))
 }
 

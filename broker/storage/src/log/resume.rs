@@ -27,7 +27,7 @@ use super::file;
 use super::load::segment_bases;
 use super::markers::Marker;
 use super::partition_log::Log;
-use super::producer::snapshot_offsets;
+use super::producer::{snapshot_offsets, snapshot_path};
 use super::segment::{Prefix, Segment, file_name};
 
 #[derive(Debug, Clone, Copy)]
@@ -52,7 +52,7 @@ impl ResumePoint {
         let bases = segment_bases(names);
         let first_base = bases.range(..=recovery_point).next_back().copied().unwrap_or(0);
         snapshot_offsets(names).range(first_base + 1..).rev().find_map(|&offset| {
-            let prefix = Prefix::load(&dir.join(file_name(offset, ".snapshot")))?;
+            let prefix = Prefix::load(&snapshot_path(dir, offset))?;
             let base = *bases.range(..offset).next_back()?;
             let is_valid = Segment::to_read(dir, base).ok()?.begins_with(prefix);
             is_valid.then_some(Self { offset, base, prefix })
@@ -92,6 +92,8 @@ impl Log {
         let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
         let bytes: u64 = self.segments.range(first..).map(Segment::size).sum();
         let point = point.filter(|point| point.base == self.segments[first].base_offset);
+        // The recovery may have replaced the snapshot.
+        let point = point.filter(|at| Prefix::load(&snapshot_path(&self.dir, at.offset)).is_some());
 
         self.resume.offset = point.map(|point| point.offset);
         self.resume.later_bytes =
@@ -133,15 +135,17 @@ impl Log {
         let Some(prefix) = self.segments.active_mut().prefix(end) else {
             return Ok(());
         };
-        self.producers.take_snapshot()?;
+        self.producers.ensure_snapshot()?;
         if !self.producers.has_snapshot_at(end) {
             return Ok(());
         }
 
-        let files = self.segments.active_mut().files_to_sync()?;
         self.segments.note_dir_changed();
-        let mut job = self.job_with(files)?;
-        job.snapshot = Some(self.dir.join(file_name(end, ".snapshot")));
+        let mut job = self.job_up_to_end()?;
+        let base = self.segments.active().base_offset;
+        let names = [".index", ".timeindex", ".txnindex"].map(|suffix| file_name(base, suffix));
+        job.paths.extend(names.map(|name| self.dir.join(name)));
+        job.paths.push(snapshot_path(&self.dir, end));
 
         let pending = Arc::new(PendingPoint { prefix, covered_bytes: self.resume.later_bytes });
         self.resume.pending = Arc::downgrade(&pending);
@@ -156,7 +160,7 @@ impl Log {
         offset: i64,
         point: &PendingPoint,
     ) -> io::Result<()> {
-        point.prefix.store(&self.dir.join(file_name(offset, ".snapshot")));
+        point.prefix.store(&snapshot_path(&self.dir, offset));
         self.resume.later_bytes -= point.covered_bytes;
 
         // The snapshot at the start of a segment stays with that segment.

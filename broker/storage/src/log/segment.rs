@@ -437,7 +437,14 @@ impl Segment {
         let start = from_offset.max(self.base_offset);
         let indexed = self.times.lookup(timestamp, disk)?;
         let is_usable = indexed > start && self.confirms_time_entry(timestamp, indexed, disk)?;
-        self.scan_from(if is_usable { indexed } else { start }, disk)
+
+        // A wrong offset index may lead past the batches.
+        let position = match self.locate_header(if is_usable { indexed } else { start }, disk) {
+            Ok(Some((position, _))) => position,
+            Ok(None) | Err(ScanError::Records(_)) => 0,
+            Err(ScanError::Io(error)) => return Err(error),
+        };
+        Ok(self.scan_with(position, disk))
     }
 
     /// Clears the indexes, so that `reindex` can rebuild them.

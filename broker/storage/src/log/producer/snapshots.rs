@@ -22,6 +22,12 @@ impl ProducerState {
         self.snapshots.contains(&offset)
     }
 
+    /// Writes a snapshot at the state's end, also if that is the log's start, where a replay needs none.
+    pub(in crate::log) fn ensure_snapshot(&mut self) -> io::Result<()> {
+        self.last_snapshot_offset = self.snapshots.last().copied().unwrap_or(0);
+        self.take_snapshot().map(drop)
+    }
+
     /// Goes back to the snapshot at this offset, and removes the later ones. Returns false if that snapshot is of no use.
     pub(in crate::log) fn resume_at(&mut self, offset: i64) -> io::Result<bool> {
         self.forget_all();

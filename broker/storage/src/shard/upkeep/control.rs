@@ -427,6 +427,8 @@ impl Control<'_> {
     fn add_due_checkpoints(&mut self, names: &mut IndexSet<&'static str>, now: Instant) {
         if self.timers.recovery_points.is_due(now) {
             names.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
+            // A log may have moved, or may have got no resume point on a full disk.
+            self.timers.resume_points.request();
         }
         if self.timers.log_starts.is_due(now) {
             names.insert(checkpoint::LOG_START);

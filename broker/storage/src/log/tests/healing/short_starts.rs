@@ -147,3 +147,24 @@ fn start_and_retention_read_no_closed_segment() {
     assert!(replica.consume(0).1.is_some() && replica.log.has_damage());
     simulated_sectors::clear();
 }
+
+#[test]
+fn log_whose_records_are_all_deleted_gets_a_resume_point() {
+    let mut replica = Replica::new(&History::plain(30), one_segment());
+    replica.log.advance_log_start(60).unwrap();
+    replica.restart(|_| {});
+
+    add_resume_point(&mut replica.log);
+    assert_eq!(recover(&mut replica), 0);
+}
+
+#[test]
+fn erased_offset_index_hides_no_closed_segment_from_a_search_by_time() {
+    let mut replica = Replica::new(&History::plain(30), config());
+    let [size, _] = replica.log.segments[0].index_sizes();
+    let path = replica.path(0, ".index");
+    replica.restart(|_| std::fs::write(path, vec![0xff; size as usize]).unwrap());
+
+    let found = replica.log.offset_for_timestamp(NOW + 6, &mut Vec::new(), Disk::Wait);
+    assert_eq!(found.unwrap().unwrap().offset, 6);
+}

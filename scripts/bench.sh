@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 40 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 20 minutes, and
 # writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. It writes them
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
@@ -18,13 +18,13 @@
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
 #   --apache-only    only Apache's servers
-#   --shrink N       divides the sizes of the group scale by N, to try it out
+#   --shrink N       divides the sizes of the sensors, the starts, catching up and the group scale by N, to try them out
 #   --binaries DIR   measures the programs of another build in place of this one
 #
 # integration-tests/benchmarks.md describes the groups and the loads.
 #
-# Needs a JDK and Maven, as the tests do. Apache's programs are fetched on first use. The group scale needs 5 GB in /dev/shm, and a
-# limit of 20,000 open files. If a load fails, the others still run, and the exit status is 1.
+# Needs a JDK, Maven and openssl, as the tests do. Apache's programs are fetched on first use. A run without options needs 12 GB on the disk,
+# 5 GB in /dev/shm and a limit of 20,000 open files, and checks that first. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 case ${1:-} in

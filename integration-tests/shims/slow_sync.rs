@@ -1,5 +1,5 @@
 //! Loaded into a server (LD_PRELOAD): while the file of SLOW_SYNC exists, each sync takes 20 ms longer, and appends the name of
-//! its thread to that file. No other call costs more, so the benchmark can use it.
+//! its thread to that file. No other call costs more.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::fs::{self, File};

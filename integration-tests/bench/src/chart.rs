@@ -6,8 +6,7 @@ use crate::program::Program;
 use crate::report::{Report, Row, rounded};
 use crate::summary::{HEADLINES, Headline};
 
-const BARS: [(Program, &str); 3] =
-    [(Program::Ours, "#0072b2"), (Program::Apache, "#8c8c8c"), (Program::Kraft, "#e69f00")];
+const BARS: [(Program, &str); 2] = [(Program::Ours, "#0072b2"), (Program::Apache, "#8c8c8c")];
 
 /// Sizes in pixels.
 const WIDTH: usize = 820;
@@ -37,7 +36,7 @@ pub(crate) fn draw(report: &Report) -> String {
     format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y}" viewBox="0 0 {WIDTH} {y}" font-family="sans-serif" font-size="12">
 <rect width="{WIDTH}" height="{y}" fill="#fff"/>
-<text x="10" y="23" font-weight="bold">Shorter is better. JVMs are warm for each load.</text>
+<text x="10" y="23" font-weight="bold">Shorter is better.</text>
 {body}</svg>
 "##
     )

@@ -105,7 +105,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Asks each broker: it gets the metadata after the order to create its replicas.
-    fn await_in_sync(&self, topic: &str, partitions: i32) -> Result<()> {
+    pub(crate) fn await_in_sync(&self, topic: &str, partitions: i32) -> Result<()> {
         for broker in &self.brokers {
             let mut load = KafkaLoad::connect(broker.addr, topic, -1)?;
             wait_for(&format!("all replicas of {topic}"), || {

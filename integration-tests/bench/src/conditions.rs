@@ -5,13 +5,26 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use nix::sys::resource::{Resource, getrlimit, rlim_t};
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::unistd::{SysconfVar, sysconf};
+
+use crate::card::Card;
+use crate::scale::RAM;
+use crate::side::class_path;
+use crate::tls::Tls;
 
 /// The share of the machine that other programs may take during each part of a run.
 pub const MAX_FOREIGN_LOAD: f64 = 0.05;
+
+/// The needs of the manual's loads.
+const DISK_GB: f64 = 12.0;
+const RAM_GB: f64 = 5.0;
+const OPEN_FILES: rlim_t = 20_000;
+const PEERS: [&str; 3] = ["zookeeper-3.9.5", "kafka-3.9.2", "kafka-4.4.0"];
 
 /// Positions of fields in `/proc/PID/stat`, counted from the one after the name.
 const FLAGS_FIELD: usize = 6;
@@ -116,6 +129,37 @@ pub fn publishable_commit(root: &Path, binaries: &Path, pages: &[&str]) -> Resul
         ensure!(version.contains(&commit), "{program} is not built from commit {commit}");
     }
     Ok(commit)
+}
+
+/// Fails if a load of the manual would later lack something. Fetches Apache's programs, so that no load waits for that.
+pub fn check_machine(dir: &Path) -> Result<()> {
+    let is_on_disk = statfs(dir)?.filesystem_type() != TMPFS_MAGIC;
+    ensure!(is_on_disk, "{} is kept in memory; name a folder on a disk with --dir", dir.display());
+    for (folder, needed_gb) in [(dir, DISK_GB), (Path::new(RAM), RAM_GB)] {
+        let space = statfs(folder)?;
+        let free_gb = space.blocks_available() as f64 * space.block_size() as f64 / 1e9;
+        ensure!(free_gb >= needed_gb, "{} has less than {needed_gb} GB free", folder.display());
+    }
+
+    let (_, open_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    ensure!(open_files >= OPEN_FILES, "the hard limit of open files is below {OPEN_FILES}");
+
+    Tls::new(dir)?;
+    if nix::unistd::geteuid().is_root() {
+        Card::mount(dir.join("card"))?.written_bytes()?;
+    }
+    for peer in PEERS {
+        class_path(peer)?;
+    }
+    Ok(())
+}
+
+/// Fails if other programs now take more of the machine than a published run allows.
+pub fn check_quiet() -> Result<()> {
+    let meter = LoadMeter::start()?;
+    std::thread::sleep(Duration::from_secs(3));
+    let [foreign_load, _] = meter.shares()?;
+    Outcome { foreign_load, ..Outcome::default() }.check()
 }
 
 fn output_of(command: &mut Command) -> Result<String> {

@@ -1,5 +1,5 @@
-//! Three servers of ours against three of Apache's: operations through all of them at once, a
-//! storm of watches, a million znodes, the loss of the leader, and the way back of a server.
+//! Three servers of ours against three of Apache's: operations through all of them at once,
+//! a million znodes, the loss of the leader, and the way back of a server.
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads clocks")]
 
@@ -18,15 +18,13 @@ use proto::zk::OpCode;
 use crate::measure::{self, Measured, compare};
 use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
-use crate::relay::Relays;
 use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
-use crate::watch_fanout;
 use crate::zk_load::{ZkLoad, ZkOp};
 
 /// An ensemble runs the build that the tests' harness finds, so it has no baseline.
 const PROGRAMS: [Program; 2] = [Program::Apache, Program::Ours];
-pub(super) const SERVERS: usize = 3;
-pub(super) const SESSION_MS: i32 = 40_000;
+const SERVERS: usize = 3;
+const SESSION_MS: i32 = 40_000;
 const ZNODES: usize = 1_000_000;
 /// Creations kept under way while the znodes are made.
 const WINDOW: usize = 1000;
@@ -37,16 +35,11 @@ const KILLED: &str = "leader killed, tickTime=2000";
 /// Everything that one ensemble of each program goes through.
 pub(crate) fn under_load(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let names = loads().map(|load| load.0);
-    if !plan.wants_any(Group::Ensemble, names.chain([watch_fanout::LOAD, KILLED].map(String::from)))
-    {
+    if !plan.wants_any(Group::Ensemble, names.chain([KILLED.to_owned()])) {
         return Ok(());
     }
     let mut ensembles = Each::try_new(&plan.programs(&PROGRAMS), |program| start(dir, program))?;
-    // First: what a session takes shows in a process that has no free memory of its own.
-    if plan.wants(Group::Ensemble, watch_fanout::LOAD) {
-        watch_fanout::run(plan, &ensembles, report)?;
-    }
-    operations(plan, dir, &ensembles, report)?;
+    operations(plan, &ensembles, report)?;
     if plan.wants(Group::Ensemble, KILLED) {
         let rounds = ensembles.rounds(plan.rounds, election)?;
         report.add_values(KILLED, "ms to the first write", &rounds, |&ms| ms);
@@ -81,7 +74,7 @@ fn start(dir: &Path, program: Program) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-pub(super) fn pids(ensemble: &Ensemble) -> Vec<u32> {
+fn pids(ensemble: &Ensemble) -> Vec<u32> {
     let running = ensemble.running().into_iter();
     running.map(|id| ensemble.process(id).pid()).collect()
 }
@@ -124,23 +117,9 @@ fn loads() -> impl Iterator<Item = (String, ZkOp, usize)> {
 }
 
 /// One connection to each server. CPU time is the sum over the servers.
-fn operations(
-    plan: &Plan,
-    dir: &Path,
-    ensembles: &Each<Ensemble>,
-    report: &mut Report,
-) -> Result<()> {
+fn operations(plan: &Plan, ensembles: &Each<Ensemble>, report: &mut Report) -> Result<()> {
     for (name, op, window) in loads().filter(|load| plan.wants(Group::Ensemble, &load.0)) {
-        let is_write = matches!(op, ZkOp::Set | ZkOp::Create);
-        let mut programs = plan.programs(&PROGRAMS);
-        programs.extend(is_write.then_some(Program::Bare));
-        let mut relays = None;
-        let mut sides = Each::try_new(&programs, |program| {
-            let Some(ensemble) = ensembles.get(program) else {
-                let (started, load) = Relays::start(dir)?;
-                let pids = relays.insert(started).pids();
-                return Ok(Measured { pids, load });
-            };
+        let mut sides = ensembles.try_map(|_, ensemble| {
             let tag = |id| format!("{op:?}-{window}-{id}");
             let load = ensemble.ids().map(|id| ZkLoad::prepare(ensemble.addr(id), &tag(id)));
             let (pids, load) = (pids(ensemble), load.collect::<Result<_>>()?);
@@ -235,7 +214,7 @@ fn fill(ensemble: &Ensemble) -> Result<()> {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the server refused the session")]
-pub(super) struct Refused;
+struct Refused;
 
 /// Seconds from exec until it serves, and its memory then, in MiB.
 fn come_back(ensemble: &mut Ensemble, id: usize, kind: Kind) -> Result<(f64, f64)> {

@@ -1,4 +1,4 @@
-//! One broker: start, idle memory, produce, fetch, transactions, compaction. The loads share their brokers, so that a JVM
+//! One broker: produce, fetch, transactions, compaction. The loads share their brokers, so that a JVM
 //! compiles what they have in common once.
 
 pub(crate) mod cleaning;
@@ -10,20 +10,17 @@ use anyhow::Result;
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::{Round, Until};
 
-use crate::installation::{BROKERS, Single};
+use crate::installation::{BROKERS, ON_ZOOKEEPER, Single};
 use crate::measure::{Kind, Measured, compare};
 use crate::plan::{Group, Plan};
-use crate::program::{Each, Program};
-use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, IDLE, Report};
-use crate::rest::await_rest;
-use crate::side::{Side, add_starts};
-use crate::{bare_broker, tails};
+use crate::program::Each;
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
+use crate::tails;
 
-pub(crate) const START: &str = "broker, start";
 pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 5 in flight";
 const LONE: &str = "produce 1 KB, 1 in flight";
 pub(crate) const LARGE_PRODUCE: &str = "produce 64 KB, 4 in flight";
-pub(crate) const FETCH: &str = "fetch 1 MB, 2 in flight";
+const FETCH: &str = "fetch 1 MB, 2 in flight";
 
 const TOPIC: &str = "load";
 /// A topic with one segment: a fetch near the end of a segment would not be a full one.
@@ -33,22 +30,16 @@ const FILL_BATCHES: u64 = 1_000;
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Kafka, load);
-    if !plan.wants_any(Group::Kafka, [START, SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH])
+    if !plan.wants_any(Group::Kafka, [SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH])
         && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
-        && !plan.wants_any(Group::Tails, [tails::LOAD, tails::BURSTS])
+        && !plan.wants(Group::Tails, tails::LOAD)
     {
         return Ok(());
     }
     let start = |program| Single::start(plan, program, dir, cleaning::LINES);
-    let mut brokers = Each::try_new(&plan.programs(&BROKERS), start)?;
-    if wants(START) {
-        let rounds = brokers.rounds(plan.rounds, |_, single| {
-            single.broker.stop()?;
-            single.broker = single.files.start()?;
-            single.broker.start_figures()
-        })?;
-        add_starts(report, START, &rounds);
-    }
+    // The manual has no column for Kafka 4.4 here, and each JVM takes a minute to get warm.
+    let programs: &[_] = if plan.has_default_loads() { &ON_ZOOKEEPER } else { &BROKERS };
+    let brokers = Each::try_new(&plan.programs(programs), start)?;
     let connect = |topic| {
         brokers.try_map(|_, Single { broker, .. }| {
             let mut load = KafkaLoad::prepare(broker.addr, topic)?;
@@ -67,7 +58,6 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     }
     let produce = |load: &mut KafkaLoad, until| load.produce(64_000, 4, until);
     if wants(LARGE_PRODUCE) {
-        let _bare = add_bare(&mut sides, dir, TOPIC)?;
         let rounds = compare(plan, &mut sides, Kind::Counted, &produce)?;
         report.add(LARGE_PRODUCE, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
         report.add_latencies(LARGE_PRODUCE, &rounds);
@@ -75,7 +65,6 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     tails::run(plan, sides, report)?;
     if wants(FETCH) {
         let mut sides = connect(FETCHED_TOPIC)?;
-        let _bare = add_bare(&mut sides, dir, FETCHED_TOPIC)?;
         sides.try_map_mut(|_, side| produce(&mut side.load, Until::Count(FILL_BATCHES)))?;
         let rounds = compare(plan, &mut sides, Kind::Timed, &|load, until| load.fetch(2, until))?;
         report.add(FETCH, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
@@ -84,19 +73,8 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     if plan.wants(Group::Logs, transactions::LOAD) {
         transactions::run(plan, &brokers, report)?;
     }
-    if wants(START) {
-        let idle = brokers.try_map(|_, single| await_rest(&[single.broker.pid()]))?;
-        report.add_values(START, IDLE, &[idle], |cores| cores * 1000.0);
-    }
     if plan.wants(Group::Logs, cleaning::LOAD) {
         cleaning::run(plan, &brokers, report)?;
     }
     Ok(())
-}
-
-/// Starts a bare program, which takes the last turn of each round. It ends with the result.
-fn add_bare(sides: &mut Each<Measured<KafkaLoad>>, dir: &Path, topic: &str) -> Result<Side> {
-    let bare = bare_broker::single::start(&dir.join(format!("bare-{topic}")))?;
-    sides.push(Program::Bare, Measured::new([&bare], KafkaLoad::connect(bare.addr, topic, -1)?));
-    Ok(bare)
 }

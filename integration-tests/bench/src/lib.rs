@@ -8,17 +8,15 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-pub mod bare_broker;
 mod brokers;
+mod card;
 mod chart;
 mod cluster;
 pub mod conditions;
-mod disk;
 mod ensemble;
 mod groups;
 mod installation;
 mod kafka;
-mod large_znodes;
 mod logs;
 mod many;
 mod measure;
@@ -26,21 +24,20 @@ pub mod pages;
 pub mod plan;
 pub mod program;
 mod reads;
-pub mod relay;
 pub mod report;
 mod rest;
 mod scale;
 mod scrub;
 mod security;
+mod sensors;
 mod side;
+mod starts;
 mod steady;
 mod summary;
-mod system_calls;
 mod tails;
 mod temporary;
+mod tls;
 mod warm_up;
-mod watch_fanout;
-mod wear;
 mod zk_load;
 mod zookeeper;
 
@@ -52,29 +49,22 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 24] = [
+const RUNS: [(&str, Run); 17] = [
+    ("starts with full logs", starts::run),
+    ("a day of sensors", sensors::run),
     ("large installations", scale::run),
-    ("consumers and their producers", reads::run),
-    ("large znodes", large_znodes::run),
-    ("three brokers at a steady rate", steady::three),
-    ("allocations", steady::allocations),
-    ("one zk-server", zookeeper::on_disk),
-    ("one zk-server without a disk", zookeeper::in_memory),
+    ("consumers that catch up", reads::run),
+    ("three brokers at a steady rate", steady::run),
+    ("one zk-server", zookeeper::run),
     ("an ensemble", ensemble::under_load),
     ("a million znodes", ensemble::znodes),
     ("one broker", kafka::run),
     ("consumer groups and queues", groups::run),
-    ("restarts with many partitions", logs::restarts),
     ("syncs before acknowledgements", logs::flush),
-    ("deleted partitions", steady::deletion),
-    ("one broker at a steady rate", steady::large),
     ("three brokers", brokers::run),
     ("a broker with TLS", security::broker),
     ("a zk-server with TLS", security::zookeeper),
     ("ACLs", security::acls),
-    ("many ACLs", security::many_acls),
-    ("bytes written", disk::run),
-    ("the wear of one sensor", wear::run),
     ("the scrub", scrub::run),
     ("a node for tests", temporary::run),
 ];
@@ -94,6 +84,8 @@ pub fn run(plan: &Plan, dir: &Path, is_published: bool) -> (Report, Outcome) {
             shares = attempt(name, run, plan, dir, &mut report);
         }
 
+        keep_rounds(&report);
+
         let Some([foreign, stolen]) = shares else {
             outcome.failed.push(name);
             continue;
@@ -102,6 +94,15 @@ pub fn run(plan: &Plan, dir: &Path, is_published: bool) -> (Report, Outcome) {
         outcome.stolen = outcome.stolen.max(stolen);
     }
     (report, outcome)
+}
+
+/// Writes the rounds so far into cargo's folder, so that a run that writes no pages does not lose them.
+#[allow(clippy::disallowed_methods, clippy::print_stderr, reason = "the benchmark's output")]
+fn keep_rounds(report: &Report) {
+    let path = harness::proc::target_dir().join("bench.csv");
+    if let Err(error) = std::fs::write(&path, report.to_csv()) {
+        eprintln!("cannot write {}: {error}", path.display());
+    }
 }
 
 /// Runs one part. Returns the shares of [`LoadMeter`], or `None` if the part has failed.

@@ -1,4 +1,4 @@
-//! Partitions by the thousand, each with a record: how a cluster gets them, and whether all are led.
+//! Partitions by the thousand: how a cluster gets them, and whether all are led.
 
 use anyhow::Result;
 use harness::load::kafka_load::{self, KafkaLoad};
@@ -6,9 +6,7 @@ use harness::load::kafka_load::{self, KafkaLoad};
 use super::measure::wait_for;
 
 /// Number of partitions in a topic, chosen so that no response is too long.
-pub(super) const EACH: i32 = 1_000;
-/// Start of the topics' names.
-pub(super) const PREFIX: &str = "many-";
+const EACH: i32 = 1_000;
 
 /// Makes `topics` topics, one after the other, through the broker that `controller` connects to.
 pub(super) fn create(
@@ -22,15 +20,6 @@ pub(super) fn create(
         wait_for(&format!("all replicas of {}", name(topic)), || {
             is_led(&mut load, &name(topic), EACH, None, replicas as usize)
         })?;
-    }
-    Ok(())
-}
-
-/// Appends a record to each partition. That works only if the broker leads them all.
-pub(super) fn append(load: &mut KafkaLoad, topics: i32) -> Result<()> {
-    let batch = kafka_load::batch(1_000)?;
-    for topic in 0..topics {
-        load.append_to(&name(topic), (0..EACH).map(|index| (index, batch.clone())))?;
     }
     Ok(())
 }
@@ -68,6 +57,6 @@ pub(super) fn is_led(
     Ok(is_led && partitions.len() == count as usize)
 }
 
-pub(super) fn name(topic: i32) -> String {
-    format!("{PREFIX}{topic}")
+fn name(topic: i32) -> String {
+    format!("many-{topic}")
 }

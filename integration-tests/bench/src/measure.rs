@@ -12,7 +12,7 @@ use harness::load::round::{Round, Until};
 use crate::plan::Plan;
 use crate::program::Each;
 use crate::side::Side;
-use crate::warm_up::until_warm;
+use crate::warm_up::{compiler_time_since, compiler_times, until_warm};
 
 /// The processes whose CPU time counts, and the load generator that is connected to them.
 #[derive(Debug)]
@@ -32,10 +32,14 @@ impl<L> Measured<L> {
         // Dirty pages of the previous round are another program's.
         nix::unistd::sync();
         settle(&self.pids)?;
+        let compilers_before = compiler_times(&self.pids);
         let before = cpu_time(&self.pids)?;
         let mut round = run(&mut self.load)?;
         settle(&self.pids)?;
-        round.cpu = cpu_time(&self.pids)? - before;
+
+        // A JVM that has run for a day no longer compiles.
+        let compilers = compiler_time_since(&self.pids, &compilers_before);
+        round.cpu = (cpu_time(&self.pids)? - before).saturating_sub(compilers);
         Ok(round)
     }
 
@@ -116,6 +120,10 @@ pub(crate) fn settle(pids: &[u32]) -> Result<()> {
         last = now;
     }
     Ok(())
+}
+
+pub(crate) fn sleep_until(time: Instant) {
+    std::thread::sleep(time.saturating_duration_since(Instant::now()));
 }
 
 /// Polls until `is_done`, for up to two minutes. The error names `what`.

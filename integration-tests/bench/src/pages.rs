@@ -30,20 +30,14 @@ const GOALS_HEADER: &str =
 
 /// Returns the path and the content of each file that follows from a report.
 pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4]> {
-    let groups = GROUP_GOALS.map(|(load, metric, _)| (load, metric));
     let temporary = TEMPORARY_GOALS.map(|goal| (goal.load, goal.metric));
     let manual = [
-        (
-            "headlines",
-            labelled_table(report, &HEADLINES, &[Program::Ours, Program::Apache, Program::Kraft]),
-        ),
-        ("details", labelled_table(report, &DETAILS, &[Program::Ours, Program::Apache])),
-        ("scale", scale::tables::costs(report)),
-        ("comparison", scale::tables::comparison(report)),
-        ("groups", table_next_to_kraft(report, groups)),
+        ("headlines", labelled_table(report, &HEADLINES)),
+        ("details", labelled_table(report, &DETAILS)),
+        ("scale", scale::tables::published_costs(report)),
         ("temporary", table_next_to_kraft(report, temporary)),
     ];
-    let method = [("goals", goals(report)), ("scale", scale::tables::goals(report))];
+    let method = [("goals", goals(report, summary::has_load))];
 
     Ok([
         (CSV, report.to_csv()),
@@ -53,18 +47,11 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
     ])
 }
 
-/// Replaces all published figures with those of one run, unless that run was unfinished or disturbed.
-pub fn write(
-    root: &Path,
-    plan: &Plan,
-    commit: &str,
-    report: &Report,
-    outcome: &Outcome,
-) -> Result<()> {
-    outcome.check()?;
+/// Replaces all published figures with those of one run, and the description of that run.
+pub fn write(root: &Path, report: &Report, description: String) -> Result<()> {
     write_files(root, &render(root, report)?)?;
 
-    let run = [("run", describe_run(plan, commit, outcome))];
+    let run = [("run", description)];
     write_files(root, &[(MANUAL, with_sections(root, MANUAL, &run)?)])
 }
 
@@ -88,7 +75,8 @@ fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
     Ok(())
 }
 
-fn labelled_table(report: &Report, headlines: &[Headline], programs: &[Program]) -> String {
+fn labelled_table(report: &Report, headlines: &[Headline]) -> String {
+    let programs = [Program::Ours, Program::Apache];
     let titles: Vec<_> = programs.iter().map(|program| program.title()).collect();
     let mut table =
         format!("| | {} |\n|{}\n", titles.join(" | "), " --- |".repeat(1 + titles.len()));
@@ -101,14 +89,14 @@ fn labelled_table(report: &Report, headlines: &[Headline], programs: &[Program])
     table
 }
 
-/// Returns the table of all goals, apart from those of the large jobs.
-pub fn goals(report: &Report) -> String {
+/// Returns the table of the goals of some loads, apart from those of the large jobs.
+pub fn goals(report: &Report, has_load: impl Fn(&str) -> bool) -> String {
     let mut table = GOALS_HEADER.to_owned();
-    for goal in summary::goals() {
+    for goal in summary::goals().filter(|goal| has_load(goal.load)) {
         table +=
             &goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit));
     }
-    for (load, metric, bound) in GROUP_GOALS {
+    for (load, metric, bound) in GROUP_GOALS.into_iter().filter(|goal| has_load(goal.0)) {
         table += &goal_line(report, load, metric, Some(Program::Kraft), bound);
     }
     table
@@ -160,7 +148,7 @@ fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
 }
 
 /// Describes when and where the figures were measured.
-fn describe_run(plan: &Plan, commit: &str, outcome: &Outcome) -> String {
+pub fn describe_run(plan: &Plan, commit: &str, outcome: &Outcome) -> String {
     let Plan { rounds, time, .. } = plan;
     let mut text = format!(
         "One run of `scripts/bench.sh` has measured all tables of this page on {}, with commit `{commit}`, in {rounds} rounds of {} s.\n{}\
@@ -198,16 +186,32 @@ fn describe_machine() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Sample;
 
     #[test]
-    fn pages_have_the_sections_that_a_run_writes() {
-        with_sections(harness::proc::repo_root(), MANUAL, &[("run", String::new())]).unwrap();
+    fn run_writes_a_copy_of_the_pages() {
+        let copy = tempfile::tempdir().unwrap();
+        for file in FILES {
+            let path = copy.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::copy(harness::proc::repo_root().join(file), path).unwrap();
+        }
+        let mut report = Report::default();
+        for row in &HEADLINES {
+            report.put(row.load, row.metric, &[Sample::new(Program::Ours, 77.0, false)]);
+        }
+
+        write(copy.path(), &report, "the conditions\n".to_owned()).unwrap();
+
+        let manual = fs::read_to_string(copy.path().join(MANUAL)).unwrap();
+        assert_eq!(manual.matches("| 77 ").count(), HEADLINES.len());
+        assert!(manual.contains("the conditions\n<!-- run: end"));
     }
 
     #[test]
     fn goal_without_a_row_is_listed_as_not_measured() {
         assert_eq!(
-            goals(&Report::default()).matches("not measured").count(),
+            goals(&Report::default(), |_| true).matches("not measured").count(),
             summary::goals().count() + GROUP_GOALS.len()
         );
     }

@@ -48,23 +48,32 @@ pub struct Plan {
     pub ours_only: bool,
     /// whether our servers are left out
     pub apache_only: bool,
-    /// divides the sizes of the group `scale`
+    /// divides the sizes of the longest loads
     pub shrink: NonZeroUsize,
 }
 
 impl Plan {
     /// Returns whether the plan measures everything that the manual shows.
     pub fn is_whole(&self) -> bool {
-        let has_all_loads =
-            self.groups.is_empty() && self.only.is_empty() && self.shrink.get() == 1;
+        let has_all_loads = self.has_default_loads() && self.shrink.get() == 1;
         let has_both_sides = !self.ours_only && !self.apache_only;
         has_all_loads && has_both_sides && self.rounds >= MIN_PUBLISHED_ROUNDS
+    }
+
+    /// Returns whether the loads are those of the manual.
+    pub(crate) fn has_default_loads(&self) -> bool {
+        self.groups.is_empty() && self.only.is_empty()
+    }
+
+    /// Returns the count that takes the place of `full` under `--shrink`.
+    pub(crate) fn shrunk(&self, full: u64) -> u64 {
+        full.div_ceil(self.shrink.get() as u64)
     }
 
     pub(crate) fn wants(&self, group: Group, load: &str) -> bool {
         let is_named = self.only.iter().any(|part| load.contains(part));
         match (self.groups.is_empty(), self.only.is_empty()) {
-            (true, true) => group == Group::Scale || summary::has_load(load),
+            (true, true) => summary::has_load(load),
             // The names of the large jobs share words with those of short loads.
             (true, false) => is_named && group != Group::Scale,
             (false, is_whole) => self.groups.contains(&group) && (is_whole || is_named),
@@ -85,7 +94,7 @@ impl Plan {
         let takes_part = |program: &Program| match program {
             Program::Apache | Program::Kraft => !self.ours_only,
             Program::Baseline => self.baseline.is_some(),
-            Program::Ours | Program::Bare => !self.apache_only,
+            Program::Ours => !self.apache_only,
         };
         possible.iter().copied().filter(takes_part).collect()
     }

@@ -11,12 +11,10 @@ pub enum Program {
     Apache,
     /// Kafka 4.4
     Kraft,
-    /// a program that makes only the system calls that a load needs
-    Bare,
 }
 
 impl Program {
-    pub const ALL: [Self; 5] = [Self::Ours, Self::Baseline, Self::Apache, Self::Kraft, Self::Bare];
+    pub const ALL: [Self; 4] = [Self::Ours, Self::Baseline, Self::Apache, Self::Kraft];
 
     /// The name in folders and in the CSV file.
     pub fn key(self) -> &'static str {
@@ -25,7 +23,6 @@ impl Program {
             Self::Baseline => "baseline",
             Self::Apache => "apache",
             Self::Kraft => "kraft",
-            Self::Bare => "bare",
         }
     }
 
@@ -36,7 +33,6 @@ impl Program {
             Self::Baseline => "baseline",
             Self::Apache => "Apache's 3.9",
             Self::Kraft => "Kafka 4.4, KRaft",
-            Self::Bare => "bare program",
         }
     }
 
@@ -65,10 +61,6 @@ impl<T> Each<T> {
 
     pub fn iter(&self) -> impl Iterator<Item = (Program, &T)> {
         self.0.iter().map(|(program, value)| (*program, value))
-    }
-
-    pub fn push(&mut self, program: Program, value: T) {
-        self.0.push((program, value));
     }
 
     pub fn retain(&mut self, keep: impl Fn(Program) -> bool) {

@@ -233,7 +233,6 @@ impl Report {
 /// Names of metrics that several loads have.
 pub(crate) const CPU_PER_REQUEST: &str = "CPU us/request";
 pub(crate) const CPU_PER_GB: &str = "CPU s/GB";
-pub(crate) const IDLE: &str = "CPU ms of an idle second";
 pub(crate) const RESIDENT: &str = "resident MiB";
 pub(crate) const FIRST_ANSWER: &str = "s to the first answer";
 pub(crate) const P50: &str = "p50 ms";

@@ -27,6 +27,25 @@ use jobs::Job;
 use meter::{Meter, Size};
 use site::Site;
 
+/// A file system in memory, where an `fdatasync` costs nothing.
+pub(crate) const RAM: &str = "/dev/shm";
+
+/// The jobs that the manual shows. A run without options has only these, at their full size.
+const PUBLISHED_JOBS: [Job; 8] = [
+    jobs::KILL_LEADER,
+    jobs::WIPED,
+    jobs::KILL_CONTROLLER,
+    jobs::RECOVER,
+    jobs::POWER_CUT,
+    jobs::ONE_BROKER,
+    jobs::CREATE_ZNODES,
+    jobs::LOAD_ZNODES,
+];
+
+pub(crate) fn is_published(name: &str) -> bool {
+    PUBLISHED_JOBS.iter().any(|job| job.name == name)
+}
+
 /// Jobs that depend on each other, and the function that runs them.
 struct Stage<F> {
     jobs: &'static [Job],
@@ -71,11 +90,13 @@ impl<F> Stage<F> {
 }
 
 pub(crate) fn run(plan: &Plan, _: &Path, report: &mut Report) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("bench").tempdir_in(crate::zookeeper::RAM)?;
+    let dir = tempfile::Builder::new().prefix("bench").tempdir_in(RAM)?;
 
     let mut failures = 0;
     for program in plan.programs(&[Program::Apache, Program::Ours, Program::Baseline]) {
-        failures += run_stages(&mut Meter::new(plan, program, Size::Tenth, report), dir.path());
+        if !plan.has_default_loads() {
+            failures += run_stages(&mut Meter::new(plan, program, Size::Tenth, report), dir.path());
+        }
         if !program.is_java() {
             failures += run_stages(&mut Meter::new(plan, program, Size::Full, report), dir.path());
         }

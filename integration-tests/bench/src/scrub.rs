@@ -17,13 +17,13 @@ use harness::load::round::Until;
 use nix::fcntl::OFlag;
 use proto::checksum::crc32c_append;
 
+use crate::card::Card;
 use crate::installation::{Installation, Single};
 use crate::measure::{settle, wait_for};
 use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
 use crate::report::{CPU_PER_GB, Report};
 use crate::side::Side;
-use crate::wear::Card;
 
 pub(crate) const LOAD: &str = "scrub";
 pub(crate) const CPU_RATIO: &str = "CPU of a pass / CPU of reading and checksumming";

@@ -1,8 +1,8 @@
-//! The slowest answers to large produces. A short burst may end before the disk has to keep up, so long rounds follow.
+//! The slowest answers to large produces. A short burst may end before the disk has to keep up, so the rounds are long.
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::Until;
 
@@ -10,20 +10,19 @@ use crate::installation::ON_ZOOKEEPER;
 use crate::measure::{Measured, warm_up};
 use crate::plan::{Group, Plan};
 use crate::program::Each;
-use crate::report::{Report, Sample};
+use crate::report::Report;
 
-pub(crate) const BURSTS: &str = "produce 64 KB, short bursts";
 pub(crate) const LOAD: &str = "produce 64 KB, long rounds";
-const WRITTEN: &str = "bytes to the disk during the round / bytes produced";
 
 const MAX_ROUNDS: usize = 3;
+const ROUND: Until = Until::Time(Duration::from_secs(30));
 
 pub(crate) fn run(
     plan: &Plan,
     mut sides: Each<Measured<KafkaLoad>>,
     report: &mut Report,
 ) -> Result<()> {
-    if !plan.wants_any(Group::Tails, [BURSTS, LOAD]) {
+    if !plan.wants(Group::Tails, LOAD) {
         return Ok(());
     }
 
@@ -31,31 +30,8 @@ pub(crate) fn run(
     let produce = |load: &mut KafkaLoad, until| load.produce(64_000, 4, until);
     warm_up(plan, &mut sides, &produce)?;
 
-    for (name, seconds) in [(BURSTS, 4), (LOAD, 30)] {
-        if plan.wants(Group::Tails, name) {
-            let until = Until::Time(Duration::from_secs(seconds));
-            let count = plan.rounds.min(MAX_ROUNDS);
-            let mut written = Vec::new();
-            let rounds = sides.rounds(count, |program, side| {
-                side.round(|load| {
-                    let before = written_bytes()?;
-                    let round = produce(load, until)?;
-                    let share = (written_bytes()? - before) as f64 / round.bytes as f64;
-                    written.push(Sample::new(program, share, false));
-                    Ok(round)
-                })
-            })?;
-            report.add_latencies(name, &rounds);
-            report.put(name, WRITTEN, &written);
-        }
-    }
+    let count = plan.rounds.min(MAX_ROUNDS);
+    let rounds = sides.rounds(count, |_, side| side.round(|load| produce(load, ROUND)))?;
+    report.add_latencies(LOAD, &rounds);
     Ok(())
-}
-
-/// Returns the bytes that this machine has handed to its disks.
-#[allow(clippy::disallowed_methods, reason = "reads /proc")]
-fn written_bytes() -> Result<u64> {
-    let text = std::fs::read_to_string("/proc/vmstat")?;
-    let kib = text.lines().find_map(|line| line.strip_prefix("pgpgout "));
-    Ok(kib.context("/proc/vmstat has no pgpgout")?.parse::<u64>()? * 1024)
 }

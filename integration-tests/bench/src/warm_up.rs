@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use harness::load::process;
 use harness::load::round::Round;
 
@@ -16,7 +16,8 @@ const STABLE_ROUNDS: usize = 3;
 const CHEAPER: f64 = 0.95;
 /// Share of the CPU time of those rounds that the JIT compilers may take.
 const MAX_COMPILER_SHARE: f64 = 0.05;
-const TIMEOUT: Duration = Duration::from_secs(600);
+/// On a slow machine, the compilers work on rare paths for many minutes. Their time never counts in a measured round.
+const MAX_TIME_PER_JVM: Duration = Duration::from_secs(45);
 
 /// Decides from the rounds so far. The cost alone can stand still for a while: on few cores the compilers take a fixed share.
 #[derive(Debug, Default)]
@@ -42,28 +43,36 @@ impl Progress {
     }
 }
 
-/// Repeats a round until a request gets no cheaper and the JVMs `pids` have all but stopped compiling.
+/// Repeats a round until a request gets no cheaper and the JVMs `pids` have all but stopped compiling, or until the time limit.
 #[allow(clippy::print_stderr, reason = "shows how far the run is")]
 pub(crate) fn until_warm(pids: &[u32], mut round: impl FnMut() -> Result<Round>) -> Result<()> {
     let (begun, mut progress) = (Instant::now(), Progress::default());
-    let mut before = compiler_times(pids);
     loop {
+        let before = compiler_times(pids);
         let round = round().context("warm-up")?;
-        let after = compiler_times(pids);
-        let spent = after.iter().map(|(thread, time)| {
-            time.saturating_sub(before.get(thread).copied().unwrap_or_default())
-        });
-        if progress.is_warm_after(round.cpu_us_per_operation(), round.cpu, spent.sum()) {
+        let compilers = compiler_time_since(pids, &before);
+        if progress.is_warm_after(round.cpu_us_per_operation(), round.cpu, compilers) {
             eprintln!("warm after {} s", begun.elapsed().as_secs());
             return Ok(());
         }
-        ensure!(begun.elapsed() < TIMEOUT, "not warm after {TIMEOUT:?}");
-        before = after;
+        if begun.elapsed() > MAX_TIME_PER_JVM * pids.len() as u32 {
+            let percent = compilers.div_duration_f64(round.cpu) * 100.0;
+            eprintln!("the warm-up ends at its limit, while the compilers take {percent:.0} %");
+            return Ok(());
+        }
     }
 }
 
+/// Returns the CPU time that HotSpot's compilers have taken since `before`.
+pub(crate) fn compiler_time_since(pids: &[u32], before: &HashMap<u32, Duration>) -> Duration {
+    let spent = compiler_times(pids).into_iter().map(|(thread, time)| {
+        time.saturating_sub(before.get(&thread).copied().unwrap_or_default())
+    });
+    spent.sum()
+}
+
 /// CPU time of each thread of HotSpot's compilers.
-fn compiler_times(pids: &[u32]) -> HashMap<u32, Duration> {
+pub(crate) fn compiler_times(pids: &[u32]) -> HashMap<u32, Duration> {
     let of_process = |&pid: &u32| {
         let threads = fs::read_dir(format!("/proc/{pid}/task"));
         threads.into_iter().flatten().flatten().filter_map(move |thread| {

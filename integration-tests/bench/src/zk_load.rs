@@ -101,31 +101,6 @@ impl ZkLoad {
         pipelined(stream, window, Until::Count(count), next, check)
     }
 
-    /// Runs a round of requests whose bodies `body` writes. It gets their numbers, from 0.
-    pub(crate) fn repeat(
-        &mut self,
-        op: OpCode,
-        window: usize,
-        until: Until,
-        body: impl Fn(u64, &mut Vec<u8>),
-    ) -> Result<Round> {
-        let Self { stream, xid, .. } = self;
-        let mut number = 0;
-        let next = |out: &mut Vec<u8>| {
-            *xid = xid.wrapping_add(1) & i32::MAX;
-            frame(out, |out| {
-                RequestHeader { xid: *xid, op: op.code() }.write(out);
-                body(number, out);
-            });
-            number += 1;
-        };
-        pipelined(stream, window, until, next, check)
-    }
-
-    pub(crate) fn into_wire(self) -> Wire {
-        self.stream
-    }
-
     /// Reads the root, which fails if the session has ended.
     pub(super) fn check_session(&mut self) -> Result<()> {
         let get = |out: &mut Vec<u8>| get(out, 1, "/");

@@ -6,8 +6,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use harness::load::round::Round;
+use harness::zk::ZkClient;
+use proto::jute::Jute;
+use proto::zk::OpCode;
+use proto::zk::request::DeleteRequest;
 
 use crate::installation::ON_ZOOKEEPER;
 use crate::measure::{Kind, Measured, compare};
@@ -24,7 +28,7 @@ pub(crate) const SETS: &str = "set, 64 in flight";
 /// Name, operation and the number in flight. Creations are last: snapshots take longer with their znodes.
 type Load = (&'static str, ZkOp, usize);
 
-const ON_DISK: [Load; 6] = [
+const LOADS: [Load; 6] = [
     (GETS, ZkOp::Get, 64),
     (SETS, ZkOp::Set, 64),
     ("get, 1 in flight", ZkOp::Get, 1),
@@ -32,15 +36,6 @@ const ON_DISK: [Load; 6] = [
     ("create, 1 in flight", ZkOp::Create, 1),
     ("create, 64 in flight", ZkOp::Create, 64),
 ];
-const IN_MEMORY: [Load; 4] = [
-    ("set, 64 in flight, no disk", ZkOp::Set, 64),
-    ("set, 1 in flight, no disk", ZkOp::Set, 1),
-    ("create, 1 in flight, no disk", ZkOp::Create, 1),
-    ("create, 64 in flight, no disk", ZkOp::Create, 64),
-];
-
-/// A file system in memory, where an `fdatasync` costs nothing.
-pub(crate) const RAM: &str = "/dev/shm";
 
 /// Starts a server with its data in `dir`, and with further `lines` in `zoo.cfg`.
 pub(crate) fn start(plan: &Plan, program: Program, dir: &Path, lines: &str) -> Result<Side> {
@@ -65,32 +60,31 @@ pub(crate) fn start(plan: &Plan, program: Program, dir: &Path, lines: &str) -> R
     Side::start(command, dir, addr, answers_srvr)
 }
 
+/// Removes an ephemeral znode of a killed broker, if its session has not ended yet.
+pub(crate) fn remove_znode(server: &Side, path: &str) -> Result<()> {
+    let mut client = ZkClient::connect(server.addr, 30_000).ok().context("no session")?;
+    let request = DeleteRequest { path, version: -1 };
+    client.call(OpCode::Delete, &request.to_vec()).ok().context("no answer")?;
+    client.close();
+    Ok(())
+}
+
 /// Starts the server of each program.
-pub(crate) fn start_each(plan: &Plan, dir: &Path) -> Result<Each<Side>> {
+fn start_each(plan: &Plan, dir: &Path) -> Result<Each<Side>> {
     Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| {
-        start(plan, program, &dir.join(program.key()), "")
+        // A session is silent while another program warms up.
+        start(plan, program, &dir.join(program.key()), "maxSessionTimeout=600000")
     })
 }
 
-pub(crate) fn on_disk(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     if plan.wants(Group::Zookeeper, START) {
         let starts = (0..plan.rounds)
             .map(|_| start_each(plan, dir)?.try_map(|_, server| server.start_figures()));
         add_starts(report, START, &starts.collect::<Result<Vec<_>>>()?);
     }
-    run(plan, dir, &ON_DISK, report)
-}
 
-pub(crate) fn in_memory(plan: &Plan, _: &Path, report: &mut Report) -> Result<()> {
-    if !plan.wants_any(Group::Zookeeper, IN_MEMORY.map(|load| load.0)) {
-        return Ok(());
-    }
-    let dir = tempfile::Builder::new().prefix("bench").tempdir_in(RAM)?;
-    run(plan, dir.path(), &IN_MEMORY, report)
-}
-
-fn run(plan: &Plan, dir: &Path, loads: &[Load], report: &mut Report) -> Result<()> {
-    let wanted = loads.iter().filter(|load| plan.wants(Group::Zookeeper, load.0));
+    let wanted = LOADS.iter().filter(|load| plan.wants(Group::Zookeeper, load.0));
     let wanted: Vec<_> = wanted.collect();
     if wanted.is_empty() {
         return Ok(());

@@ -10,10 +10,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bench::conditions::publishable_commit;
+use bench::conditions::{check_machine, check_quiet, publishable_commit};
 use bench::pages;
 use bench::plan::{Group, MIN_PUBLISHED_ROUNDS, Plan};
-use bench::report::table_header;
+use bench::report::{Report, table_header};
 use clap::Parser;
 
 /// The options are those of scripts/bench.sh, whose --help describes them.
@@ -76,16 +76,29 @@ fn main() -> Result<()> {
         }
     }
 
+    if plan.is_whole() {
+        check_machine(dir.path()).context("the run would fail; choose other loads with --loads")?;
+    }
+    if let Some((root, commit)) = &publication {
+        pages::render(root, &Report::default())?;
+        check_quiet()
+            .context("the pages need a quiet machine; --rounds 4 measures without them")?;
+        println!("This run will write the pages, for commit {commit}.\n");
+    }
+
     println!("{}", table_header());
     let (report, outcome) = bench::run(&plan, dir.path(), publication.is_some());
-    println!("\n{}", pages::goals(&report));
-    if plan.is_whole() || plan.groups.contains(&Group::Scale) {
+    let has_run = |load: &str| report.rows.iter().any(|row| row.load == load);
+    println!("\n{}", pages::goals(&report, has_run));
+    if plan.groups.contains(&Group::Scale) {
         println!("{}", pages::scale_tables(&report));
     }
 
     if let Some((root, commit)) = publication {
-        pages::write(&root, &plan, &commit, &report, &outcome)
-            .context("the pages are not written")?;
+        let description = pages::describe_run(&plan, &commit, &outcome);
+        println!("{description}");
+        outcome.check().context("the pages are not written")?;
+        pages::write(&root, &report, description)?;
     }
     ensure!(outcome.failed.is_empty(), "failed: {}", outcome.failed.join(", "));
     ensure!(!report.rows.is_empty(), "no load has such a name");

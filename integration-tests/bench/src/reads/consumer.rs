@@ -10,14 +10,14 @@ use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use proto::records::Batches;
 
 /// The clients' defaults of `fetch.max.bytes` and `max.partition.fetch.bytes`.
-pub(super) const DEFAULT_MAX_BYTES: i32 = 50 << 20;
+const DEFAULT_MAX_BYTES: i32 = 50 << 20;
 const PARTITION_MAX_BYTES: i32 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Consumer {
-    pub(super) connection: KafkaLoad,
+    connection: KafkaLoad,
     /// The next fetch. A partition leaves it at `end_offset`.
-    pub(super) request: FetchRequest,
+    request: FetchRequest,
     end_offset: i64,
 }
 
@@ -53,13 +53,9 @@ impl Consumer {
         self.request.topics[0].partitions.is_empty()
     }
 
-    pub(super) fn ask(&mut self) -> Result<()> {
-        self.connection.ask(FETCH, &self.request)
-    }
-
     /// Returns the bytes of an answer's records. The partitions that had a batch go to the end of the next fetch.
-    pub(super) fn receive(&mut self) -> Result<u64> {
-        let response = self.connection.receive::<FetchRequest>(FETCH)?;
+    pub(super) fn fetch(&mut self) -> Result<u64> {
+        let response = self.connection.call(FETCH, &self.request)?;
         let asked = &mut self.request.topics[0].partitions;
 
         let mut bytes = 0;

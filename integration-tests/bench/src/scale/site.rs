@@ -9,11 +9,8 @@ use harness::load::kafka_load::KafkaLoad;
 use harness::load::wire::Wire;
 use harness::proc::Port;
 use harness::zk::ZkClient;
-use proto::jute::Jute;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::kafka::{ErrorCode, Str};
-use proto::zk::OpCode;
-use proto::zk::request::DeleteRequest;
 use tempfile::TempDir;
 
 use super::meter::{Deadline, Meter};
@@ -139,7 +136,7 @@ impl<'a> Site<'a> {
         let ids = self.running_ids();
         self.kill(&ids)?;
 
-        self.remove_znode("/controller")?;
+        zookeeper::remove_znode(&self.zookeeper, "/controller")?;
         for &id in &ids {
             self.unregister(id)?;
         }
@@ -148,15 +145,7 @@ impl<'a> Site<'a> {
 
     /// Removes the registration of a killed broker, if its session has not ended yet.
     pub(super) fn unregister(&self, id: i32) -> Result<()> {
-        self.remove_znode(&format!("/brokers/ids/{id}"))
-    }
-
-    fn remove_znode(&self, path: &str) -> Result<()> {
-        let mut client = self.connect_zookeeper()?;
-        let request = DeleteRequest { path, version: -1 };
-        client.call(OpCode::Delete, &request.to_vec()).ok().context("no answer")?;
-        client.close();
-        Ok(())
+        zookeeper::remove_znode(&self.zookeeper, &format!("/brokers/ids/{id}"))
     }
 
     pub(super) fn connect_zookeeper(&self) -> Result<ZkClient> {

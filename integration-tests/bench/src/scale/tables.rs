@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::jobs::{self, Job};
 use super::meter::{CPU, CPU_OF_TENTH, MEMORY, SECONDS, SECONDS_OF_TENTH};
-use super::{SEPARATE_STAGES, SHARED_STAGES};
+use super::{PUBLISHED_JOBS, SEPARATE_STAGES, SHARED_STAGES};
 use crate::program::Program;
 use crate::report::{Report, rounded};
 
@@ -14,6 +14,12 @@ const MAX_TIME_SHARE: f64 = 1.0;
 const MAX_CPU_SHARE: f64 = 0.5;
 const MAX_POWER_CUT_TIME_SHARE: f64 = 1.0 / 3.0;
 const MAX_BROKER_MB: f64 = 120.0;
+
+const COST_COLUMNS: [(&str, &str, Program); 3] = [
+    ("seconds", SECONDS, Program::Ours),
+    ("CPU seconds", CPU, Program::Ours),
+    ("MB of the largest server", MEMORY, Program::Ours),
+];
 
 const NOT_MEASURED: &str = "not measured";
 
@@ -40,10 +46,14 @@ fn table_of(heads: &[String], rows: &[Vec<String>]) -> String {
     table
 }
 
-/// The time and the CPU time of each job at its full size.
+/// The cost of each job at its full size.
 pub(crate) fn costs(report: &Report) -> String {
-    let columns = [("seconds", SECONDS, Program::Ours), ("CPU seconds", CPU, Program::Ours)];
-    values(report, "job", cluster_jobs().chain(other_jobs()), &columns)
+    values(report, "job", cluster_jobs().chain(other_jobs()), &COST_COLUMNS)
+}
+
+/// The rows of [`costs`] that the manual shows.
+pub(crate) fn published_costs(report: &Report) -> String {
+    values(report, "job", PUBLISHED_JOBS.into_iter(), &COST_COLUMNS)
 }
 
 /// The jobs that both sides run, at a tenth of their size.

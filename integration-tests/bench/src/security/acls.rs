@@ -18,13 +18,13 @@ const LOAD: &str = "broker, produce 1 KB with 1000 ACLs, 5 in flight";
 const TOPIC: &str = "load";
 
 /// The cluster has no ACL, so the broker's own requests and those that set the load up pass.
-pub(super) const AUTHORIZER: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n\
+const AUTHORIZER: &str = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n\
     allow.everyone.if.no.acl.found=true";
 
 /// Numbers in requests.
 pub(crate) const RESOURCE_TOPIC: i8 = 2;
 pub(crate) const LITERAL: i8 = 3;
-pub(super) const PREFIXED: i8 = 4;
+const PREFIXED: i8 = 4;
 const WRITE: i8 = 4;
 const ALLOW: i8 = 3;
 

@@ -8,13 +8,13 @@ use harness::load::kafka_load::KafkaLoad;
 use harness::load::round::{Inbox, Round, Until};
 use harness::load::wire::Wire;
 
-use super::tls::{Tls, use_port};
 use crate::installation::{BROKERS, Installation};
 use crate::measure::{Kind, Measured, compare};
 use crate::plan::{Group, Plan};
 use crate::program::Each;
 use crate::report::{CPU_PER_GB, Report};
 use crate::side::{API_VERSIONS, free_addr};
+use crate::tls::{Tls, use_port};
 
 const PRODUCE: &str = "broker, produce 64 KB over TLS";
 const FETCH: &str = "broker, fetch 1 MB over TLS";

@@ -11,13 +11,13 @@ use anyhow::{Result, ensure};
 use harness::load::round::Round;
 use harness::load::wire::Wire;
 
-use super::tls::{Tls, on_threads, use_port};
 use crate::installation::ON_ZOOKEEPER;
 use crate::measure::{Kind, Measured, compare, resident_mib, settle};
 use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
 use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
 use crate::side::{Side, free_addr};
+use crate::tls::{Tls, on_threads, use_port};
 use crate::zk_load::{ZkLoad, ZkOp};
 use crate::zookeeper;
 

@@ -177,12 +177,6 @@ impl KafkaLoad {
         Ok(frame::read_response::<R>(&frame, version)?.1)
     }
 
-    /// Waits until an answer begins, and leaves it unread.
-    pub fn await_answer(&self) -> Result<()> {
-        ensure!(self.stream.plain()?.peek(&mut [0])? > 0, "the server closed the connection");
-        Ok(())
-    }
-
     /// Returns the start and the end of the first partition's log.
     pub fn offsets(&mut self) -> Result<(i64, i64)> {
         let mut at = [0; 2];

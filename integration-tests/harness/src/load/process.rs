@@ -26,11 +26,6 @@ pub fn thread_time(pid: u32, thread: u32) -> Result<Duration> {
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }
 
-/// Bytes that the process has had written to disk. Whole pages count, once for each time that they are written.
-pub fn written_bytes(pid: u32) -> Result<u64> {
-    counter(pid, "io", "write_bytes:")
-}
-
 /// Resident memory in KiB.
 pub fn resident_kib(pid: u32) -> Result<u64> {
     counter(pid, "status", "VmRSS:")

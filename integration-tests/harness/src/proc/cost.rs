@@ -37,7 +37,7 @@ impl CostMeter {
     }
 
     /// Fails where `rustc` or its linker is missing.
-    pub fn try_new(dir: &Path) -> Result<Self> {
+    fn try_new(dir: &Path) -> Result<Self> {
         let counter = dir.join("allocations");
         std::fs::create_dir_all(dir)?;
         std::fs::write(&counter, [0; 8])?;
@@ -76,7 +76,7 @@ impl CostMeter {
     }
 
     /// Returns the allocations that `request`, sent one at a time, costs all servers together.
-    pub fn count_allocations(&self, mut request: impl FnMut() -> Result<()>) -> Result<f64> {
+    fn count_allocations(&self, mut request: impl FnMut() -> Result<()>) -> Result<f64> {
         let mut fewest = u64::MAX;
         for _ in 0..BATCHES {
             let before = self.allocations()?;

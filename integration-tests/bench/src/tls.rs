@@ -28,15 +28,15 @@ const THREADS: usize = 4;
 const MAX_HANDSHAKES: u64 = 2_000;
 
 /// The servers' files in PEM, and the client's settings.
-pub(super) struct Tls {
+pub(crate) struct Tls {
     /// private key and certificate
-    pub(super) key_store: PathBuf,
-    pub(super) trust_store: PathBuf,
+    pub(crate) key_store: PathBuf,
+    pub(crate) trust_store: PathBuf,
     client: Arc<ClientConfig>,
 }
 
 impl Tls {
-    pub(super) fn new(dir: &Path) -> Result<Self> {
+    pub(crate) fn new(dir: &Path) -> Result<Self> {
         let authority = Authority::new(&dir.join("tls"));
         let [key_store, client] = ["server", "client"].map(|name| {
             let subject = format!("/CN={name}");
@@ -58,12 +58,12 @@ impl Tls {
         Ok(Self { key_store, trust_store, client: Arc::new(config) })
     }
 
-    pub(super) fn connect(&self, addr: SocketAddr) -> Result<Wire> {
+    pub(crate) fn connect(&self, addr: SocketAddr) -> Result<Wire> {
         Wire::connect(addr, Some(&self.client))
     }
 
     /// Compares full handshakes. `ask` gets an answer on each connection, so the server has finished its part.
-    pub(super) fn handshakes(
+    pub(crate) fn handshakes(
         &self,
         plan: &Plan,
         load: &str,
@@ -100,7 +100,7 @@ impl Tls {
 }
 
 /// Runs `work` on each of the connecting threads.
-pub(super) fn on_threads<T: Send>(work: &(dyn Fn() -> Result<T> + Sync)) -> Result<Vec<T>> {
+pub(crate) fn on_threads<T: Send>(work: &(dyn Fn() -> Result<T> + Sync)) -> Result<Vec<T>> {
     std::thread::scope(|scope| {
         let threads = [(); THREADS].map(|()| scope.spawn(work));
         let results = threads.into_iter().map(|thread| thread.join());
@@ -109,7 +109,7 @@ pub(super) fn on_threads<T: Send>(work: &(dyn Fn() -> Result<T> + Sync)) -> Resu
 }
 
 /// Makes `addr` the address of a server, once it listens there.
-pub(super) fn use_port(mut side: Side, addr: SocketAddr) -> Result<Side> {
+pub(crate) fn use_port(mut side: Side, addr: SocketAddr) -> Result<Side> {
     wait_for("the port with TLS", || Ok(TcpStream::connect(addr).is_ok()))?;
     side.addr = addr;
     Ok(side)

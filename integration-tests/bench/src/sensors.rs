@@ -1,0 +1,257 @@
+//! A Pi's day: 50 sensors each send a record a second to three brokers, over TLS, and one group reads them.
+
+#![allow(clippy::disallowed_methods, reason = "paces a load")]
+
+mod member;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use harness::load::kafka_load::{self, KafkaLoad};
+use harness::load::round::{Round, Until};
+use harness::proc::Port;
+
+use crate::card::{Card, WRITE_BACK_SECONDS, is_write_back_late};
+use crate::cluster::{Cluster, SIZE};
+use crate::installation::{Installation, ON_ZOOKEEPER, start_coordinator};
+use crate::measure::{cpu_time, resident_mib, settle, sleep_until};
+use crate::plan::{Group, Plan};
+use crate::program::{Each, Program};
+use crate::report::{P50, RESIDENT, Report};
+use crate::side::Side;
+use crate::tls::Tls;
+use crate::warm_up::{compiler_time_since, compiler_times};
+use member::Member;
+
+pub(crate) const LOAD: &str = "50 sensors";
+pub(crate) const CPU: &str = "% of a core for each broker";
+pub(crate) const COMPILERS: &str = "% of a core for each broker's JIT compilers";
+pub(crate) const DAILY_WRITES: &str = "MB a day to the busiest disk";
+
+const TOPIC: &str = "sensors";
+const SENSORS: i32 = 50;
+const RECORD_BYTES: usize = 100;
+/// The sensors are spread evenly over each second.
+const INTERVAL: Duration = Duration::from_millis(1000 / SENSORS as u64);
+
+const JVM_WARM_UP_SECONDS: u64 = 150;
+const OUR_WARM_UP_SECONDS: u64 = 10;
+/// A broker writes its first checkpoints after 30 s.
+const MIN_UPTIME: Duration = Duration::from_secs(40);
+const MEASURED_WRITE_BACKS: u64 = 3;
+/// A run that ends later than this has not had the sensors' rate.
+const MAX_DELAY: Duration = Duration::from_secs(10);
+
+/// The first line restores the default interval of retention, which the other loads shorten.
+const LINES: &str = "log.retention.check.interval.ms=300000\n\
+    offsets.topic.replication.factor=3\n\
+    min.insync.replicas=2\n\
+    security.inter.broker.protocol=SSL\n\
+    ssl.client.auth=required\n\
+    ssl.keystore.type=PEM\n\
+    ssl.truststore.type=PEM";
+
+/// The brokers of one program with their clients. The servers end before their cards are unmounted.
+struct Site<'a> {
+    sensors: Vec<KafkaLoad>,
+    member: Member,
+    pids: Vec<u32>,
+    _servers: (Cluster<'a>, Side),
+    cards: Vec<Card>,
+}
+
+struct Figures {
+    largest_mib: f64,
+    cpu_percent: f64,
+    compilers_percent: f64,
+    daily_megabytes: f64,
+    median_ms: f64,
+}
+
+#[allow(clippy::print_stderr, reason = "the benchmark's output")]
+pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
+    if !plan.wants(Group::Disk, LOAD) {
+        return Ok(());
+    }
+    if !nix::unistd::geteuid().is_root() {
+        eprintln!("{LOAD}: left out, because only root can mount a loop device");
+        return Ok(());
+    }
+
+    let tls = Tls::new(dir)?;
+    let lines = format!(
+        "{LINES}\nssl.keystore.location={}\nssl.truststore.location={}",
+        tls.key_store.display(),
+        tls.trust_store.display()
+    );
+    let programs = plan.programs(&ON_ZOOKEEPER);
+    let mut sites =
+        Each::try_new(&programs, |program| Site::start(plan, program, dir, &tls, &lines))?;
+
+    let started = Instant::now();
+    sites.try_map_mut(|program, site| {
+        let seconds = if program.is_java() { JVM_WARM_UP_SECONDS } else { OUR_WARM_UP_SECONDS };
+        site.warm_up(Duration::from_secs(plan.shrunk(seconds)))
+    })?;
+    sleep_until(started + MIN_UPTIME);
+    nix::unistd::sync();
+
+    // All clusters run at the same time, but get their records at different moments.
+    let seconds = plan.shrunk(MEASURED_WRITE_BACKS) * WRITE_BACK_SECONDS;
+    let figures = [std::thread::scope(|scope| {
+        let mut start = Instant::now();
+        let threads = sites.try_map_mut(|_, site| {
+            start += INTERVAL / programs.len() as u32;
+            Ok(scope.spawn(move || site.measure(start, seconds)))
+        })?;
+        threads
+            .try_into_each(|_, thread| thread.join().map_err(|_| anyhow!("a sensor panicked"))?)
+    })?];
+
+    report.add_values(LOAD, RESIDENT, &figures, |one| one.largest_mib);
+    report.add_values(LOAD, CPU, &figures, |one| one.cpu_percent);
+    report.add_values(LOAD, COMPILERS, &figures, |one| one.compilers_percent);
+    report.add_values(LOAD, DAILY_WRITES, &figures, |one| one.daily_megabytes);
+    report.add_values(LOAD, P50, &figures, |one| one.median_ms);
+    Ok(())
+}
+
+impl<'a> Site<'a> {
+    fn start(
+        plan: &'a Plan,
+        program: Program,
+        dir: &Path,
+        tls: &Tls,
+        lines: &'a str,
+    ) -> Result<Self> {
+        let cards = (1..=SIZE).map(|id| Card::mount(dir.join(format!("{}-{id}", program.key()))));
+        let cards: Vec<Card> = cards.collect::<Result<_>>()?;
+        let zookeeper = start_coordinator(plan, program, &cards[0].0)?;
+
+        let tls_ports: Vec<Port> = cards.iter().map(|_| Port::reserve()).collect();
+        let tls_addr = |id: i32| tls_ports[id as usize - 1].addr();
+        let files = (1..).zip(&cards).map(|(id, card)| Installation {
+            plan,
+            program,
+            dir: card.0.clone(),
+            id,
+            coordinators: vec![zookeeper.addr],
+            tls: Some(tls_addr(id)),
+            lines,
+            variables: &[],
+        });
+        let cluster = Cluster::start_on(files.collect())?;
+
+        let mut controller = cluster.controller(TOPIC)?;
+        controller.create(&kafka_load::topic(TOPIC, SENSORS, SIZE as i16, &[]))?;
+        cluster.await_in_sync(TOPIC, SENSORS)?;
+        let metadata = controller.metadata(TOPIC)?;
+
+        let connect = |id| Ok(KafkaLoad::over(tls.connect(tls_addr(id))?, TOPIC, -1));
+        let mut sensors = Vec::new();
+        let mut partitions_by_leader = BTreeMap::<i32, Vec<i32>>::new();
+        for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
+            let mut sensor = connect(partition.leader_id)?;
+            sensor.partition = partition.partition_index;
+            sensor.await_append()?;
+            partitions_by_leader.entry(partition.leader_id).or_default().push(sensor.partition);
+            sensors.push(sensor);
+        }
+
+        let member = Member::join(&connect, partitions_by_leader)?;
+        let pids = cluster.brokers.iter().map(Side::pid).collect();
+        Ok(Self { sensors, member, pids, _servers: (cluster, zookeeper), cards })
+    }
+
+    /// Runs the load without its pauses.
+    fn warm_up(&mut self, time: Duration) -> Result<()> {
+        let start = Instant::now();
+        while start.elapsed() < time {
+            for sensor in &mut self.sensors {
+                sensor.produce(RECORD_BYTES, 1, Until::Count(1))?;
+            }
+            self.member.end_second()?;
+        }
+        settle(&self.pids)
+    }
+
+    /// Runs the load at its rate. Each sensor has a thread, so that a slow answer delays no other sensor.
+    fn run_paced(&mut self, start: Instant, seconds: u64) -> Result<Round> {
+        // The kernel's setting applies to the whole machine, so the benchmark imitates the default and leaves the setting alone.
+        let imitates_write_back = is_write_back_late()?;
+
+        std::thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for (turn, sensor) in (0..).zip(&mut self.sensors) {
+                threads.push(
+                    scope.spawn(move || run_sensor(sensor, start + INTERVAL * turn, seconds)),
+                );
+            }
+
+            for second in 1..=seconds {
+                sleep_until(start + Duration::from_secs(second));
+                self.member.end_second()?;
+                if imitates_write_back && second % WRITE_BACK_SECONDS == 0 {
+                    self.cards.iter().try_for_each(Card::write_back)?;
+                }
+            }
+
+            let mut round = Round::default();
+            for thread in threads {
+                round.latencies.extend(thread.join().map_err(|_| anyhow!("a sensor panicked"))??);
+            }
+            round.latencies.sort_unstable();
+            Ok(round)
+        })
+    }
+
+    fn measure(&mut self, start: Instant, seconds: u64) -> Result<Figures> {
+        let written_before = self.written_bytes()?;
+        let compilers_before = compiler_times(&self.pids);
+        let cpu_before = cpu_time(&self.pids)?;
+
+        let round = self.run_paced(start, seconds)?;
+        let delay = start.elapsed().saturating_sub(Duration::from_secs(seconds));
+        ensure!(delay < MAX_DELAY, "the brokers are {delay:?} behind the sensors");
+
+        // A JVM that has run for a day no longer compiles.
+        let compilers = compiler_time_since(&self.pids, &compilers_before);
+        let cpu = (cpu_time(&self.pids)? - cpu_before).saturating_sub(compilers);
+        let percent =
+            |time: Duration| time.as_secs_f64() * 100.0 / seconds as f64 / f64::from(SIZE);
+
+        let counts = self.written_bytes()?.into_iter().zip(written_before);
+        let written = counts.map(|(after, before)| after - before).max();
+        let written = written.filter(|&bytes| bytes > 0).context("the devices count no writes")?;
+        let days = seconds as f64 / 86_400.0;
+
+        let mut largest_mib = 0.0;
+        for &pid in &self.pids {
+            largest_mib = resident_mib(pid)?.max(largest_mib);
+        }
+
+        Ok(Figures {
+            largest_mib,
+            cpu_percent: percent(cpu),
+            compilers_percent: percent(compilers),
+            daily_megabytes: written as f64 / 1e6 / days,
+            median_ms: round.percentile(0.5) / 1000.0,
+        })
+    }
+
+    fn written_bytes(&self) -> Result<Vec<u64>> {
+        self.cards.iter().map(Card::written_bytes).collect()
+    }
+}
+
+/// Sends one record in each second. Returns the latencies in microseconds.
+fn run_sensor(sensor: &mut KafkaLoad, start: Instant, seconds: u64) -> Result<Vec<u32>> {
+    let mut latencies = Vec::new();
+    for second in 0..seconds {
+        sleep_until(start + Duration::from_secs(second));
+        latencies.extend(sensor.produce(RECORD_BYTES, 1, Until::Count(1))?.latencies);
+    }
+    Ok(latencies)
+}

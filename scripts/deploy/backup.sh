@@ -156,6 +156,7 @@ save_znodes() { # number
 check_saved_topics() { # the topics from before the run...
   local missing
   run_kafka_backup --from "$backup/kafka" --list || stop_rollout "the backup of the records cannot be read"
+  sed -n '/ since/d; s/ .*WITHOUT RECORDS.*//p' "$work/tool.output" > "$next_run/skipped"
   missing=$(comm -12 <(printf '%s\n' "$@" | sort) <(list_topics_of "$next_run") |
     comm -23 - <(sed '/ since/d; s/ .*//' "$work/tool.output" | sort))
   [ -n "$missing" ] || return 0

@@ -58,12 +58,15 @@ describe_runs() {
   done
 }
 
+describe_skipped() { echo "--skip-records has left out the records of: $(paste -sd' ' "$1/skipped")"; } # run
+
 list_runs() {
   local run result
   [ -n "$last_run" ] || fail "$backup has no finished run of deploy.sh --backup"
   for run in "${all_runs[@]}"; do
     if [ -e "$run/incomplete" ]; then result=INCOMPLETE; else result=complete; fi
     [ ! -e "$run/number" ] || [ -n "$(find_records_of "$run")" ] || result="RECORDS MISSING"
+    [ ! -s "$run/skipped" ] || result+=". $(describe_skipped "$run")"
     echo "run $((10#${run##*/})): $(cat "$run/time"), $(list_topics_of "$run" | wc -l) topic(s), $result"
   done
 }
@@ -78,6 +81,7 @@ verify_run() {
 
   verify_znodes "$last_run" || is_whole=no
   run_kafka_backup "${records_options[@]}" --verify || is_whole=no
+  [ ! -s "$last_run/skipped" ] || say "Note: $(describe_skipped "$last_run")"
   [ $is_whole = yes ] || fail "run $number cannot be restored whole: see above"
   [ ! -e "$last_run/incomplete" ] || fail "run $number has no damage, but it has missed records"
   has_records_of "$last_run" "$records_file" || fail "run $number has no list of its own records, so a restore takes those of a later run"

@@ -34,6 +34,7 @@ verify_backup() { # the brokers' defaults for topics...
   list_checksums "$staging" > "$work/records"
 
   say "The backup is of $(< "$last_run/time")."
+  [ ! -s "$last_run/skipped" ] || say "Warning: $(describe_skipped "$last_run")"
   [ ! -e "$last_run/unsaved" ] ||
     say "Warning: It does not have these files. If one turns logins on, put it back before the servers start:" "$(< "$last_run/unsaved")"
   has_records_of "$last_run" "$records_file" || compare_topics

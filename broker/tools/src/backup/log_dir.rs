@@ -58,6 +58,9 @@ pub(super) fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, 
     }
 
     println!("copy {summary}");
+    if let Some(skipped) = backup.manifest.describe_skipped() {
+        println!("{skipped}");
+    }
     if !options.include_deleted {
         print_deleted(backup);
     }

@@ -37,6 +37,9 @@ pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 const MAX_GAPS: usize = 100;
 /// Text between the checksum of the manifest and the text that it covers.
 const CHECKSUM_KEY: &str = ",\n  \"checksum\": ";
+/// The entry of `share_groups` that marks a topic of `--skip-records`. Release 1.2.0 would take a new field for damage. It ignores
+/// a share group without offsets, and drops it when it copies the topic.
+const SKIPPED_MARK: &str = "\0records skipped";
 
 // Unknown fields are refused, as a damaged key would otherwise read as an absent one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -80,6 +83,14 @@ impl Manifest {
         }
     }
 
+    /// Returns the sentence about the topics of `--skip-records`, if there are any.
+    pub(super) fn describe_skipped(&self) -> Option<String> {
+        let current = self.topics.iter().filter(|one| one.state == State::Current);
+        let names = Vec::from_iter(current.filter(|one| one.is_skipped()).map(|one| &*one.name));
+        let names = names.join(" ");
+        (!names.is_empty()).then(|| format!("--skip-records has left out the records of: {names}"))
+    }
+
     fn to_text(&self) -> io::Result<String> {
         let text = serde_json::to_string_pretty(self)?;
         let covered = text.strip_suffix("\n}").unwrap_or(&text);
@@ -117,12 +128,25 @@ pub(super) struct Topic {
     pub(super) partitions: Vec<Partition>,
     /// committed offsets by group and partition
     pub(super) groups: BTreeMap<String, BTreeMap<usize, i64>>,
-    /// the share groups among them, whose offsets are their start offsets
+    /// the share groups among them, whose offsets are their start offsets, and [`SKIPPED_MARK`]
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) share_groups: BTreeSet<String>,
 }
 
 impl Topic {
+    /// Whether its last backup has left its records out on purpose.
+    pub(super) fn is_skipped(&self) -> bool {
+        self.share_groups.contains(SKIPPED_MARK)
+    }
+
+    pub(super) fn set_skipped(&mut self, is_skipped: bool) {
+        if is_skipped {
+            self.share_groups.insert(SKIPPED_MARK.to_owned());
+        } else {
+            self.share_groups.remove(SKIPPED_MARK);
+        }
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.partitions.iter().map(Partition::stored_bytes).sum()
     }

@@ -279,13 +279,14 @@ fn describe(topic: &manifest::Topic) -> String {
         State::Deleted => ", deleted since",
         State::Moving | State::Replaced => ", replaced since",
     };
+    let skipped = if topic.is_skipped() { ", WITHOUT RECORDS (--skip-records)" } else { "" };
     let failed = match topic.failed_partitions() {
         0 => String::new(),
         count => format!(", INCOMPLETE in {count} partition(s)"),
     };
 
     format!(
-        "{} generation {}: {} partition(s), {} bytes, {} group(s), backed up {}{state}{failed}",
+        "{} generation {}: {} partition(s), {} bytes, {} group(s), backed up {}{state}{skipped}{failed}",
         topic.name,
         topic.generation,
         topic.partitions.len(),

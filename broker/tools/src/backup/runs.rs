@@ -145,5 +145,6 @@ fn describe(manifest: &Manifest) -> String {
     let offsets: i64 =
         partitions.map(|one| one.end_offset - one.first_restored_offset(false)).sum();
     let state = manifest.incomplete_reason().map_or("complete", |_| "INCOMPLETE");
-    format!("{time}, {} topic(s), {offsets} offset(s), {state}", manifest.topics.len())
+    let skipped = manifest.describe_skipped().map(|text| format!(". {text}")).unwrap_or_default();
+    format!("{time}, {} topic(s), {offsets} offset(s), {state}{skipped}", manifest.topics.len())
 }

@@ -162,7 +162,7 @@ pub(super) fn run(backup: &mut Backup) -> Result<Vec<String>, BackupError> {
         return Err(BackupError::Incomplete { dir: backup.dir().to_owned(), reason });
     }
 
-    let mut lines = Vec::new();
+    let mut lines = Vec::from_iter(manifest.describe_skipped());
     if manifest.is_running || !findings.to_reset.is_empty() {
         lines.push(
             "A later run was interrupted. A restore leaves out what it has not finished.".into(),

@@ -186,7 +186,9 @@ impl Run<'_> {
             });
         }
 
+        // A manifest that is saved halfway has partitions of both runs.
         let mut topic = saved.clone();
+        topic.set_skipped(saved.is_skipped() || source.is_skipped);
         self.renew_logs(&mut source, &mut topic).await?;
 
         let bytes_before = topic.bytes();
@@ -213,6 +215,7 @@ impl Run<'_> {
         }
 
         self.store_group_offsets(&source, &mut topic);
+        topic.set_skipped(source.is_skipped);
         self.topics += 1;
         self.bytes += topic.bytes() - bytes_before;
         self.backup.put_topic(Topic {

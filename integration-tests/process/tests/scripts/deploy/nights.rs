@@ -13,6 +13,7 @@ use super::pis::{Pis, shell};
 
 const NIGHTS: usize = 30;
 const BACKUP: &str = "--backup stick/backup";
+const SKIPPED: &str = "has left out the records of: short";
 const RECORD_BYTES: usize = 20_000;
 /// The brokers hold one night of this topic, and it has nearly all bytes.
 const LARGE_TOPIC: &str = "large";
@@ -154,6 +155,8 @@ impl Owner {
         let saved = &self.runs[&number];
         assert_eq!(done.status.success(), saved.is_complete, "{}", done.stdout);
 
+        assert!(!saved.is_complete || done.stdout.contains(SKIPPED), "{}", done.stdout);
+
         self.topics = saved.topics.clone();
         for (topic, values) in &self.topics {
             self.assert_values(topic, values);
@@ -230,6 +233,8 @@ fn each_run_restores_its_night_through_restores_and_a_full_disk() {
         }
     }
 
-    owner.deploy(&format!("{BACKUP} --verify")).success();
+    for query in ["--list", "--verify"] {
+        assert!(owner.deploy(&format!("{BACKUP} {query}")).success().contains(SKIPPED));
+    }
     owner.check_remaining_runs(NIGHTS);
 }

@@ -311,7 +311,18 @@ fn short_retention_does_not_end_the_pruning_and_can_be_left_out() {
     assert_eq!(single.consume("r"), numbers(0..10));
 
     pass_night(4, "--skip-records short,r").success();
+    for (query, text) in [
+        ("--list", "WITHOUT RECORDS"),
+        ("--restore r --as again", "WITHOUT RECORDS"),
+        ("--list-runs", "the records of: r short\n"),
+        ("--verify", "the records of: r short\n"),
+        ("--run 5 --restore-logs new", "the records of: r short\n"),
+    ] {
+        assert_lines(&single.tool(&format!("backup --from backup {query}")).success(), &[text]);
+    }
+
     single.tool("backup --to backup").success();
+    assert!(!single.tool("backup --from backup --list").success().contains("WITHOUT RECORDS"));
     single.tool("backup --from backup --restore r --as again --execute").success();
     assert_eq!(single.consume("again"), numbers(0..10));
 

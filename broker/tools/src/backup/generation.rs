@@ -68,7 +68,8 @@ pub(super) async fn compare(
     Ok(Continuation::Continues)
 }
 
-/// Whether the cluster has other batches at these offsets than `saved`, as it has after a compaction.
+/// Whether the cluster has other records at these offsets than `saved`, as it has after a compaction.
+/// Empty batches do not count, because a fetch that begins with one skips it.
 pub(super) async fn is_rewritten(
     brokers: &mut Brokers,
     mut reader: IntactReader<'_>,
@@ -76,6 +77,16 @@ pub(super) async fn is_rewritten(
     offsets: Range<i64>,
 ) -> Result<bool, BackupError> {
     saved.counts_progress = false;
+    let start = offsets.start;
+    let mut next_saved = || -> Result<Option<BatchHeader>, BackupError> {
+        while let Some(Batch { header, .. }) = saved.next_batch()? {
+            if has_records(&header) && header.next_offset() > start {
+                return Ok(Some(header));
+            }
+        }
+        Ok(None)
+    };
+
     let mut wanted = Wanted { offsets, floor: 0, previous_epoch: None, max_bytes: MAX_FETCH_BYTES };
     while !wanted.offsets.is_empty() {
         let bytes = match reader.read(brokers, &wanted).await? {
@@ -87,21 +98,25 @@ pub(super) async fn is_rewritten(
 
         for batch in Batches::new(&bytes) {
             let found = batch?.header;
-            let own = loop {
-                match saved.next_batch()? {
-                    Some(own) if own.header.next_offset() <= wanted.offsets.start => {}
-                    Some(own) => break own.header,
-                    None => return Ok(found.offset < wanted.offsets.end),
-                }
-            };
+            wanted.offsets.start = found.next_offset();
+            wanted.floor = found.next_offset();
+            if !has_records(&found) {
+                continue;
+            }
+
+            let Some(own) = next_saved()? else { return Ok(found.offset < wanted.offsets.end) };
             if own.offset != found.offset || own.crc != found.crc {
                 return Ok(true);
             }
-            wanted.offsets.start = found.next_offset();
-            wanted.floor = found.next_offset();
         }
     }
-    Ok(false)
+
+    // Compaction may have emptied the last batches.
+    Ok(next_saved()?.is_some())
+}
+
+fn has_records(header: &BatchHeader) -> bool {
+    header.magic < 2 || header.count > 0
 }
 
 /// Returns the header of the first intact batch from these offsets on. No batch may begin below `floor`.

@@ -10,7 +10,7 @@ use harness::broker::BrokerConfig;
 use harness::proc::{Finished, Process, binary, repo_root, run, skipped, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::{ZkConfig, ZkServer};
-use proto::records::Batches;
+use proto::records::{BatchBuilder, BatchHeader, BatchOptions, Batches, V2_OVERHEAD};
 use tempfile::TempDir;
 
 use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
@@ -329,6 +329,38 @@ fn short_retention_does_not_end_the_pruning_and_can_be_left_out() {
     single.tool("backup --from backup --verify").success();
     fs::write(segment(0), "").unwrap();
     assert_refused(single.tool("backup --from backup --verify"), "t-0");
+}
+
+#[test]
+fn empty_batch_that_a_fetch_skips_does_not_make_a_run_copy_the_log_again() {
+    let mut single = Single::start();
+    single.create("t", "");
+    single.alter("t", "retention.ms=-1,cleanup.policy=[compact,delete]");
+    let write_log = |single: &mut Single, has_records: [bool; 3]| {
+        let batches = (0..).zip(has_records).flat_map(|(base_offset, has_record)| {
+            let mut builder = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
+            builder.append(1000, Some(b"key"), Some(b"value"), [].into_iter());
+            let bytes = builder.build().unwrap();
+            let header = Batches::new(&bytes).next().unwrap().unwrap().header;
+            let empty = BatchHeader { size: V2_OVERHEAD, count: 0, ..header };
+            if has_record { bytes } else { empty.encode_v2(&[]).to_vec() }
+        });
+        single.broker.stop();
+        let path = single.config.log_dir().join("t-0/00000000000000000000.log");
+        fs::write(path, Vec::from_iter(batches)).unwrap();
+        single.broker = single.config.start();
+        wait_until("the batches", || single.offset("t", -1) == Some(3));
+    };
+    write_log(&mut single, [true, false, true]);
+    single.tool("backup --to backup").success();
+
+    single.delete_records("t", 1);
+    single.tool("backup --to backup").success();
+    assert!(!single.path("backup/former").exists());
+
+    write_log(&mut single, [true, false, false]);
+    single.tool("backup --to backup").success();
+    assert!(single.path("backup/former").exists());
 }
 
 #[test]

@@ -52,12 +52,13 @@ impl Single {
     fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let zk = ZkConfig::new(&dir.path().join("zk"));
-        Self::start_in(dir, zk)
+        Self::start_in(dir, zk, &[])
     }
 
-    fn start_in(dir: TempDir, zk: ZkConfig) -> Self {
+    fn start_in(dir: TempDir, zk: ZkConfig, more_lines: &[&str]) -> Self {
         let zk_server = zk.start_ours();
         let lines = ["auto.create.topics.enable=false", "log.cleaner.enable=false"];
+        let lines = [&lines, more_lines].concat();
         let config = BrokerConfig::new(&dir.path().join("broker"), 1, &zk.connect_string(), &lines);
         Self { broker: config.start(), config, _zk: (zk_server, zk), dir }
     }
@@ -363,13 +364,56 @@ fn empty_batch_that_a_fetch_skips_does_not_make_a_run_copy_the_log_again() {
     assert!(single.path("backup/former").exists());
 }
 
+fn unpack_released(name: &str, dir: &Path) {
+    let mut tar = Command::new("tar");
+    let archive = repo_root().join("integration-tests/golden/released").join(name);
+    tar.current_dir(dir).args(["--no-same-owner", "-xJf"]).arg(archive);
+    run(tar, b"").success();
+}
+
+#[test]
+fn released_runs_and_kept_topic_restore_and_continue() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack_released("kept-a86e7b05.tar.xz", dir.path());
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let single = Single::start_in(dir, zk, &["deleted.topic.retention.ms=86400000"]);
+    single.tool("backup --from backup --verify").success();
+
+    wait_until("the kept topic", || single.tool("recover").stdout.contains("it returns with"));
+    single.tool("recover --topic kept --restore --execute").success();
+    single.produce("kept", &numbers(20..25));
+    assert_eq!(single.consume("kept"), numbers(3..25));
+    assert!(single.configs("kept").contains("max.message.bytes=50000"));
+    let table = single.tool("consumer-groups --group billing --describe").success();
+    let words = Vec::from_iter(table.split_whitespace()).join(" ");
+    assert_lines(&words, &["billing kept 0 7 25"]);
+
+    // The new run appends to the released log, and removes run 2.
+    single.produce("t", &numbers(40..50));
+    assert_lines(&single.tool("backup --to backup --keep 3").success(), &["Removed 1 run(s)"]);
+    assert_lines(&single.tool("backup --from backup --list").success(), &["\nt generation 1"]);
+    assert!(
+        !single.path("backup/former/t.1").exists() && !single.path("backup/replaced/t.1").exists()
+    );
+    single.tool("backup --from backup --verify").success();
+
+    for (run, topic, values) in [
+        (3, "t", 20..30),
+        (3, "kept", 3..20),
+        (4, "t", 30..40),
+        (5, "t", 30..50),
+        (5, "kept", 3..25),
+    ] {
+        let options = format!("--run {run} --restore {topic} --as {topic}{run} --execute");
+        single.tool(&format!("backup --from backup {options}")).success();
+        assert_eq!(single.consume(&format!("{topic}{run}")), numbers(values));
+    }
+}
+
 #[test]
 fn released_backup_continues_and_stays_a_run() {
     let dir = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    let archive = repo_root().join("integration-tests/golden/released/backup-5edef573.tar.xz");
-    tar.current_dir(dir.path()).args(["--no-same-owner", "-xJf"]).arg(archive);
-    run(tar, b"").success();
+    unpack_released("backup-5edef573.tar.xz", dir.path());
 
     let zk = ZkConfig::new(&dir.path().join("zk"));
     let cfg = zk.write();
@@ -377,7 +421,7 @@ fn released_backup_continues_and_stays_a_run() {
     zk_backup(&dir.path().join("znodes"), &args).success();
     tool_in(dir.path(), "kafka-backup --from backup --restore-logs broker/logs --execute", "")
         .success();
-    let single = Single::start_in(dir, zk);
+    let single = Single::start_in(dir, zk, &[]);
     assert_eq!(single.consume("t"), numbers(10..100));
 
     let released = fs::read(single.path("backup/manifest.json")).unwrap();
@@ -396,11 +440,7 @@ fn released_backup_continues_and_stays_a_run() {
 #[test]
 fn released_backup_is_verified_and_restored() {
     let single = Single::start();
-    let mut tar = Command::new("tar");
-    let archive =
-        repo_root().join("integration-tests/golden/released/topic-backup-334f8a38.tar.xz");
-    tar.current_dir(single.dir.path()).args(["--no-same-owner", "-xJf"]).arg(archive);
-    run(tar, b"").success();
+    unpack_released("topic-backup-334f8a38.tar.xz", single.dir.path());
     let verified = single.tool("backup --from kafka --verify").success();
     assert_lines(&verified, &["An earlier version", "38363 bytes of 4 topic(s)"]);
     for (topic, records) in [("plain", 900), ("txn", 500)] {

@@ -7,7 +7,7 @@ use proto::checksum::{crc32c, crc32c_append};
 use proto::records::V2_OVERHEAD;
 
 use super::Segment;
-use crate::log::file::{self, Disk};
+use crate::log::file::{self, DataFile, Disk};
 
 /// An attribute of a producer snapshot. Another format needs another name.
 const ATTRIBUTE: &str = "user.sync";
@@ -65,14 +65,17 @@ impl Segment {
             return None;
         }
 
-        let mut prefix = Prefix {
+        let prefix = Prefix {
             sizes: self.files().map(|file| file.len()),
             last_batch_position: last.position,
             txn_checksum: self.txns.checksum().map(|checksum| checksum.crc),
             fingerprint: 0,
         };
-        prefix.fingerprint = self.fingerprint(prefix)?;
-        Some(prefix)
+        let fingerprint = self.fingerprint(prefix);
+
+        // A partition keeps only its data open.
+        self.files().into_iter().skip(1).for_each(DataFile::close_handle);
+        Some(Prefix { fingerprint: fingerprint?, ..prefix })
     }
 
     /// Returns whether the files still begin with this prefix.

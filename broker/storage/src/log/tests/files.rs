@@ -34,6 +34,7 @@ fn indexes_are_open_only_while_they_are_used() {
     }
     read_all(&mut log, 0, 4000);
     log.flush(NOW).unwrap();
+    log.add_resume_point().unwrap();
     let open = std::fs::read_dir("/proc/self/fd").unwrap();
     let open = open.filter_map(|fd| std::fs::read_link(fd.unwrap().path()).ok());
     let open: Vec<_> = open.filter(|file| file.starts_with(dir.path())).collect();

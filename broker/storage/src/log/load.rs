@@ -226,6 +226,10 @@ impl Log {
 
     /// Returns whether batches may have leader epochs that recovery has not recorded.
     fn has_unread_epochs(&mut self) -> bool {
+        if self.log_start() == self.log_end {
+            return false;
+        }
+
         // Of the flushed segments, recovery reads only those with damaged indexes.
         let has_flushed = self.recovery_point > self.segments[0].base_offset;
         if has_flushed && self.epochs.latest().is_some() {

@@ -156,6 +156,7 @@ fn log_whose_records_are_all_deleted_gets_a_resume_point() {
 
     add_resume_point(&mut replica.log);
     assert_eq!(recover(&mut replica), 0);
+    assert!(!replica.log.has_rebuilt_epochs);
 }
 
 #[test]

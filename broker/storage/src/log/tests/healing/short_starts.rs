@@ -27,7 +27,8 @@ fn recover(replica: &mut Replica) -> u64 {
         checked.set(checked.get() + bytes);
         true
     };
-    let options = LoadOptions { clean: false, ..options(replica.log.config().clone()) };
+    let log_start = replica.log.log_start();
+    let options = LoadOptions { clean: false, log_start, ..options(replica.log.config().clone()) };
     replica.log =
         Log::load_observed(replica.dir.path(), options, Checkpointed::default(), &count).unwrap();
     replica.log.set_high_watermark(i64::MAX);

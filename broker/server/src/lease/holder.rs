@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::ids::{BrokerEpoch, BrokerId, PartitionEpoch};
 use broker_common::names::{TopicPartition, is_internal};
-use broker_storage::metadata::PartitionImage;
+use broker_storage::metadata::{ClusterImage, PartitionImage};
 use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::isr::ChangeKind;
 use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
@@ -44,6 +44,8 @@ pub struct Lease {
     succeeded: BTreeSet<BrokerId>,
     /// ISRs that may be in force before the metadata has them, with the partition epoch that they replace
     proposed: BTreeMap<TopicPartition, (PartitionEpoch, Vec<BrokerId>)>,
+    /// the latest leader epoch in which a LeaderAndIsr has made this broker a partition's coordinator
+    coordinated: BTreeMap<TopicPartition, i32>,
 }
 
 impl Lease {
@@ -217,6 +219,30 @@ impl Lease {
         successors.all(|peer| peer == id || vouches(&peer))
     }
 
+    /// Whether broker `id`, this one, coordinates a partition of this topic that the metadata does not give it yet. A controller
+    /// may die between its two requests. The metadata then does not show who has to vouch.
+    pub fn has_unlisted_role(&self, id: BrokerId, topic: &str, image: &ClusterImage) -> bool {
+        let mut roles = self.coordinated.iter().filter(|(tp, _)| &*tp.topic == topic);
+        roles.any(|(tp, epoch)| {
+            let listed = image.partition(topic, tp.partition);
+            listed.is_none_or(|one| BrokerId(one.leader) != id && one.leader_epoch < *epoch)
+        })
+    }
+
+    fn note_coordinated(&mut self, id: BrokerId, request: &LeaderAndIsrRequest) {
+        let grouped = request.topic_states.iter().flat_map(|topic| {
+            topic.partition_states.iter().map(|state| (&topic.topic_name, state))
+        });
+        let ungrouped = request.ungrouped_partition_states.iter();
+        for (topic, state) in grouped.chain(ungrouped.map(|state| (&state.topic_name, state))) {
+            if BrokerId(state.leader) == id && is_internal(topic) {
+                let partition = TopicPartition::new(topic, state.partition_index);
+                let epoch = self.coordinated.entry(partition).or_default();
+                *epoch = state.leader_epoch.max(*epoch);
+            }
+        }
+    }
+
     /// Whether this broker vouches for one that its metadata lists. If so, it takes nothing over from it for a while.
     pub fn vouch_for(&mut self, peer: BrokerId, now_ms: u64) -> bool {
         let vouches = !self.succeeded.contains(&peer);
@@ -234,6 +260,7 @@ impl Lease {
         request: &LeaderAndIsrRequest,
         now_ms: u64,
     ) -> u64 {
+        self.note_coordinated(id, request);
         if mutants::is_active(Mutant::IgnoreOwnVouch) {
             return 0;
         }

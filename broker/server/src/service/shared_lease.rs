@@ -133,6 +133,10 @@ impl Broker {
             return true;
         }
         let image = self.metadata.load();
+        if self.lease.with(|lease, _| lease.has_unlisted_role(BrokerId(self.id), topic, &image)) {
+            return false;
+        }
+
         let partitions = image.topic(topic).into_iter();
         let partitions = partitions.flat_map(|topic| topic.partitions.values());
         // after a loss the metadata names the successors before the coordinator has unloaded their partitions

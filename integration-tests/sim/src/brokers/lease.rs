@@ -146,8 +146,12 @@ impl World {
 
     /// Whether a broker may answer as the coordinator of a partition: `Broker::may_coordinate`.
     pub(super) fn may_coordinate(&self, node: usize, partition: &TopicPartition) -> bool {
+        let has_unlisted_role = self.nodes[node].process.as_ref().is_some_and(|process| {
+            let lease = process.lease.machine.borrow();
+            lease.has_unlisted_role(id_of(node), &partition.topic, &process.image)
+        });
         let may_lead = self.may_lead(node, partition);
-        may_lead.unwrap_or_else(|| !self.is_lease_lost(node))
+        may_lead.unwrap_or_else(|| !self.is_lease_lost(node) && !has_unlisted_role)
     }
 
     /// Whether a broker's answer to Metadata names the leader that it knows.

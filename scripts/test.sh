@@ -160,7 +160,10 @@ need_for_clients() {
   need_peers
   # It fetches the sources of librdkafka.
   need_program npm npm
-  need_file /usr/include/cppunit/Test.h libcppunit-dev g++ make autoconf automake libtool pkg-config dpkg-dev
+  need_file /usr/include/cppunit/Test.h libcppunit-dev g++ make pkg-config dpkg-dev
+  need_program autoreconf autoconf
+  need_program automake automake
+  need_program libtoolize libtool
   need_file /usr/include/sasl/sasl.h libsasl2-dev libsasl2-modules
   need_file /usr/include/openssl/ssl.h libssl-dev
   need_file /usr/include/zstd.h libzstd-dev

@@ -13,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use broker_common::log_files::{BatchMeta, ProducerEntry};
+use broker_common::log_files::BatchMeta;
 use proto::records::{BatchHeader, EndTxnMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE, Origin};
 
 use super::error::LogError;
@@ -21,6 +21,8 @@ use super::file;
 use super::known_producers::{ACTIVE_MS, KnownProducers, Share};
 
 mod snapshots;
+
+pub(super) use snapshots::StoredBatches;
 
 /// Batches remembered per producer: as many as may be in flight on one connection. `retries` finds older ones.
 const MAX_BATCHES_PER_PRODUCER: usize = 5;
@@ -58,31 +60,6 @@ impl Default for Producer {
 }
 
 impl Producer {
-    fn from_entry(entry: ProducerEntry) -> (i64, Self) {
-        let producer = Self {
-            epoch: entry.epoch,
-            coordinator_epoch: entry.coordinator_epoch,
-            last_timestamp: entry.last_timestamp,
-            seen_ms: 0,
-            txn_first_offset: entry.txn_first_offset,
-            last_marker: None,
-            batches: entry.last_batch.into_iter().collect(),
-            searchable_from: 0,
-        };
-        (entry.id, producer)
-    }
-
-    fn to_entry(&self, id: i64) -> ProducerEntry {
-        ProducerEntry {
-            id,
-            epoch: self.epoch,
-            coordinator_epoch: self.coordinator_epoch,
-            last_timestamp: self.last_timestamp,
-            txn_first_offset: self.txn_first_offset,
-            last_batch: self.batches.back().copied(),
-        }
-    }
-
     pub fn last_sequence(&self) -> i32 {
         self.batches.back().map_or(NO_SEQUENCE, |b| b.last_sequence)
     }
@@ -92,6 +69,13 @@ impl Producer {
             self.batches.clear();
             self.epoch = epoch;
         }
+    }
+
+    fn remember(&mut self, batch: BatchMeta) {
+        if self.batches.len() == MAX_BATCHES_PER_PRODUCER {
+            self.batches.pop_front();
+        }
+        self.batches.push_back(batch);
     }
 
     fn duplicate_of(&self, batch: &BatchHeader) -> Option<BatchMeta> {
@@ -368,11 +352,8 @@ impl ProducerState {
         if producer.batches.is_empty() {
             producer.searchable_from = batch.offset;
         }
-        if producer.batches.len() == MAX_BATCHES_PER_PRODUCER {
-            producer.batches.pop_front();
-        }
 
-        producer.batches.push_back(BatchMeta {
+        producer.remember(BatchMeta {
             last_sequence: batch.last_sequence(),
             last_offset: batch.last_offset(),
             offset_delta: batch.last_offset_delta,
@@ -525,32 +506,6 @@ impl ProducerState {
         })
     }
 
-    /// Content of a snapshot: the producers in the order of their ids.
-    fn encode_snapshot(&self) -> Vec<u8> {
-        let mut entries: Vec<_> =
-            self.producers.iter().map(|(id, one)| one.to_entry(*id)).collect();
-        entries.sort_unstable_by_key(|entry| entry.id);
-        ProducerEntry::format_all(&entries)
-    }
-
-    /// Writes a snapshot at the state's end unless one exists. Returns the path for the caller to sync.
-    pub(super) fn take_snapshot(&mut self) -> io::Result<Option<PathBuf>> {
-        if self.map_end_offset <= self.last_snapshot_offset {
-            return Ok(None);
-        }
-
-        let path = snapshot_path(&self.dir, self.map_end_offset);
-        match file::write_plain(&path, &self.encode_snapshot()) {
-            // without it a start reads more of the log
-            Err(e) if file::is_full(&e) => return file::remove_if_exists(&path).map(|_| None),
-            written => written?,
-        }
-
-        self.snapshots.insert(self.map_end_offset);
-        self.last_snapshot_offset = self.map_end_offset;
-        Ok(Some(path))
-    }
-
     pub(super) fn set_dir(&mut self, dir: &Path) {
         self.dir = dir.to_owned();
     }
@@ -559,6 +514,7 @@ impl ProducerState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use broker_common::log_files::ProducerEntry;
     use proto::records::{Batch, BatchBuilder, BatchOptions};
 
     fn batch(offset: i64, epoch: i16, sequence: i32, n: i32, transactional: bool) -> BatchHeader {
@@ -660,6 +616,23 @@ mod tests {
         s.expire(now + ACTIVE_MS, day);
         assert!(s.producers.is_empty() && all.has_room());
         s.check(&other, None, Origin::Client).unwrap();
+    }
+
+    #[test]
+    fn snapshot_with_all_batches_knows_each_retry_and_ends_with_apaches_entry() {
+        let (dir, mut s) = state();
+        for i in 0..7 {
+            s.apply(&batch(i, 0, i as i32, 1, true), None, 0);
+        }
+        let before = s.producers.clone();
+        s.write_snapshot_to(&dir.path().join("plain")).unwrap();
+
+        s.ensure_snapshot(StoredBatches::All).unwrap();
+        assert!(s.resume_at(7).unwrap());
+        assert_eq!(s.producers, before);
+
+        let read = |path| ProducerEntry::parse_all(&std::fs::read(path).unwrap()).unwrap();
+        assert_eq!(read(snapshot_path(dir.path(), 7))[4..], read(dir.path().join("plain")));
     }
 
     #[test]

@@ -12,7 +12,7 @@
 //! the snapshot, and checks the later batches. `shard/disk/resume_points.rs` chooses the logs that get one.
 //!
 //! - The note proves the sync, so it also raises an outdated recovery point, and needs no checkpoint.
-//! - Each broker, also Apache's, removes the snapshots above a truncation. The note goes with its file.
+//! - A truncation removes the snapshots above it, with their notes. Apache's broker does so too, except for formats before v2.
 //! - The note has a fingerprint of the files. If they differ, or the note is lost, recovery reads the whole segment.
 //! - Synced batches are not checked at the start, like those of closed segments. A read or the scrub finds their damage.
 //!
@@ -27,7 +27,7 @@ use super::file;
 use super::load::segment_bases;
 use super::markers::Marker;
 use super::partition_log::Log;
-use super::producer::{snapshot_offsets, snapshot_path};
+use super::producer::{StoredBatches, snapshot_offsets, snapshot_path};
 use super::segment::{Prefix, Segment, file_name};
 
 #[derive(Debug, Clone, Copy)]
@@ -135,7 +135,10 @@ impl Log {
         let Some(prefix) = self.segments.active_mut().prefix(end) else {
             return Ok(());
         };
-        self.producers.ensure_snapshot()?;
+
+        // Other logs find the original of a retry among their records, but compaction may remove it.
+        let stored = if self.config.compact { StoredBatches::All } else { StoredBatches::Last };
+        self.producers.ensure_snapshot(stored)?;
         if !self.producers.has_snapshot_at(end) {
             return Ok(());
         }

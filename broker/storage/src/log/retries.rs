@@ -1,7 +1,7 @@
 //! Finds a retried batch that is older than the batches which the producer state remembers.
 //!
 //! A producer that learns of a new leader sends further batches there while it still waits for the former leader's answers. So
-//! any number of its batches can lie between a batch and its retry. A snapshot even has only the last one. Java refuses such a
+//! any number of its batches can lie between a batch and its retry. Most snapshots have only the last one. Java refuses such a
 //! retry, and its producer then stalls until the batch expires.
 //!
 //! Sequence numbers alone prove nothing, because a new producer may begin with any number. So the log is searched.

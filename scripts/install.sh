@@ -72,7 +72,7 @@ if [ -z "$binaries" ]; then
   elif [ -n "$(find "$root"/{proto,zk-server,broker,scripts} -name '*.rs' -newer "$binaries/broker" -print -quit)" ]; then
     if ! command -v cargo > /dev/null; then
       echo "install.sh: the programs in $binaries are older than their sources: build them first, as who built them before:" \
-        "cargo build --release --locked" >&2
+        "cargo build --release --locked (add --jobs 1 with less than 8 GB of memory)" >&2
       exit 1
     fi
     build=yes
@@ -81,7 +81,7 @@ if [ -z "$binaries" ]; then
 fi
 for name in zk-server zk-cli zk-txnlog zk-snapshot zk-cleanup broker kafka-tools; do
   [ -x "$binaries/$name" ] && continue
-  echo "install.sh: $name is not in $binaries; build it with: cargo build --release --locked" >&2
+  echo "install.sh: $name is not in $binaries; build it with: cargo build --release --locked (add --jobs 1 with less than 8 GB of memory)" >&2
   exit 1
 done
 zookeeper=$prefix/zookeeper

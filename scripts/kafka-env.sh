@@ -30,7 +30,7 @@ kafka_binary() {
     fi
   done
   echo "$1 is not under $kafka_home (looked in libs, lib, target/release, target/quickstart, target/debug);" \
-    "build it with: cargo build --release" >&2
+    "build it with: cargo build --release (add --jobs 1 with less than 8 GB of memory)" >&2
   exit 1
 }
 

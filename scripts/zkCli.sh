@@ -16,5 +16,5 @@ for dir in "$here/../lib" "$here/../libs" "$here" "$here"/../target/{release,qui
   fi
 done
 echo "zkCli.sh: zk-cli is not beside $here (looked in lib, libs, bin, target/release, target/quickstart, target/debug);" \
-  "build it with: cargo build --release" >&2
+  "build it with: cargo build --release (add --jobs 1 with less than 8 GB of memory)" >&2
 exit 1

@@ -69,7 +69,7 @@ zoo_binary() {
     fi
   done
   echo "Error: $1 is not beside $ZOOBINDIR (looked in lib, libs, bin, target/release, target/quickstart, target/debug);" \
-    "build it with: cargo build --release" >&2
+    "build it with: cargo build --release (add --jobs 1 with less than 8 GB of memory)" >&2
   return 1
 }
 

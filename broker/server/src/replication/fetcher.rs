@@ -427,7 +427,7 @@ impl Fetcher {
         for (partition, answer) in answers {
             match answer {
                 Ok(work) => works.push((partition, work)),
-                Err(code) => self.followers.pause(&partition, &format_args!("{code:?}"), now),
+                Err(code) => self.followers.on_refused(&partition, code, now),
             }
         }
         Ok(())

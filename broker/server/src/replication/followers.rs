@@ -27,7 +27,7 @@ use super::fetch_session::{Changes, FetchSession};
 use super::fork_search::{Comparison, SearchStep};
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
-use partition::{FollowedPartition, LeaderOffsets};
+use partition::{Failures, FollowedPartition, LeaderOffsets};
 
 /// After the first failure; each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -38,8 +38,11 @@ const THROTTLE_DELAY: Duration = Duration::from_millis(200);
 /// Interval of the fetches of a partition that is behind and has no room.
 const FULL_DISK_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of consecutive failures that the spread of an election's result no longer explains.
+/// Number of consecutive failures after which a partition is reported.
 const PERSISTENT_FAILURES: u32 = 5;
+
+/// The same for a leader whose metadata differs. Their pauses last about 10 s, in which a slow disk can create a topic's logs.
+const PERSISTENT_METADATA_FAILURES: u32 = 17;
 
 /// Number of answers without a batch after which a search takes it for removed. Earlier answers may have been full or throttled.
 const MAX_EMPTY_ANSWERS: u32 = 30;
@@ -202,21 +205,45 @@ impl Followers {
     }
 
     /// Counts and logs a failure of a partition, and pauses it with exponential backoff.
-    pub(super) fn pause(&mut self, partition: &TopicPartition, why: &dyn Display, now: Instant) {
+    fn pause(&mut self, partition: &TopicPartition, why: &dyn Display, now: Instant) {
+        self.count_failure(partition, why, PERSISTENT_FAILURES, now);
+    }
+
+    /// Pauses a partition for which the leader has returned an error.
+    pub(super) fn on_refused(&mut self, partition: &TopicPartition, code: ErrorCode, now: Instant) {
+        let report_at = match code {
+            ErrorCode::UNKNOWN_TOPIC_ID
+            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            | ErrorCode::NOT_LEADER_OR_FOLLOWER
+            | ErrorCode::UNKNOWN_LEADER_EPOCH
+            | ErrorCode::FENCED_LEADER_EPOCH => PERSISTENT_METADATA_FAILURES,
+            _ => PERSISTENT_FAILURES,
+        };
+        self.count_failure(partition, &format_args!("{code:?}"), report_at, now);
+    }
+
+    fn count_failure(
+        &mut self,
+        partition: &TopicPartition,
+        why: &dyn Display,
+        report_at: u32,
+        now: Instant,
+    ) {
         self.remove_from_session(partition);
         let Some(followed) = self.partitions.get_mut(partition) else {
             return;
         };
 
-        followed.failures = followed.failures.saturating_add(1);
+        followed.failures.count = followed.failures.count.saturating_add(1);
         followed.paused = true;
-        if followed.failures == PERSISTENT_FAILURES {
+        if followed.failures.count >= report_at && !followed.failures.is_reported {
+            followed.failures.is_reported = true;
             warn!("{} partition {partition}: {why}; retrying", self.name);
         } else {
             debug!("{} partition {partition}: {why}", self.name);
         }
 
-        let until = now + backoff_after(followed.failures, self.longest_pause);
+        let until = now + backoff_after(followed.failures.count, self.longest_pause);
         self.paused.insert((until, partition.clone()));
     }
 
@@ -415,7 +442,7 @@ impl Followers {
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                if followed.failures == 0 {
+                if followed.failures.count == 0 {
                     info!(
                         "{} offset {asked} of {partition} is out of range: asking the leader where its log \
                          starts and ends",
@@ -427,7 +454,7 @@ impl Followers {
                 return notes.requested_start.map(Work::NoteRequested);
             }
             code => {
-                self.pause(partition, &format_args!("{code:?}"), now);
+                self.on_refused(partition, code, now);
                 return None;
             }
         }
@@ -462,7 +489,7 @@ impl Followers {
         let requested_start = followed.requested_start(&notes, data.log_start_offset);
         followed.is_missing_records |= !fetched.is_empty();
         if followed.has_room && records.is_empty() && followed.leader_offsets == leader_offsets {
-            followed.failures = 0;
+            followed.failures = Failures::default();
             return None;
         }
 
@@ -492,9 +519,9 @@ impl Followers {
             (ErrorCode::NONE, Some(header)) => {
                 return Some(Work::Compare(offset, Box::new(header)));
             }
-            (ErrorCode::NONE, None) if followed.failures >= MAX_EMPTY_ANSWERS => {
+            (ErrorCode::NONE, None) if followed.failures.count >= MAX_EMPTY_ANSWERS => {
                 search.on_compared(offset, Comparison::NO_BATCH);
-                followed.failures = 0;
+                followed.failures = Failures::default();
             }
             (ErrorCode::OFFSET_OUT_OF_RANGE, _) => search.on_deleted(offset),
             (code, _) => {
@@ -539,7 +566,7 @@ impl Followers {
             followed.is_ahead = true;
             followed.paused = true;
             followed.follower = None;
-            followed.failures = PERSISTENT_FAILURES;
+            followed.failures.is_reported = true;
             return self.remove_from_session(&partition);
         }
 
@@ -572,7 +599,7 @@ impl Followers {
                     self.name
                 );
                 followed.paused = true;
-                followed.failures = PERSISTENT_FAILURES;
+                followed.failures.is_reported = true;
                 self.remove_from_session(partition);
             }
             _ => {
@@ -621,7 +648,7 @@ impl Followers {
 
     /// Partitions that fail again and again.
     pub(super) fn failing_count(&self) -> usize {
-        self.partitions.values().filter(|followed| followed.failures >= PERSISTENT_FAILURES).count()
+        self.partitions.values().filter(|followed| followed.failures.is_reported).count()
     }
 }
 

@@ -168,7 +168,7 @@ impl SimFetcher {
             Ok(LeaderAnswer::Bounds { start, end }) => Work::CutToBounds { start, end },
             Err(code) => {
                 let now = self.instant_at(now_ms);
-                return self.followers.pause(&partition, &format_args!("{code:?}"), now);
+                return self.followers.on_refused(&partition, code, now);
             }
         };
         self.apply(vec![(partition, work)], shard, now_ms);

@@ -38,7 +38,7 @@ pub(super) struct FollowedPartition {
     pub(super) leader_offsets: LeaderOffsets,
     /// the log start in this leader's first answer
     first_start: Option<i64>,
-    pub(super) failures: u32,
+    pub(super) failures: Failures,
     pub(super) paused: bool,
     pub(super) has_room: bool,
     pub(super) is_room_check_due: bool,
@@ -46,6 +46,13 @@ pub(super) struct FollowedPartition {
     pub(super) is_missing_records: bool,
     /// its log has records of a later leader epoch, so it waits for another role
     pub(super) is_ahead: bool,
+}
+
+/// The failures of a partition since its last success.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    pub(super) count: u32,
+    pub(super) is_reported: bool,
 }
 
 impl FollowedPartition {
@@ -59,7 +66,7 @@ impl FollowedPartition {
             requested: None,
             leader_offsets: LeaderOffsets::UNKNOWN,
             first_start: None,
-            failures: 0,
+            failures: Failures::default(),
             paused: false,
             has_room: true,
             is_room_check_due: false,
@@ -133,7 +140,7 @@ impl FollowedPartition {
         match (step, &mut self.search) {
             (Step::Compare(offset), Some(search)) => {
                 search.on_compared(offset, done.comparison.unwrap_or(Comparison::NO_BATCH));
-                self.failures = 0;
+                self.failures = Failures::default();
             }
             (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
                 *search = ForkSearch::begin(done.log, self.leader_epoch);
@@ -146,7 +153,7 @@ impl FollowedPartition {
             (Step::CheckRoom | Step::Compare(_), Some(_)) => {}
             (Step::Append, Some(follower)) => {
                 follower.on_fetched(done.log);
-                self.failures = 0;
+                self.failures = Failures::default();
             }
             (Step::Cut, Some(follower)) => follower.on_truncated(done.log, done.compared),
             (_, follower) => *follower = Some(Follower::new(self.leader_epoch, done.log)),

@@ -147,3 +147,23 @@ fn answer_from_a_former_epoch_cuts_nothing() {
     followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(6));
     assert!(followers.read(&partition, diverging, now).is_none());
 }
+
+#[test]
+fn leader_has_ten_seconds_to_learn_of_a_partition() {
+    for (code, seconds) in [(ErrorCode::UNKNOWN_TOPIC_ID, 10), (ErrorCode::CORRUPT_MESSAGE, 0)] {
+        let partition = TopicPartition::new("t", 0);
+        let mut followers = Followers::new("test".into());
+        followers.longest_pause = Duration::from_secs(1);
+        followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
+
+        let begun = Instant::now();
+        let mut now = begun;
+        followers.on_refused(&partition, code, now);
+        while followers.failing_count() == 0 {
+            now = followers.next_resumes().unwrap();
+            followers.resume(now);
+            followers.on_refused(&partition, code, now);
+        }
+        assert_eq!((now - begun).as_secs(), seconds, "{code:?}");
+    }
+}

@@ -8,11 +8,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use harness::card::Card;
 use nix::sys::resource::{Resource, getrlimit, rlim_t};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::unistd::{SysconfVar, sysconf};
 
-use crate::card::Card;
 use crate::scale::RAM;
 use crate::side::class_path;
 use crate::tls::Tls;

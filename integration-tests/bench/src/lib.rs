@@ -9,7 +9,6 @@ use std::time::Instant;
 use anyhow::Result;
 
 mod brokers;
-mod card;
 mod chart;
 mod cluster;
 pub mod conditions;

@@ -11,13 +11,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use harness::card::Card;
 use harness::load::kafka_load::{self, KafkaLoad};
 use harness::load::process::{counter, cpu_time};
 use harness::load::round::Until;
 use nix::fcntl::OFlag;
 use proto::checksum::crc32c_append;
 
-use crate::card::Card;
 use crate::installation::{Installation, Single};
 use crate::measure::{settle, wait_for};
 use crate::plan::{Group, Plan};

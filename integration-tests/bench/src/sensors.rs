@@ -9,11 +9,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use harness::card::{Card, WRITE_BACK_SECONDS, is_write_back_late};
 use harness::load::kafka_load::{self, KafkaLoad};
 use harness::load::round::{Round, Until};
 use harness::proc::Port;
 
-use crate::card::{Card, WRITE_BACK_SECONDS, is_write_back_late};
 use crate::cluster::{Cluster, SIZE};
 use crate::installation::{Installation, ON_ZOOKEEPER, start_coordinator};
 use crate::measure::{cpu_time, resident_mib, settle, sleep_until};

@@ -2,6 +2,7 @@
 //! neither server.
 
 pub mod broker;
+pub mod card;
 pub mod certificates;
 pub mod kdc;
 pub mod load;

@@ -37,6 +37,7 @@ mod mixed_clusters;
 mod node;
 mod ops;
 mod oracle;
+mod power_cut;
 mod quotas;
 mod reconfigure;
 mod records;

@@ -8,10 +8,13 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
 use nix::sys::stat::{major, minor};
 
+use crate::proc::Process;
+
 /// Linux by default writes back what has been dirty for 30 s, and looks for it every 5 s.
-pub(crate) const WRITE_BACK_SECONDS: u64 = 35;
+pub const WRITE_BACK_SECONDS: u64 = 35;
 const DEFAULT_DIRTY_EXPIRE_CENTISECS: u32 = 3000;
 
 fn execute(command: &mut Command) -> Result<()> {
@@ -21,30 +24,54 @@ fn execute(command: &mut Command) -> Result<()> {
 }
 
 /// Whether this machine keeps dirty pages for longer than Linux does by default. It would then show too little wear.
-pub(crate) fn is_write_back_late() -> Result<bool> {
+pub fn is_write_back_late() -> Result<bool> {
     let setting = fs::read_to_string("/proc/sys/vm/dirty_expire_centisecs")?;
     Ok(setting.trim().parse::<u32>()? > DEFAULT_DIRTY_EXPIRE_CENTISECS)
 }
 
 /// A mounted file system.
-pub(crate) struct Card(pub(crate) PathBuf);
+#[derive(Debug)]
+pub struct Card(pub PathBuf);
 
 impl Card {
-    pub(crate) fn mount(dir: PathBuf) -> Result<Self> {
+    pub fn mount(dir: PathBuf) -> Result<Self> {
         let image = dir.with_extension("image");
         fs::create_dir_all(&dir)?;
         fs::File::create(&image)?.set_len(2 << 30)?;
         let options = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
         execute(Command::new("mke2fs").args(["-q", "-t", "ext4", "-E", options]).arg(&image))?;
-        execute(Command::new("mount").args(["-o", "loop,noatime"]).args([&image, &dir]))?;
-        Ok(Self(dir))
+
+        let card = Self(dir);
+        card.insert()?;
+        Ok(card)
     }
 
-    pub(crate) fn write_back(&self) -> Result<()> {
+    fn insert(&self) -> Result<()> {
+        let image = self.0.with_extension("image");
+        execute(Command::new("mount").args(["-o", "loop,noatime"]).args([&image, &self.0]))
+    }
+
+    /// Drops all that has not reached the device, kills the card's user, and mounts the card again.
+    pub fn cut_power(&self, user: &mut Process) -> Result<()> {
+        const LOOP_DEVICES: u64 = 7;
+        // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
+        const SHUT_DOWN: &str =
+            "import fcntl, struct; fcntl.ioctl(0, 0x8004587D, struct.pack('I', 2))";
+        ensure!(major(self.0.metadata()?.dev()) == LOOP_DEVICES, "the card is not mounted");
+
+        user.signal(Signal::SIGSTOP);
+        execute(Command::new("python3").args(["-c", SHUT_DOWN]).stdin(fs::File::open(&self.0)?))?;
+        user.kill();
+
+        execute(Command::new("umount").arg(&self.0))?;
+        self.insert()
+    }
+
+    pub fn write_back(&self) -> Result<()> {
         execute(Command::new("sync").arg("--file-system").arg(&self.0))
     }
 
-    pub(crate) fn written_bytes(&self) -> Result<u64> {
+    pub fn written_bytes(&self) -> Result<u64> {
         let device = self.0.metadata()?.dev();
         let stat =
             fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device)))?;

@@ -18,7 +18,7 @@ x-service: &service
     test: [CMD-SHELL, "[ ! -e /dev/shm/was-healthy ] || sleep 9; /opt/container/health && : > /dev/shm/was-healthy"]
     interval: 1s
     timeout: 17s
-    start_period: 60s
+    start_period: 120s
 
 x-zookeeper: &zookeeper
   image: localhost/zk-server:latest
@@ -40,6 +40,7 @@ x-kafka: &kafka
 
 x-kafka-environment: &kafka-environment
   KAFKA_ZOOKEEPER_CONNECT: zoo1:2181,zoo2:2181,zoo3:2181
+  KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS: "120000"
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INTERNAL:PLAINTEXT,HOST:PLAINTEXT
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_DEFAULT_REPLICATION_FACTOR: "3"

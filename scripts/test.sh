@@ -306,6 +306,12 @@ if [ ${#tested[@]} -gt 0 ]; then
   python3 integration-tests/run_tests.py "${options[@]}" "$logs/build.json" "$logs" "${tested[@]}" || status=1
 fi
 
+# The output of a failed test may lie thousands of lines back, and a CI service may keep only the end.
+sed 's/.* (\(.*\))$/\1/' "$logs/failed" | head -n 5 | while read -r log; do
+  printf '\n==> %s\n' "$log"
+  grep -a -m 1 -A 12 'panicked at' "$log" || tail -n 12 "$log"
+done
+
 # Tests that skipped themselves have passed for Rust's harness.
 skipped=$(wc -l < "$TEST_SKIP_FILE")
 passed=$((-$(grep -vcE '^(deny|workflow): ' "$TEST_SKIP_FILE"))) failed=0

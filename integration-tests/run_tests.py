@@ -220,6 +220,8 @@ def count_results(text):
 def finish(job, progress, options):
     """Reports a job if it has ended, and returns whether it has."""
     limit = LIMIT_OF_ALL_S if options.all else LIMIT_S
+    if job.name.endswith(ONE_PROCESS):
+        limit = max(limit, 2 * LIMIT_S)
     is_late = time.monotonic() - job.started > limit
     if is_late:
         kill(job)

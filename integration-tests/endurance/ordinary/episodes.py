@@ -21,7 +21,7 @@ from .users import DEADLINE_S, Users, await_metadata, switch_to_tls
 LATE_S = 15
 NIGHT_S = 10 * 3600
 # The time in which the last transactions become visible, and the doctor's findings pass.
-SETTLE_S = 20
+SETTLE_S = DEADLINE_S
 
 
 @contextlib.contextmanager

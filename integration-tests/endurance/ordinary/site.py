@@ -162,6 +162,8 @@ class Site:
     def ask_doctor(self, machine: int) -> str | None:
         files = [str(self.file_of(service, machine)) for service in self.services]
         findings = json.loads(self.run_tool(machine, "doctor", "--json", "--config", *files).stdout)["findings"]
+        # A leader of ZooKeeper that has lost its role keeps a copy of its last proposals.
+        findings = [one for one in findings if "/dropped.znodes." not in one["sentence"]]
         unexpected = {one["id"]: one["sentence"] for one in findings if one["id"] not in EXPECTED_FINDINGS}
         return f"the doctor finds {unexpected}" if unexpected else None
 

@@ -619,6 +619,7 @@ mod tests {
     }
 
     #[test]
+    #[allow(clippy::disallowed_methods, reason = "compares the files")]
     fn snapshot_with_all_batches_knows_each_retry_and_ends_with_apaches_entry() {
         let (dir, mut s) = state();
         for i in 0..7 {

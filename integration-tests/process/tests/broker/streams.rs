@@ -68,8 +68,11 @@ fn streams_count_exactly_while_brokers_are_restarted() {
         assert!(application.log().ends_with("exact\n"));
     }
 
-    let logs = [1, 2, 3].map(|id| cluster.log(id)).concat();
-    assert!(logs.lines().any(|line| line.contains("cleaned log") && line.contains("-changelog-")));
+    let read_logs = || [1, 2, 3].map(|id| cluster.log(id)).concat();
+    wait_until("a compaction of the changelog", || {
+        read_logs().lines().any(|line| line.contains("cleaned log") && line.contains("-changelog-"))
+    });
+    let logs = read_logs();
     assert_eq!(
         logs.lines().find(|line| line.contains("This replica")),
         None,

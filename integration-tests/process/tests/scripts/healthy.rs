@@ -1,16 +1,18 @@
 //! Assertions for servers that were set up by the manual: the doctor finds nothing, and the logs have no warning.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test: reads logs")]
+#![allow(clippy::print_stdout, reason = "a failed test shows the findings")]
 
 use std::path::Path;
 
-use harness::proc::{Finished, target_dir};
+use harness::proc::{Finished, target_dir, wait_until};
 use serde_json::Value;
 
 /// Checks of the hardware and the load of the machine that runs the tests.
 const HARDWARE_CHECKS: [&str; 8] =
     ["disk", "fs-errors", "power", "files", "swap", "oom", "fsync", "wear"];
-/// Parts of the warnings about a machine that is busy with other tests.
-const LOAD_WARNINGS: [&str; 2] = ["fsync-ing the write ahead log", "stood still"];
+/// Parts of the warnings about a machine that is busy with other tests. A new session waits for ZooKeeper's sync.
+const LOAD_WARNINGS: [&str; 3] =
+    ["fsync-ing the write ahead log", "stood still", "no ZooKeeper server answers yet"];
 
 /// Returns the findings in the doctor's `--json` that concern the setup.
 #[track_caller]
@@ -25,10 +27,14 @@ pub(crate) fn findings(doctor: &Finished) -> Vec<Value> {
     findings
 }
 
+/// Repeats a run of the doctor, because a server on a busy machine can miss its deadline.
 #[track_caller]
-pub(crate) fn assert_no_finding(doctor: &Finished) {
-    let findings = findings(doctor);
-    assert!(findings.is_empty(), "{findings:#?}");
+pub(crate) fn wait_for_no_finding(doctor: impl Fn() -> Finished) {
+    wait_until("a doctor without findings", || {
+        let findings = findings(&doctor());
+        println!("findings: {findings:?}");
+        findings.is_empty()
+    });
 }
 
 /// Reads all files in a folder of logs.

@@ -228,7 +228,7 @@ fn copy_does_not_age_while_its_deletion_waits_for_a_broker() {
     machines.tool("kafka-topics --create --topic later --replica-assignment 1").success();
     machines.client(1).await_leaders("later");
     machines.tool("kafka-topics --delete --topic later").success();
-    machines.await_listed("--topic later");
+    machines.await_line(1, "Removed the copy of the deleted topic later ");
     wait_until("the later copy to expire", || !machines.recover("").contains("--topic later"));
     assert!(is_kept_below(&machines.disk(1), "order-0009"));
 

@@ -15,6 +15,9 @@ use proto::records::BatchOptions;
 use super::client::{Producer, SHORT_WAIT, Site, TOPIC};
 use super::{commit_offset, has_offset};
 
+/// With these settings, a stall of the machine moves no leader.
+const PATIENT: &[&str] = &["zookeeper.session.timeout.ms=30000", "replica.lag.time.max.ms=30000"];
+
 #[test]
 fn eligible_replica_waits_for_a_broker_that_starts_late() {
     let mut site = Site::new(None, &[]);
@@ -32,7 +35,7 @@ fn eligible_replica_waits_for_a_broker_that_starts_late() {
 
 #[test]
 fn deletion_of_records_ends_eligibility() {
-    let mut site = Site::new(None, SHORT_WAIT);
+    let mut site = Site::new(None, &[SHORT_WAIT, PATIENT].concat());
     site.write("deleted");
     site.write("kept");
     site.stop(&[2, 3]);
@@ -57,8 +60,8 @@ fn offsets_go_with_their_topic_below_the_minimum_isr() {
 
     site.cluster.delete(TOPIC);
     wait_until("the name to be free", || {
-        let answer = site.cluster.ask_controller(5, &create_on(TOPIC, [vec![1]]));
-        answer.is_some_and(|answer| answer.topics[0].error_code.is_none())
+        let answer = site.connect(1).unwrap().call(5, &create_on(TOPIC, [vec![1]])).unwrap();
+        answer.topics[0].error_code.is_none()
     });
     site.stop(&[1]);
     site.start(&[1, 2, 3]);
@@ -67,7 +70,7 @@ fn offsets_go_with_their_topic_below_the_minimum_isr() {
 
 #[test]
 fn older_connections_of_sarama_and_kafka_go_stay_usable() {
-    let mut site = Site::new(None, &[]);
+    let mut site = Site::new(None, PATIENT);
     let mut producer = Producer::new(&mut site);
     let connect = |greeting| {
         let mut connection = site.connect(site.find_txn_coordinator().unwrap()).unwrap();

@@ -149,9 +149,11 @@ fn quota_for_consumers_does_not_apply_to_a_repair() {
 #[test]
 fn repair_continues_when_apaches_broker_has_throttled_it() {
     let java = java_or_skip!();
+    // A JVM that stands still on a busy machine must stay registered.
+    let session = "zookeeper.session.timeout.ms=40000";
     let mut brokers =
-        Brokers::start(&[&["log.scrub.interval.ms=1000", "log.cleaner.enable=false"]]);
-    let lines = [&LINES[..], &["quota.window.num=2"]].concat();
+        Brokers::start(&[&["log.scrub.interval.ms=1000", "log.cleaner.enable=false", session]]);
+    let lines = [&LINES[..], &["quota.window.num=2", session]].concat();
     let folder = brokers.dir.path().join("1");
     let apache = JavaBroker::start(java, "3.9.2", &folder, 1, &brokers.zookeeper, &lines);
     brokers.addrs.push(apache.addr());

@@ -34,12 +34,12 @@ fn data_of_root_and_of_bitnami_is_taken_over() {
         stop_all(servers);
         give(&data, &format!("{former}:0"));
     }
-    let servers = start_healthy(&engine, &[server]);
+    let mut servers = start_healthy(&engine, &[server]);
     // Each container has had a new anonymous volume at /datalog.
     let listed = servers[0].exec("zkCli.sh ls /", "").success();
     assert!(listed.contains("before-0, before-1001"), "{listed}");
     let note = "The user 1000 has taken over /data from the user 1001.";
-    assert!(servers[0].process.log().contains(note));
+    servers[0].wait_for_log(note);
     assert_eq!(owner(&data.join("version-2/log.1")), 1000);
     stop_all(servers);
 }

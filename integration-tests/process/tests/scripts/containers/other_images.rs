@@ -52,8 +52,8 @@ fn variables_of_wurstmeister_work_on_folders_of_root() {
 
     // ZooKeeper has lost its data. As with wurstmeister's image the broker begins a new folder, and keeps the former one.
     fs::remove_dir_all(engine.volume("tree/version-2")).unwrap();
-    let third = start("kafka3");
-    assert!(third[0].process.log().contains("does not use that in /kafka/kafka-logs-kafka1."));
+    let mut third = start("kafka3");
+    third[0].wait_for_log("does not use that in /kafka/kafka-logs-kafka1.");
     assert!(engine.volume("records/kafka-logs-kafka1/t-0").exists());
     stop_all(third);
 }

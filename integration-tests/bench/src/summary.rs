@@ -2,7 +2,7 @@
 
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
-use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, FIRST_ANSWER, P50, P99, RESIDENT};
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, P50, P99, RESIDENT};
 use crate::{groups, logs, reads, scale, scrub, sensors, starts, tails, temporary, zookeeper};
 
 pub(crate) struct Headline {
@@ -22,7 +22,7 @@ const fn headline(
 }
 
 #[rustfmt::skip]
-pub(crate) const HEADLINES: [Headline; 15] = [
+pub(crate) const HEADLINES: [Headline; 12] = [
     headline(sensors::LOAD, RESIDENT, "50 sensors: memory of a broker", "MiB"),
     headline(sensors::LOAD, sensors::CPU, "50 sensors: a broker's share of one core", "%"),
     headline(sensors::LOAD, sensors::DAILY_WRITES, "50 sensors: writes to a disk in a day", "MB"),
@@ -35,10 +35,6 @@ pub(crate) const HEADLINES: [Headline; 15] = [
     headline(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, "produce 1 KB, 5 in flight: CPU time of each", "us"),
     headline(kafka::LARGE_PRODUCE, CPU_PER_GB, "produce 64 KB: CPU time of a GB", "s"),
     headline(zookeeper::START, RESIDENT, "ZooKeeper, idle: memory", "MiB"),
-    // The README quotes these rows of the recorded run. No load measures them any longer.
-    headline("broker, start", FIRST_ANSWER, "broker: start to the first answer", "s"),
-    headline("broker, start", RESIDENT, "broker, idle: memory", "MiB"),
-    headline("one sensor, one broker", sensors::DAILY_WRITES, "one record a second: writes to the disk in a day", "MB"),
 ];
 
 /// The rows of the manual's second table, which the chart does not have.

@@ -493,9 +493,11 @@ fn loggers_name_modules_that_exist() {
 fn readme_quotes_the_current_measurements() {
     let readme = read("README.md");
     let results = read("docs/reference/performance.md");
-    for row in
-        ["| broker, idle: memory |", "| broker: start to the first", "| one record a second:"]
-    {
+    for row in [
+        "| 50 sensors: memory",
+        "| start with 5 GB after a power cut: time",
+        "| 50 sensors: writes",
+    ] {
         let line = results.lines().find(|line| line.starts_with(row)).expect(row);
         for cell in line.split('|').skip(2).take(2) {
             let median = cell.split_once('(').map_or(cell, |(median, _)| median).trim_end();

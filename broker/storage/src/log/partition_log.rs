@@ -366,6 +366,9 @@ impl Log {
             return Ok(());
         }
 
+        // After a kill, a start takes the new segment's name as proof that all earlier offsets were written.
+        self.segments.active_mut().write_buffered()?;
+
         self.free_segment_names(base)?;
         let next = Segment::create(&self.dir, base, now_ms)?;
         let files = match self.segments.seal(self.flush_asked) {

@@ -46,6 +46,26 @@ proptest! {
     }
 }
 
+#[test]
+fn kill_during_a_roll_leaves_no_gap_before_the_new_segment() {
+    let (dir, mut log) = fresh(config());
+    append(&mut log, &[vec![1]], NOW);
+    let staged = batch(&[vec![2]], NOW, BatchOptions::default());
+    log.stage_as_leader(&staged, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
+
+    // A folder stops the roll at the new segment's files. The kill comes after the first of them.
+    let obstacle = dir.path().join(segment::file_name(2, ".index"));
+    std::fs::create_dir(&obstacle).unwrap();
+    log.roll(2, NOW).unwrap_err();
+    std::fs::remove_dir(&obstacle).unwrap();
+    std::fs::write(obstacle.with_extension("log"), "").unwrap();
+
+    let mut started = Log::load(dir.path(), after_a_kill(log.offsets(), config())).unwrap();
+    inspect_suspects(&mut started);
+    assert!(!started.has_damage());
+    assert_eq!((started.log_end(), started.size()), (2, log.size()));
+}
+
 /// With thousands of partitions each write, and each wait for the disk, counts.
 #[test]
 fn nothing_is_written_for_a_log_that_is_as_it_was() {

@@ -41,7 +41,7 @@ const FULL_DISK_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of consecutive failures after which a partition is reported.
 const PERSISTENT_FAILURES: u32 = 5;
 
-/// The same for a leader whose metadata differs. Their pauses last about 10 s, in which a slow disk can create a topic's logs.
+/// Number of such failures if the leader's metadata differs. With the default backoff, a slow disk has 10 s to create its logs.
 const PERSISTENT_METADATA_FAILURES: u32 = 17;
 
 /// Number of answers without a batch after which a search takes it for removed. Earlier answers may have been full or throttled.
@@ -51,6 +51,17 @@ const MAX_EMPTY_ANSWERS: u32 = 30;
 pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
     let grown = FIRST_PAUSE.saturating_mul(1 << failures.saturating_sub(1).min(16));
     grown.min(most)
+}
+
+fn failures_until_report(code: ErrorCode) -> u32 {
+    match code {
+        ErrorCode::UNKNOWN_TOPIC_ID
+        | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        | ErrorCode::NOT_LEADER_OR_FOLLOWER
+        | ErrorCode::UNKNOWN_LEADER_EPOCH
+        | ErrorCode::FENCED_LEADER_EPOCH => PERSISTENT_METADATA_FAILURES,
+        _ => PERSISTENT_FAILURES,
+    }
 }
 
 /// Finished change of a log.
@@ -211,15 +222,7 @@ impl Followers {
 
     /// Pauses a partition for which the leader has returned an error.
     pub(super) fn on_refused(&mut self, partition: &TopicPartition, code: ErrorCode, now: Instant) {
-        let report_at = match code {
-            ErrorCode::UNKNOWN_TOPIC_ID
-            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-            | ErrorCode::NOT_LEADER_OR_FOLLOWER
-            | ErrorCode::UNKNOWN_LEADER_EPOCH
-            | ErrorCode::FENCED_LEADER_EPOCH => PERSISTENT_METADATA_FAILURES,
-            _ => PERSISTENT_FAILURES,
-        };
-        self.count_failure(partition, &format_args!("{code:?}"), report_at, now);
+        self.count_failure(partition, &format_args!("{code:?}"), failures_until_report(code), now);
     }
 
     fn count_failure(
@@ -527,7 +530,7 @@ impl Followers {
             (code, _) => {
                 let why =
                     format!("the leader has not sent offset {offset} for a comparison ({code:?})");
-                self.pause(partition, &why, now);
+                self.count_failure(partition, &why, failures_until_report(code), now);
                 return None;
             }
         }

@@ -297,7 +297,7 @@ impl<'a> Outage<'a> {
         let sentence = match worst {
             Effect::None => works,
             Effect::UnknownReserve => format!(
-                "{works} One more failure may stop writes, depending on min.insync.replicas."
+                "{works} One more failure stops writes, unless min.insync.replicas is low enough."
             ),
             Effect::NoReserve => format!("{works} One more failure stops writes."),
             Effect::UnknownMinimum => {

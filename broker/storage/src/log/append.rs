@@ -246,7 +246,10 @@ impl Log {
             self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
         }
         self.note_unread(offsets.clone());
-        let rolled = self.roll(end_offset, now_ms);
+
+        // No batch shows the epochs of the gap to the recovery after a crash, so they are stored before the gap exists.
+        let stored = self.epoch_file.write(&self.epochs);
+        let rolled = stored.and_then(|()| self.roll(end_offset, now_ms));
         if self.segments.active_index() > index {
             self.log_end = end_offset;
             self.free_space.written_end = end_offset;
@@ -254,10 +257,7 @@ impl Log {
         }
         self.cut_unread(self.log_end);
         self.assert_layout();
-
-        // No batch shows the epochs of the gap to the recovery after a crash.
-        let stored = rolled.and_then(|()| self.epoch_file.write(&self.epochs));
-        self.check_append_result(stored, now_ms)
+        self.check_append_result(rolled, now_ms)
     }
 
     /// Checks that the offsets of fetched batches rise from the log's end on. Their sizes have no limit, because the leader

@@ -138,6 +138,11 @@ impl Log {
                 log.record_start(0)?;
             }
             log.find_lost_start(*first_base, stored_epochs.earliest());
+
+            // A replay from such a snapshot would miss the deleted markers, and leave their transactions open.
+            if !clean && log.start.lost().is_none() {
+                log.producers.remove_snapshots(|offset| offset < *first_base)?;
+            }
         }
 
         // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.

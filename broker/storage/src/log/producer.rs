@@ -483,7 +483,7 @@ impl ProducerState {
         Ok(())
     }
 
-    fn remove_snapshots(&mut self, which: impl Fn(i64) -> bool) -> io::Result<()> {
+    pub(super) fn remove_snapshots(&mut self, which: impl Fn(i64) -> bool) -> io::Result<()> {
         let offsets: Vec<i64> = self.snapshots.iter().copied().filter(|at| which(*at)).collect();
         offsets.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
     }

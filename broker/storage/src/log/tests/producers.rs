@@ -58,6 +58,24 @@ fn a_transaction_that_has_ended_is_not_open_again_when_its_producer_has_expired(
     assert_eq!(log.last_stable(), log.log_end());
 }
 
+/// Retention on a full disk, and a kill while a follower empties its log, leave such a folder.
+#[test]
+fn snapshot_below_the_first_segment_opens_no_transaction() {
+    let (dir, mut log) = fresh(config());
+    log.append_as_leader(&in_transaction(0), Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
+        .unwrap();
+    let snapshot = log.producers.take_snapshot().unwrap().unwrap();
+    let content = std::fs::read(&snapshot).unwrap();
+    log.truncate_fully(1000, NOW).unwrap();
+    append(&mut log, &[vec![3]], NOW);
+    std::fs::write(snapshot, content).unwrap();
+
+    let killed = LoadOptions { clean: false, whole: true, ..options(config()) };
+    let mut log = Log::load(dir.path(), killed).unwrap();
+    log.set_high_watermark(log.log_end());
+    assert_eq!(log.last_stable(), 1001);
+}
+
 /// Sends a batch of `count` records for a producer.
 fn send_numbered(
     log: &mut Log,

@@ -55,12 +55,11 @@ impl Card {
     pub fn cut_power(&self, user: &mut Process) -> Result<()> {
         const LOOP_DEVICES: u64 = 7;
         // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
-        const SHUT_DOWN: &str =
-            "import fcntl, struct; fcntl.ioctl(0, 0x8004587D, struct.pack('I', 2))";
+        const SHUT_DOWN: &str = "import fcntl, os, struct; fcntl.ioctl(os.open('.', 0), 0x8004587D, struct.pack('I', 2))";
         ensure!(major(self.0.metadata()?.dev()) == LOOP_DEVICES, "the card is not mounted");
 
         user.signal(Signal::SIGSTOP);
-        execute(Command::new("python3").args(["-c", SHUT_DOWN]).stdin(fs::File::open(&self.0)?))?;
+        execute(Command::new("python3").args(["-c", SHUT_DOWN]).current_dir(&self.0))?;
         user.kill();
 
         execute(Command::new("umount").arg(&self.0))?;

@@ -2,10 +2,11 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;
+use std::time::Duration;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::card::Card;
-use harness::proc::{Process, skipped, wait_until};
+use harness::proc::{Process, pace_load, skipped, wait_until};
 use harness::zk::ZkConfig;
 use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions};
@@ -40,7 +41,11 @@ fn start_after_a_power_cut_is_short_and_keeps_all_synced_records() {
     };
     let logs = card.0.join("logs");
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = [&format!("log.dirs={}", logs.display()), "log.retention.ms=-1"];
+    let lines = [
+        &format!("log.dirs={}", logs.display()),
+        "log.retention.ms=-1",
+        "zookeeper.session.timeout.ms=6000",
+    ];
     let config =
         BrokerConfig::new(&dir.path().join("broker"), 0, &zookeeper.connect_string(), &lines);
     let connect = || {
@@ -56,6 +61,8 @@ fn start_after_a_power_cut_is_short_and_keeps_all_synced_records() {
         let sent = kept + 700;
         for number in kept..sent {
             wait_until("an append", || append(&mut client, number).is_none());
+            // The limit holds while the disk keeps up. A memory card takes about these 20 MB a second.
+            pace_load(Duration::from_millis(25));
         }
         if is_written_back {
             card.write_back().unwrap();
@@ -69,8 +76,7 @@ fn start_after_a_power_cut_is_short_and_keeps_all_synced_records() {
 
         let records = client.read_to_end(TOPIC, 0);
         kept = records.len();
-        // The flush of the last resume point may have been running.
-        let max_lost = if is_written_back { 0 } else { 2 * MAX_RECOVERED_BYTES / VALUE_BYTES };
+        let max_lost = if is_written_back { 0 } else { MAX_RECOVERED_BYTES / VALUE_BYTES };
         assert!(sent - kept <= max_lost, "{kept} of {sent} records");
         for (number, (offset, value)) in records.into_iter().enumerate() {
             assert!(offset == number as i64 && value == value_of(number), "record {number}");

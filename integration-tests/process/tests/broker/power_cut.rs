@@ -2,12 +2,14 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
-use harness::broker::{BrokerConfig, RawKafka};
+use harness::broker::{BrokerConfig, RawKafka, fetch};
 use harness::card::Card;
 use harness::proc::{Process, pace_load, skipped, wait_until};
 use harness::zk::ZkConfig;
+use nix::sched::{CloneFlags, unshare};
 use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions};
 
@@ -34,6 +36,12 @@ fn read_bytes(process: &Process) -> usize {
 #[test]
 #[ignore = "writes a gigabyte to a loop device"]
 fn start_after_a_power_cut_is_short_and_keeps_all_synced_records() {
+    // A namespace of another test would inherit the mount, and keep its dead file system alive.
+    if let Err(why) = unshare(CloneFlags::CLONE_NEWNS) {
+        return skipped(&format!("cannot create a mount namespace: {why}"));
+    }
+    assert!(Command::new("mount").args(["--make-rprivate", "/"]).status().unwrap().success());
+
     let dir = tempfile::tempdir().unwrap();
     let card = match Card::mount(dir.path().join("card")) {
         Ok(card) => card,
@@ -51,6 +59,10 @@ fn start_after_a_power_cut_is_short_and_keeps_all_synced_records() {
     let connect = || {
         let mut client = RawKafka::connect(config.addr()).unwrap();
         client.await_leaders(TOPIC);
+        wait_until("the end of the recovery", || {
+            let answer = client.call(11, &fetch(TOPIC, 0)).unwrap();
+            answer.responses[0].partitions[0].error_code.is_none()
+        });
         client
     };
 

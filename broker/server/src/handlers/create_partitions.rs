@@ -58,10 +58,12 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
 
         let mut results = Vec::with_capacity(grown.len());
         let deadline = topics::deadline(request.timeout_ms);
-        let led = join_each(grown.iter(), |(name, done)| async {
+        let broker = &call.broker;
+        let validate_only = request.validate_only;
+        let led = join_each(grown.iter(), |(name, done)| async move {
             match done {
-                Ok(count) if !request.validate_only => {
-                    topics::wait_for_leaders(&call.broker, name, *count, deadline).await
+                Ok(count) if !validate_only => {
+                    topics::wait_for_leaders(broker, name, *count, deadline).await
                 }
                 _ => true,
             }

@@ -165,11 +165,9 @@ impl<'a> Client<'a> {
         } else {
             (Op::Write, ANY_VERSION)
         };
-        let request = SetDataRequest {
-            path: &format!("/{key}"),
-            data: Some(&value.to_be_bytes()),
-            version: expected,
-        };
+        let path = format!("/{key}");
+        let data = value.to_be_bytes();
+        let request = SetDataRequest { path: &path, data: Some(&data), version: expected };
         let request = (OpCode::SetData, request.to_vec());
         let (outcome, mut event, body) = self.submit(&request, ErrorCode::BadVersion);
         (event.value, event.expected) = (value, expected);

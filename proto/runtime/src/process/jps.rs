@@ -14,6 +14,9 @@ use nix::unistd::{SysconfVar, Uid, User, sysconf};
 /// A JVM's own are longer.
 const MAX_ENTRY_BYTES: u64 = 16 << 10;
 
+/// Private and sticky. systemd removes files from `/tmp` that have not changed for ten days, unless they are sticky.
+const ENTRY_MODE: u32 = 0o1600;
+
 /// The entry, until it is dropped.
 #[derive(Debug)]
 pub struct Listed {
@@ -36,7 +39,7 @@ fn register_in(folder: &Path, pid: u32, command: &str) -> io::Result<Listed> {
     // Of an earlier process with this number.
     let _ = fs::remove_file(&path);
     let mut options = OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600);
+    options.write(true).create_new(true).mode(ENTRY_MODE);
 
     let file = options.custom_flags(libc::O_NOFOLLOW).open(&path)?;
     let mut lock = Flock::lock(file, FlockArg::LockExclusiveNonblock)
@@ -165,13 +168,14 @@ mod tests {
             names
         };
         // no processes have these numbers, and a JVM's file is not ours
-        fs::create_dir(&folder).unwrap();
+        ensure_own_folder(&folder).unwrap();
         fs::write(folder.join("4294967295"), "short").unwrap();
         fs::write(folder.join("4294967294"), vec![0; 32 << 10]).unwrap();
         let listed = register_in(&folder, 4_294_967_293, "Main").unwrap();
         assert_eq!(names(), ["4294967293", "4294967294"]);
-        let length = fs::metadata(&listed.path).unwrap().len();
-        assert_eq!(length % 4096, 0);
+        let entry = fs::metadata(&listed.path).unwrap();
+        assert_eq!(entry.len() % 4096, 0);
+        assert_ne!(entry.mode() & libc::S_ISVTX, 0, "systemd would remove it");
         drop(listed);
         assert_eq!(names(), ["4294967294"]);
         // other users may write there

@@ -1,8 +1,10 @@
-//! Facts from the kernel's tables and its log: the connections of each client, and the servers that were killed for memory.
+//! Facts from the kernel's tables and its log: the connections of each client, the servers that were killed for memory,
+//! and the voltage of a Raspberry Pi.
 #![allow(clippy::disallowed_methods, reason = "reads the system of this machine")]
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::Path;
 use std::process::Command;
 
 use super::facts::ConfigFile;
@@ -11,6 +13,10 @@ use crate::tool::process::read_file;
 const DEFAULT_MAX_CLIENT_CONNECTIONS: i64 = 60;
 /// The state of a connected socket in the kernel's tables.
 const ESTABLISHED: &str = "01";
+/// The flags of a Raspberry Pi's firmware.
+const THROTTLED_FILE: &str = "sys/devices/platform/soc/soc:firmware/get_throttled";
+/// The flags for a voltage that is too low now, and for one that was too low since the kernel last cleared the flag.
+const LOW_VOLTAGE: u64 = 0x1_0001;
 
 /// Returns the clients' addresses that have all the connections which a ZooKeeper server allows them, with that number.
 pub(super) fn find_limited_clients(
@@ -65,8 +71,38 @@ pub(super) fn classify_kills(total: u64) -> (u64, u64) {
     if total == 0 {
         return (0, 0);
     }
-    let log = Command::new("dmesg").output().map(|done| done.stdout).unwrap_or_default();
-    count_kills(&String::from_utf8_lossy(&log), total)
+    count_kills(&search_log("Killed process "), total)
+}
+
+/// Returns whether this is a Raspberry Pi whose voltage was too low since the boot.
+pub(super) fn had_low_voltage(root: &Path, search_log: impl Fn(&str) -> String) -> bool {
+    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+    let flags = read(root.join(THROTTLED_FILE));
+    if u64::from_str_radix(flags.trim(), 16).is_ok_and(|flags| flags & LOW_VOLTAGE != 0) {
+        return true;
+    }
+
+    // The driver of this sensor clears the flag every 2 s, and logs "Undervoltage" or, in older kernels, "Under-voltage".
+    let sensors = std::fs::read_dir(root.join("sys/class/hwmon")).into_iter().flatten().flatten();
+    let mut names = sensors.map(|sensor| read(sensor.path().join("name")));
+    names.any(|name| name.trim() == "rpi_volt") && !search_log("voltage detected!").is_empty()
+}
+
+/// Returns the lines with this text that the kernel has logged since the boot, as far as this user may read them.
+pub(super) fn search_log(text: &str) -> String {
+    let search = |command: &mut Command| {
+        let output = command.output().map(|done| done.stdout).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
+        String::from_iter(output.split_inclusive('\n').filter(|line| line.contains(text)))
+    };
+
+    let recent = search(&mut Command::new("dmesg"));
+    if !recent.is_empty() {
+        return recent;
+    }
+
+    // The kernel drops its oldest lines, and Debian shows the others only to root. The group adm may read the journal.
+    search(Command::new("journalctl").args(["-k", "--lines=1000", "--grep", text]))
 }
 
 fn count_kills(log: &str, total: u64) -> (u64, u64) {
@@ -88,5 +124,27 @@ mod tests {
         assert_eq!(count_kills(&line("rustc"), 1), (0, 0));
         assert_eq!(count_kills(&(line("rustc") + &line("broker")), 2), (1, 0));
         assert_eq!(count_kills("", 2), (0, 2));
+    }
+
+    #[test]
+    fn past_dip_of_the_voltage_is_found_in_the_log_of_a_pi() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        };
+        let is_found_with =
+            |log: &str| had_low_voltage(root.path(), |text| log.matches(text).collect());
+        assert!(!is_found_with("regulator: Undervoltage detected!"));
+
+        write("sys/class/hwmon/hwmon1/name", "rpi_volt\n");
+        write(THROTTLED_FILE, "20000\n");
+        assert!(!is_found_with("EXT4-fs (mmcblk0p2): re-mounted."));
+        assert!(is_found_with("hwmon hwmon1: Undervoltage detected!"));
+        assert!(is_found_with("Under-voltage detected! (0x00050005)"));
+
+        write(THROTTLED_FILE, "50000\n");
+        assert!(is_found_with(""));
     }
 }

@@ -30,9 +30,6 @@ use crate::tool::{Error, QUORUM_FOLDER};
 /// Files whose owners are compared: deeper ones were made by the same server.
 const MAX_COMPARED_FILES: usize = 10_000;
 
-/// Bits of a Raspberry Pi's `get_throttled`: too low a voltage now, and since the start.
-const LOW_VOLTAGE: u64 = 0x1_0001;
-
 /// Reads a configuration file without its unknown keys.
 pub fn read_config_file(path: &str, kafka: Option<&dyn KafkaSupport>) -> Result<ConfigFile, Error> {
     keep_known_keys(ConfigFile::read(path)?, kafka)
@@ -66,7 +63,7 @@ pub(super) async fn inspect(
         oom_kills,
         unnamed_oom_kills,
         failed_post: crate::findings::notifications::read_failure(),
-        low_voltage: had_low_voltage(root),
+        low_voltage: kernel::had_low_voltage(root, kernel::search_log),
         last_backup: crate::findings::backups::LastBackup::read(),
         link_mbits: storage::link_mbits(root),
         units: installed_units(root),
@@ -419,12 +416,6 @@ fn oom_kills(root: &Path) -> u64 {
     read_number_after(&root.join("proc/vmstat"), "oom_kill ").unwrap_or(0)
 }
 
-fn had_low_voltage(root: &Path) -> bool {
-    let path = root.join("sys/devices/platform/soc/soc:firmware/get_throttled");
-    let flags = std::fs::read_to_string(path).unwrap_or_default();
-    u64::from_str_radix(flags.trim(), 16).is_ok_and(|flags| flags & LOW_VOLTAGE != 0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -437,21 +428,17 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         };
-        assert!(!had_low_voltage(dir.path()) && disk_errors(dir.path()).is_empty());
+        assert!(disk_errors(dir.path()).is_empty());
         write("sys/fs/ext4/mmcblk0p2/errors_count", "3\n");
         write("sys/fs/ext4/sda1/errors_count", "0\n");
         write("sys/fs/ext4/features/x", "");
         write("proc/vmstat", "nr_free_pages 7\noom_kill 2\n");
-        write("sys/devices/platform/soc/soc:firmware/get_throttled", "50000\n");
         assert_eq!(disk_errors(dir.path()), [("mmcblk0p2".to_owned(), 3)]);
         assert_eq!(oom_kills(dir.path()), 2);
         write("lib/systemd/system/kafka.service", "");
         assert!(installed_units(dir.path()).is_empty());
         write("run/systemd/system/x", "");
         assert_eq!(installed_units(dir.path()), ["kafka"]);
-        assert!(had_low_voltage(dir.path()));
-        write("sys/devices/platform/soc/soc:firmware/get_throttled", "20000\n");
-        assert!(!had_low_voltage(dir.path()));
     }
 
     #[test]

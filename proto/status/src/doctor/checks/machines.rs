@@ -154,7 +154,7 @@ fn findings_where(
 pub(super) fn check_power(facts: &Facts) -> Vec<Finding> {
     let is_set = |machine: &Machine| machine.low_voltage;
     findings_where(facts, is_set, |_| {
-        let sentence = "the power supply is too weak: the voltage was too low since the last start";
+        let sentence = "the power supply is too weak: the voltage was too low since the last boot";
         Rule::Power.warning(sentence, "vcgencmd get_throttled, with another power supply or cable")
     })
 }

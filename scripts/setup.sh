@@ -63,6 +63,8 @@ at_least() { [ "$(printf '%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; }
 # The version of rustc, or nothing if it is not installed.
 rust_version() { { rustc --version 2> /dev/null || true; } | cut -d' ' -f2; }
 
+is_ubuntu() { grep -qsE '^ID(_LIKE)?=.*ubuntu' /etc/os-release; }
+
 # Debian 12 ships newer compilers in addition to its old default, under other package names.
 rust_package() { # rustc, cargo, rustfmt or clippy
   local codename
@@ -75,24 +77,84 @@ rust_package() { # rustc, cargo, rustfmt or clippy
   esac
 }
 
-# A Rust of at least the version that Cargo.toml names, on the PATH as cargo and rustc, and a C compiler for its linker.
+# The oldest Rust that compiles the sources.
+# shellcheck disable=SC2154 # the sourcing script sets root
+oldest_rust() { sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
+
+has_rust() { command -v cargo > /dev/null && at_least "$(rust_version)" "$(oldest_rust)"; }
+
+# The shell in which rustup was installed does not have this folder on its PATH yet.
+add_cargo_folder() {
+  if [[ :$PATH: != *":$HOME/.cargo/bin:"* ]] || ! has_rust; then PATH=$HOME/.cargo/bin:$PATH; fi
+}
+
+# Whether rustup manages the compiler on the PATH.
+is_rust_from_rustup() { [ "$(rustup which rustc 2> /dev/null)" -ef "$(rustc --print sysroot 2> /dev/null)/bin/rustc" ]; }
+
+# Whether apt is known to offer only an older Rust, as that of Ubuntu 24.04 does.
+is_rust_of_apt_too_old() {
+  local offered
+  # Debian 12 replaces its newer compiler in updates, which apt may not know yet.
+  [ "$(rust_package rustc)" = rustc ] || return 1
+  offered=$(LC_ALL=C apt-cache policy rustc 2> /dev/null | sed -n 's/^ *Candidate: \([0-9][0-9.]*\).*/\1/p')
+  [ -n "$offered" ] && ! at_least "$offered" "$(oldest_rust)"
+}
+
+# Ends the script with the commands that install rustup's current Rust on this system.
+exit_for_rustup() { # reason
+  local command sudo='sudo '
+  [ "$(id -u)" != 0 ] || sudo=
+  if command -v rustup > /dev/null; then
+    command='rustup update stable && rustup default stable'
+  elif apt-cache show rustup &> /dev/null; then
+    command="${sudo}apt-get install -y rustup && rustup default stable"
+  else
+    command='curl -sSf https://sh.rustup.rs | sh -s -- -y && . ~/.cargo/env'
+    command -v curl > /dev/null || command="${sudo}apt-get install -y curl && $command"
+  fi
+  echo "$1 Run this, and then try again: $command" >&2
+  exit 1
+}
+
+# Puts a Rust that is new enough on the PATH, as cargo and rustc, and a C compiler for its linker.
 need_rust() {
-  local wanted have packages=()
-  wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml")
-  [ -d "$HOME/.cargo/bin" ] && PATH=$HOME/.cargo/bin:$PATH
+  local packages=()
+  add_cargo_folder
   command -v cc > /dev/null || packages+=(gcc libc6-dev)
-  have=$(rust_version)
-  if [ -z "$have" ] || ! at_least "$have" "$wanted" || ! command -v cargo > /dev/null; then
+  # The programs of rustup would hide those of a package.
+  if ! has_rust && ! command -v rustup > /dev/null && ! is_rust_of_apt_too_old; then
     packages+=("$(rust_package rustc)" "$(rust_package cargo)")
   fi
-  [ ${#packages[@]} -gt 0 ] || return 0
-  install_packages "A C compiler and Rust $wanted or newer are needed." "${packages[@]}" || exit 1
-  hash -r
-  have=$(rust_version)
-  if [ -z "$have" ] || ! at_least "$have" "$wanted"; then
-    echo "rustc ${have:-} is too old: $wanted is needed (https://rustup.rs installs it)." >&2
-    exit 1
+  if [ ${#packages[@]} -gt 0 ]; then
+    install_packages "A C compiler and Rust $(oldest_rust) or newer are needed." "${packages[@]}" || exit 1
+    hash -r
   fi
+  has_rust || exit_for_rustup "Rust $(oldest_rust) or newer is needed."
+}
+
+# Puts exactly the oldest Rust on the PATH, with its Clippy and its rustfmt. Debian 13 has that version.
+need_oldest_rust() {
+  local oldest prefix program
+  oldest=$(oldest_rust)
+  prefix=$(realpath -m "${CARGO_TARGET_DIR:-target}/rust-$oldest")
+  add_cargo_folder
+  [[ $(rust_version) != "$oldest".* ]] || return 0
+
+  if command -v micromamba > /dev/null; then
+    [ -d "$prefix/links" ] || micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "rust=$oldest"
+    # The other programs of that installation would hide the system's.
+    mkdir -p "$prefix/links"
+    for program in cargo cargo-clippy cargo-fmt clippy-driver rustc rustdoc rustfmt; do
+      ln -sf "../bin/$program" "$prefix/links/"
+    done
+    PATH=$prefix/links:$PATH
+  elif command -v rustup > /dev/null; then
+    rustup toolchain install "$oldest" --no-self-update --profile minimal --component clippy,rustfmt
+    export RUSTUP_TOOLCHAIN=$oldest
+  fi
+
+  need_rust
+  [[ $(rust_version) = "$oldest".* ]] || exit_for_rustup "This run needs exactly Rust $oldest, which it gets from rustup."
 }
 
 # Prints the memory of the machine in kB, or the lowest limit among this process's cgroups and their parents.

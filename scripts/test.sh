@@ -120,7 +120,7 @@ need_venv() { python3 -c 'import ensurepip, venv' 2> /dev/null || packages+=(pyt
 
 need_rustfmt() {
   cargo fmt --version &> /dev/null && return
-  if command -v rustup > /dev/null; then
+  if is_rust_from_rustup; then
     rustup component add rustfmt
   else
     packages+=("$(rust_package rustfmt)")
@@ -129,7 +129,7 @@ need_rustfmt() {
 
 need_clippy() {
   at_least "$(clippy_version)" "$lints_from" && return
-  if command -v rustup > /dev/null; then
+  if is_rust_from_rustup; then
     rustup component add clippy
   else
     packages+=("$(rust_package clippy)")

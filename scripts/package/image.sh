@@ -32,6 +32,14 @@ check_programs() {
 # Unpacks Debian's packages into the tar file $1.
 fetch_debian_layer() {
   local apt=$work/apt tree=$work/debian package command
+  if is_ubuntu && [ "$machine" != "$(dpkg --print-architecture)" ]; then
+    echo "Ubuntu's archive for this machine has no packages for $machine. Build the images with Docker instead:" >&2
+    for package in zk-server broker; do
+      echo "docker build --platform linux/${machine/armhf/arm/v7} --target $package --tag localhost/$package ." >&2
+    done
+    exit 1
+  fi
+
   echo "Fetching Debian's packages for $machine (35 MB) ..." >&2
   init_apt "$apt" "$machine"
   download_packages "$apt" "${image_packages[@]}"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Sourced by package.sh and release.sh, never run: a compiler, Rust's standard library and a linker for another machine,
-# unpacked below $tools. Nothing is installed, so the system's packages stay as they are, and an ordinary user can do it.
+# unpacked below $tools. Only rustup may get a further target. The system's packages stay as they are, and an ordinary user can do it.
 
 # shellcheck disable=SC2154 # the sourcing script sets root
 tools=$root/target/packages/tools
@@ -64,23 +64,31 @@ need_zig() {
 }
 
 # A compiler with the standard library of machine $1, which Debian calls $2: the one on the PATH if it has that
-# (rustup target add $1), else Debian's.
+# library or rustup adds it, else Debian's.
 need_std() {
   local std
   std=$(rustc --print target-libdir --target "$1" 2> /dev/null || true)
   if compgen -G "$std/libstd-*.rlib" > /dev/null; then return; fi
+  if is_rust_from_rustup && rustup target add "$1"; then return; fi
+
   export RUSTC=$tools/rust-$2/rustc
   # The compiler may use libraries of the system, which an upgrade removes.
   "$RUSTC" --version &> /dev/null || unpack_rust "$2"
 }
 
+exit_for_std() {
+  local reason="The build needs Rust's standard library for $machine, which this system's packages do not provide."
+  is_rust_from_rustup || exit_for_rustup "$reason"
+  echo "$reason Run this, and then try again: rustup target add $target" >&2
+  exit 1
+}
+
 # Debian's compiler of this machine and the standard library of $1, from package lists of our own.
 unpack_rust() {
   local work=$tools/rust-$1.new host package
-  if ! command -v apt-get > /dev/null; then
-    echo "There is no apt-get here to fetch Rust's standard library for $1: with rustup, add the target and run this again." >&2
-    exit 1
-  fi
+  # Ubuntu keeps its packages for ARM in another archive, which a PC does not list.
+  if ! command -v apt-get > /dev/null || is_ubuntu; then exit_for_std; fi
+
   echo "Fetching a compiler for $1 (200 MB) ..."
   host=$(dpkg --print-architecture)
   rm -rf "$work" "$tools/rust-$1"
@@ -100,7 +108,7 @@ CONF
   APT_CONFIG=$work/apt.conf apt-get install -y -q=2 --download-only --reinstall --no-install-recommends \
     "$package" "libstd-rust${package#rustc}-dev" "libstd-rust${package#rustc}-dev:$1" > "$work/log" || {
     cat "$work/log" >&2
-    exit 1
+    exit_for_std
   }
   for package in "$work"/cache/archives/*.deb; do
     case ${package##*/} in

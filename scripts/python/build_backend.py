@@ -31,8 +31,11 @@ def run(*command: str | Path) -> bytes:
 def check_requirements() -> None:
     if not sysconfig.get_platform().startswith("linux"):
         sys.exit("zookeeper-kafka runs only on Linux: on macOS or Windows, install it in a container or in WSL.")
-    if not (shutil.which("cargo") and shutil.which("rustc")):
-        sys.exit("The build needs Rust, which is not in PATH: get it from https://rustup.rs, or install a built wheel.")
+
+    # The script prints the commands that help on this system. Without the right to install, it runs none of them.
+    script = "root=$PWD; . scripts/setup.sh; may_install() { false; }; has_rust || { need_rust; false; }"
+    if not shutil.which("bash") or subprocess.run(["bash", "-c", script], cwd=ROOT, check=False).returncode != 0:
+        sys.exit("The build needs Rust 1.85 or newer in PATH, and bash. A built wheel installs without Rust.")
 
 
 def build_programs() -> Path:

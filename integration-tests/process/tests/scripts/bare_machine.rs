@@ -119,6 +119,46 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
     assert!(finished.stdout.contains("as root: apt-get update"), "{finished:?}");
 }
 
+#[test]
+fn old_compiler_of_rustup_is_not_replaced_by_a_package() {
+    let old = [("cc", ""), ("cargo", ""), ("rustc", "echo rustc 1.75.0"), ("rustup", "")];
+    let finished = on_a_bare_machine("quickstart.sh", &old);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    assert!(finished.stderr.contains("try again: rustup update stable"), "{finished:?}");
+}
+
+/// Runs a function of the scripts as on Ubuntu 24.04, whose archive has rustup and Rust 1.75.
+fn on_ubuntu(function: &str, programs: &[(&str, &str)]) -> Finished {
+    let machine = Machine::new(programs);
+    machine.program("cc", "");
+    machine.program("apt-get", "echo apt-get $*");
+    machine.program("apt-cache", "echo '  Candidate: 1.75.0+dfsg0ubuntu1-0ubuntu7'");
+
+    let script = format!(
+        r#". "$root/scripts/setup.sh"; . "$root/scripts/package/toolchain.sh"
+        is_ubuntu() {{ true; }}; rust_package() {{ echo $1; }}
+        tools=$HOME/tools; name_machine arm64; {function}"#
+    );
+    machine.program("checkout/scripts/call", &script);
+    machine.run("call", &[("root", repo_root().to_str().unwrap())])
+}
+
+#[test]
+fn ubuntu_gets_its_rust_and_the_library_for_a_pi_from_rustup() {
+    const NEED_STD: &str = "need_std $target $machine";
+    for function in ["need_rust", NEED_STD] {
+        let finished = on_ubuntu(function, &[]);
+        let advice = "sudo apt-get install -y rustup && rustup default stable\n";
+        assert!(finished.stderr.ends_with(advice), "{finished:?}");
+        assert_eq!((finished.status.code(), &*finished.stdout), (Some(1), ""));
+    }
+
+    let rustup = "if [ $1 = which ]; then echo $HOME/bin/rustc; else echo rustup $*; fi";
+    let rust = [("rustup", rustup), ("rustc", "echo $HOME"), ("bin/rustc", "")];
+    let output = on_ubuntu(NEED_STD, &rust).success();
+    assert_eq!(output, "rustup target add aarch64-unknown-linux-gnu\n");
+}
+
 /// A foreign ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
 #[test]
 fn a_port_that_is_taken_ends_the_quickstart() {

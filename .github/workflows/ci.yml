@@ -17,21 +17,30 @@ jobs:
       matrix:
         # An ARM processor reorders accesses to memory, as that of a Raspberry Pi does.
         runner: [ubuntu-latest, ubuntu-24.04-arm]
+        # Debian 13 has the oldest Rust that compiles the sources, and Debian 12 gets newer ones as updates.
+        debian: [bookworm, trixie]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # The scripts install Debian's packages. Tests wait for detached servers to end, so an init process has to reap those.
+    # The simulated disks are in /dev/shm, for which Docker's default is 64 MB.
     container:
-      image: debian:bookworm
-      options: --init
+      image: debian:${{ matrix.debian }}
+      options: --init --shm-size=2g
     steps:
       # Without git the checkout is an archive, which has no history.
-      - run: apt-get update && apt-get install -y git ca-certificates
+      - run: apt-get update && apt-get install -y git ca-certificates sudo
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: scripts/test.sh
+      - name: Create a normal user
+        run: |
+          useradd --create-home --shell /bin/bash pi
+          echo 'pi ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/pi
+          chown -R pi: .
+      # A login gives the user the system's umask.
+      - run: su --login -w CI,CARGO_INCREMENTAL,CARGO_PROFILE_DEV_DEBUG,TEST_SEED,PROPTEST_RNG_SEED pi -c "$PWD/scripts/test.sh"
         env:
           CARGO_INCREMENTAL: "0"
           CARGO_PROFILE_DEV_DEBUG: "0"

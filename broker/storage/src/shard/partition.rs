@@ -2,7 +2,8 @@
 //! kafka.cluster.Partition; what a leader concludes from its followers' fetches is decided in `partition/leader.rs`.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -81,6 +82,8 @@ pub struct Partition {
     shortage_logged_ms: Option<i64>,
     /// as follower: the high watermark of the leader's last answer, or 0 if that one holds deletions
     pub(super) leaders_purgeable_end: i64,
+    /// The log directory to which the log is being copied. The move owns the path.
+    pub(super) move_target: Weak<PathBuf>,
     /// from a write until the waiting followers have it
     pub(super) last_write: Option<Box<LastWrite>>,
 }
@@ -107,6 +110,7 @@ impl Partition {
             is_of_former_topic: false,
             shortage_logged_ms: None,
             leaders_purgeable_end: 0,
+            move_target: Weak::new(),
             last_write: None,
         }
     }

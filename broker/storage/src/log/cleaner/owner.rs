@@ -71,6 +71,11 @@ impl Log {
         self.cleaned_to
     }
 
+    /// Returns the offset after the last tombstone or marker that was purged.
+    pub(crate) fn purged_end(&self) -> i64 {
+        self.purged.end()
+    }
+
     pub fn set_cleaned_to(&mut self, offset: Option<i64>) {
         if offset.is_some_and(|to| to > self.log_end) {
             tracing::warn!(

@@ -6,6 +6,7 @@ pub(super) mod empty_logs;
 pub(super) mod flusher;
 pub(super) mod folders;
 pub(super) mod full_disk;
+mod future_log;
 pub(super) mod high_watermarks;
 pub(super) mod moves;
 pub(super) mod removal;

@@ -7,35 +7,28 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use broker_common::names::TopicPartition;
-use bytes::Bytes;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::folders;
-use super::retirement::Fate;
-use crate::log::{
-    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, checkpoint, file,
-    valid_batch_prefix,
+use super::future_log::{
+    COPY_CHUNK_BYTES, Original, Replaced, apply_to_copy, empty_log_options, read_planned,
+    swap_on_shard,
 };
-use crate::partition::follower::{EpochEnd, cut_by_epoch};
+use super::retirement::Fate;
+use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file};
 use crate::shard::command::{Command, ReadItem, Tries};
 use crate::shard::manager::Dirs;
-use crate::shard::partition::Partition;
 use crate::shard::shards::Shards;
 use crate::shard::startup::dirs::{delete_name, future_name, stray_name};
 use crate::shard::upkeep::control::Event;
 use crate::shard::worker::not_here_error;
-
-/// Bytes that are read and written at once. A shard copies as many itself when it replaces a log, so that a busy
-/// partition does not run away from its copy.
-const COPY_CHUNK_BYTES: usize = 1 << 20;
 
 /// Pause of a move that is held back, or whose partition has no role for now.
 const THROTTLED_MOVE_PAUSE: Duration = Duration::from_millis(100);
@@ -412,7 +405,9 @@ impl Shared {
         partition: &TopicPartition,
         to: &Path,
     ) -> Result<Box<Log>, MoveError> {
-        let (copy, mut original) = self.begin_copy(id, partition)?;
+        // Compaction pauses until this is dropped.
+        let target = Arc::new(to.to_owned());
+        let (copy, mut original) = self.begin_copy(id, partition, &target)?;
         let mut copy = Box::new(copy);
         loop {
             self.record_progress(id, partition, &copy)?;
@@ -457,9 +452,12 @@ impl Shared {
         &self,
         id: u64,
         partition: &TopicPartition,
+        target: &Arc<PathBuf>,
     ) -> Result<(Log, Original), MoveError> {
         let (original, config, source) = loop {
-            let asked = self.shards.blocking_run_on(partition, |hosted| {
+            let target = Arc::downgrade(target);
+            let asked = self.shards.blocking_run_on(partition, move |hosted| {
+                hosted.move_target = target;
                 let log = &hosted.log;
                 let config = log.config().clone();
                 let dir = log.dir().to_owned();
@@ -541,158 +539,5 @@ impl Shared {
         let _ = written.blocking_recv();
         self.dirs.retire_folder(partition, old.dir(), Fate::Moved)?;
         old.dir().parent().map_or(Ok(()), file::sync_dir)
-    }
-}
-
-fn empty_log_options(partition: &TopicPartition, config: LogConfig) -> LoadOptions {
-    LoadOptions {
-        name: partition.to_string(),
-        config,
-        log_start: 0,
-        recovery_point: 0,
-        clean: true,
-        whole: false,
-        now_ms: now_ms(),
-    }
-}
-
-/// Reads the valid batches that a plan names.
-fn read_planned(plan: &ReadPlan) -> Result<Bytes, LogError> {
-    let Some(source) = &plan.file else {
-        return Ok(Bytes::new());
-    };
-    let mut bytes = vec![0; plan.len];
-    source.read_exact_at(&mut bytes, plan.position)?;
-    Ok(valid_batch_prefix(&Bytes::from(bytes))?)
-}
-
-/// Appends the records to the copy, or truncates it if it has diverged from its source. Returns the number of copied bytes.
-fn apply_to_copy(copy: &mut Log, plan: &ReadPlan, records: &Bytes) -> Result<usize, LogError> {
-    if let Some(end) = plan.diverging {
-        let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);
-        let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
-        let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
-        copy.truncate_to(cut.offset, now_ms())?;
-        return Ok(0);
-    }
-    if !records.is_empty() {
-        copy.append_as_follower(records, now_ms())?;
-    }
-    Ok(records.len())
-}
-
-enum Replaced {
-    Done(Box<Log>),
-    /// the log has got more meanwhile
-    NotYet(Box<Log>),
-    /// a repair has replaced records that the copy has
-    Outdated(Box<Log>, Original),
-}
-
-/// A log at the beginning of its copy.
-#[derive(Debug, Clone, Copy)]
-struct Original {
-    start: i64,
-    cleaned_to: Option<i64>,
-    copy_count: u32,
-}
-
-impl Original {
-    fn of(log: &Log) -> Self {
-        Self {
-            start: log.first_offset(),
-            cleaned_to: log.cleaned_to(),
-            copy_count: log.copy_count(),
-        }
-    }
-}
-
-/// On the shard's thread: the copy gets its final name and the partition, if it has everything. The few records of the
-/// last moment are copied here.
-fn swap_on_shard(
-    hosted: &mut Partition,
-    mut copy: Box<Log>,
-    original: Original,
-    to: &Path,
-) -> Result<Replaced, LogError> {
-    let log = &mut hosted.log;
-    log.check_usable()?;
-    if log.copy_count() != original.copy_count {
-        return Ok(Replaced::Outdated(copy, Original::of(log)));
-    }
-
-    // Premise: the copy has every record of the log on its disk, so the log's folder can be removed.
-    if !complete_copy(log, &mut copy)? {
-        return Ok(Replaced::NotYet(copy));
-    }
-
-    copy.inherit_state_from(log)?;
-    // a log that was cut meanwhile is compacted to less
-    copy.set_cleaned_to(original.cleaned_to.min(log.cleaned_to()));
-    file::rename_dir(copy.dir(), to)?;
-    copy.set_dir(to);
-    let old = std::mem::replace(log, *copy);
-    Ok(Replaced::Done(Box::new(old)))
-}
-
-/// Appends the log's last records to the copy. Returns whether the two are then equal.
-fn complete_copy(log: &mut Log, copy: &mut Log) -> Result<bool, LogError> {
-    let is_in_range = (log.log_start()..=log.log_end()).contains(&copy.log_end());
-    // The epochs are compared first. Records of a later epoch would hide that the copy has truncated ones.
-    if !is_in_range || has_diverged(log, copy)? {
-        return Ok(false);
-    }
-
-    if copy.log_end() < log.log_end() {
-        let read = log.read(copy.log_end(), COPY_CHUNK_BYTES, Isolation::LogEnd, true, Disk::Never);
-        let Ok(plan) = read else {
-            return Ok(false);
-        };
-        apply_to_copy(copy, &plan, &read_planned(&plan)?)?;
-        copy.flush(now_ms())?;
-    }
-    Ok(copy.log_end() == log.log_end())
-}
-
-/// Whether the log was truncated below the end of its copy.
-fn has_diverged(log: &Log, copy: &Log) -> Result<bool, LogError> {
-    match copy.latest_epoch() {
-        Some(epoch) if copy.log_start() < copy.log_end() => {
-            Ok(log.find_divergence(epoch, copy.log_end())?.is_some())
-        }
-        _ => Ok(false),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proto::records::{BatchBuilder, BatchOptions, set_leader_epoch};
-
-    use super::*;
-
-    /// Returns a log with one record for each of these leader epochs.
-    fn log_with(dir: &Path, epochs: &[i32]) -> Log {
-        let options = empty_log_options(&TopicPartition::new("t", 0), LogConfig::default());
-        let mut log = Log::load(dir, options).unwrap();
-        for (base_offset, epoch) in (0..).zip(epochs) {
-            let mut builder = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
-            builder.append(1, None, Some(b"value"), std::iter::empty());
-            let mut bytes = builder.build().unwrap();
-            set_leader_epoch(&mut bytes, *epoch);
-            log.append_as_follower(&bytes.into(), 1).unwrap();
-        }
-        log
-    }
-
-    #[test]
-    fn copy_with_truncated_records_does_not_replace_its_log() {
-        for (epochs, is_equal) in [(&[1, 1][..], true), (&[1, 2], false), (&[1, 2, 2], false)] {
-            let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-            let mut log = log_with(dirs[0].path(), epochs);
-            let mut copy = log_with(dirs[1].path(), &[1, 1]);
-
-            assert_eq!(complete_copy(&mut log, &mut copy).unwrap(), is_equal, "{epochs:?}");
-            assert_eq!(copy.log_end(), 2);
-        }
     }
 }

@@ -192,6 +192,32 @@ async fn with_ten_records(manager: &LogManager) {
     }
 }
 
+/// The copy may have a value whose tombstone it has not reached yet.
+#[test]
+fn log_is_not_compacted_while_it_moves() {
+    let pair = Pair::new();
+    let manager = pair.start();
+    let may_compact = async || {
+        let asked = manager.shards().run_on(tp(0), |hosted| {
+            hosted.set_config(LogConfig { compact: true, ..LogConfig::default() });
+            Ok(hosted.may_compact())
+        });
+        asked.await.unwrap().unwrap()
+    };
+
+    run(async {
+        with_ten_records(&manager).await;
+        assert!(may_compact().await);
+        let to = begin_slowly(&manager, &pair).await;
+        until("compaction to pause", async || !may_compact().await).await;
+
+        manager.shards().throttles().log_dirs.set_limit(None);
+        until("compaction to continue", async || may_compact().await).await;
+        assert!(has_moved(&manager, &to).await);
+    });
+    manager.close(BrokerEpoch(1));
+}
+
 #[test]
 fn move_that_a_stop_interrupts_starts_over() {
     let pair = Pair::new();

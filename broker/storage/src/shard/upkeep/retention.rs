@@ -57,7 +57,13 @@ impl Partition {
 
     pub(in crate::shard) fn may_compact(&self) -> bool {
         let is_ready = || !self.log.is_poisoned() && !self.log.waits_for_check();
-        self.log.config().compact && is_ready() && self.why_paused().is_none()
+        self.log.config().compact && is_ready() && !self.is_being_copied() && !self.is_paused()
+    }
+
+    /// Whether a move copies the log. Its copy would keep the values of purged tombstones. But a move that waits for room must
+    /// not fill this disk too, so it starts over after a purge.
+    fn is_being_copied(&self) -> bool {
+        self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir))
     }
 
     /// Deletes the segments that are beyond the log's limits.

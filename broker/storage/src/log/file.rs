@@ -29,11 +29,13 @@ mod attributes;
 #[cfg(test)]
 pub(super) mod crash;
 pub(crate) mod overlay;
+mod unsynced;
 mod write_back;
 
 pub(super) use attributes::{
     END_NOTE, attribute, numbers, remove_attribute, set_attribute, set_numbers,
 };
+pub(super) use unsynced::UnsyncedFile;
 use write_back::WRITE_BACK_BYTES;
 pub use write_back::WriteBack;
 

@@ -129,7 +129,7 @@ impl Output {
             self.segment.write_end_note();
         }
         for file in self.segment.files_to_sync()? {
-            file::sync(&file)?;
+            file.sync()?;
         }
         if let Some(end) = self.segment.find_end()? {
             self.segment.store_summary(end.offset);

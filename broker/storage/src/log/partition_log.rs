@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use broker_common::ids::LeaderEpoch;
 use proto::records::BatchHeader;
@@ -20,9 +20,10 @@ use super::damage::LogDamage;
 use super::deletions::Purged;
 use super::epoch::{EpochFile, EpochWrite, LeaderEpochs};
 use super::error::LogError;
-use super::file::{self, WriteBack};
+use super::file::{self, UnsyncedFile, WriteBack};
 use super::full_disk::FreeSpace;
 use super::known_producers::KnownProducers;
+use super::path_error::is_out_of_descriptors;
 use super::producer::{Producer, ProducerState};
 use super::resume::{PendingPoint, Resume};
 use super::segment::{Segment, damaged_path, file_name};
@@ -31,6 +32,10 @@ use super::set_aside::SetAsideState;
 use super::sole_isr::SoleIsr;
 use super::start::LogStart;
 use crate::mutants::{self, Mutant};
+
+/// A flush waits this long for a free descriptor, and retries at this interval.
+const MAX_DESCRIPTOR_WAIT: Duration = Duration::from_secs(10);
+const DESCRIPTOR_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The offsets of a partition that others ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -91,9 +96,9 @@ pub enum ProducerTxnStatus {
 /// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
 #[derive(Debug)]
 pub struct FlushJob {
-    files: Vec<Arc<File>>,
+    files: Vec<UnsyncedFile>,
     epochs: Option<EpochWrite>,
-    /// small files, which take no descriptor while the job waits
+    /// Small files that need not exist.
     pub(super) paths: Vec<PathBuf>,
     /// only when files came or went since it was last synced
     pub(super) dir: Option<PathBuf>,
@@ -119,29 +124,34 @@ impl FlushJob {
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
 
-        // Files that go to the disk together share one commit of the file system's journal.
-        if !self.paths.is_empty() {
-            let opened = self.paths.iter().filter_map(|path| File::open(path).ok().map(Arc::new));
-            for handle in opened.chain(self.files.iter().cloned()) {
-                WriteBack::last_piece(handle).start();
+        // Only an open fails for lack of descriptors, so no failed sync is repeated.
+        while let Err(error) = self.sync_files() {
+            if !is_out_of_descriptors(&error) || begun.elapsed() > MAX_DESCRIPTOR_WAIT {
+                return Err(error);
             }
+            std::thread::sleep(DESCRIPTOR_RETRY_INTERVAL);
         }
 
-        for handle in &self.files {
-            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
-            file::sync(handle).map_err(|e| io::Error::other(e.to_string()))?;
-        }
-
-        self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
-        for path in &self.paths {
-            file::sync_path(path)?;
-        }
-
-        self.dir.as_deref().map_or(Ok(()), file::sync_dir)?;
         if let Some(times) = &self.times {
             times.record(begun.elapsed());
         }
         Ok(())
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "opens the small files")]
+    fn sync_files(&self) -> io::Result<()> {
+        // Files that go to the disk together share one commit of the file system's journal.
+        if !self.paths.is_empty() {
+            for opened in self.paths.iter().filter_map(|path| File::open(path).ok()) {
+                WriteBack::last_piece(Arc::new(opened)).start();
+            }
+            self.files.iter().for_each(UnsyncedFile::start_write_back);
+        }
+
+        self.files.iter().try_for_each(UnsyncedFile::sync)?;
+        self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
+        self.paths.iter().try_for_each(|path| file::sync_path(path))?;
+        self.dir.as_deref().map_or(Ok(()), file::sync_dir)
     }
 }
 
@@ -465,7 +475,7 @@ impl Log {
         }
 
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
-        files.push(self.segments.active_mut().handle()?);
+        files.push(self.segments.active_mut().data_to_sync()?);
 
         let ticket = self.flush_ticket(self.log_end);
         if self.segments.take_dir_changed() {
@@ -567,7 +577,7 @@ impl Log {
         }
         self.segments.active_mut().seal()?;
         for i in self.segments.index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
-            self.segments[i].files_to_sync()?.iter().try_for_each(|f| file::sync(f))?;
+            self.segments[i].files_to_sync()?.iter().try_for_each(UnsyncedFile::sync)?;
         }
         self.segments.range_mut(..).for_each(Segment::close_handles);
         self.epoch_file.write(&self.epochs)?;

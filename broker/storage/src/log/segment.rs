@@ -18,7 +18,7 @@ use proto::records::{BatchHeader, NO_TIMESTAMP, RecordsError, V2_OVERHEAD};
 use super::AbortedTxn;
 use super::cleaner::SealedSegment;
 use super::damage::CheckedRange;
-use super::file::{self, DataFile, Disk, WriteBack};
+use super::file::{self, DataFile, Disk, UnsyncedFile, WriteBack};
 use super::index::{OffsetIndex, TimeIndex};
 use super::read::LastWrite;
 use super::scan::{ScanError, Scanner};
@@ -599,14 +599,18 @@ impl Segment {
         self.files().into_iter().for_each(DataFile::close_handle);
     }
 
+    pub(super) fn data_to_sync(&mut self) -> io::Result<UnsyncedFile> {
+        self.log.prepare_sync()
+    }
+
     /// The files to fsync so that everything appended so far is durable.
-    pub(super) fn files_to_sync(&mut self) -> io::Result<Vec<Arc<File>>> {
+    pub(super) fn files_to_sync(&mut self) -> io::Result<Vec<UnsyncedFile>> {
         self.offsets.write()?;
         self.times.write()?;
-        let mut files = vec![self.log.handle()?];
+        let mut files = vec![self.data_to_sync()?];
         let aborted = Some(self.txns.file()).filter(|txns| txns.len() > 0);
         for index in [self.offsets.file(), self.times.file()].into_iter().chain(aborted) {
-            files.push(index.handle()?);
+            files.push(index.prepare_sync()?);
             index.close_handle();
         }
         Ok(files)

@@ -5,13 +5,12 @@
 //! - Each truncation changes the [`Lineage`], which voids the work that other threads have begun.
 
 use std::collections::{VecDeque, vec_deque};
-use std::fs::File;
 use std::io;
 use std::ops::{Deref, Index, IndexMut, Range, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::file;
+use super::file::{self, UnsyncedFile};
 use super::producer::ProducerState;
 use super::segment::Segment;
 use super::set_aside::Prepared;
@@ -153,7 +152,7 @@ impl Segments {
     }
 
     /// Seals the active segment. Returns the files of all segments from the offset `unflushed` on.
-    pub(super) fn seal(&mut self, unflushed: i64) -> io::Result<Vec<Arc<File>>> {
+    pub(super) fn seal(&mut self, unflushed: i64) -> io::Result<Vec<UnsyncedFile>> {
         self.active_mut().seal()?;
 
         // After a crash there are older segments that were not flushed either.

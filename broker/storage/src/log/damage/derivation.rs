@@ -174,7 +174,7 @@ impl Derivation {
         })?;
 
         rebuilt.finish_reindex()?;
-        rebuilt.files_to_sync()?.iter().try_for_each(|handle| file::sync(handle))?;
+        rebuilt.files_to_sync()?.iter().try_for_each(file::UnsyncedFile::sync)?;
         Ok(Output::Indexes(Box::new(rebuilt)))
     }
 

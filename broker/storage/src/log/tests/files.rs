@@ -242,3 +242,23 @@ fn search_by_time_skips_no_record_whichever_bit_of_the_time_index_flips() {
         }
     }
 }
+
+#[test]
+fn queued_flushes_hold_no_descriptor_and_outlast_their_segments() {
+    let (dir, mut log) = fresh(config());
+    while log.segment_count() < 6 {
+        append(&mut log, &[vec![0; 200]], NOW);
+    }
+    let jobs = log.take_flush_jobs();
+
+    let descriptors = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+    let paths = descriptors.filter_map(|entry| std::fs::read_link(entry.path()).ok());
+    assert_eq!(paths.filter(|path| path.starts_with(dir.path())).count(), 1);
+
+    log.advance_log_start(log.segments[2].base_offset).unwrap();
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 2);
+    for job in jobs {
+        log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
+    }
+    assert_eq!(log.offsets().recovery_point, log.segments.active().base_offset);
+}

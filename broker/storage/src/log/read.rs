@@ -21,10 +21,10 @@ use super::error::LogError;
 use super::file::Disk;
 use super::partition_log::{Log, Offsets};
 use super::scan::ScanError;
+use super::segment::BatchPosition;
 
-/// Empty batches that one read skips, apart from those that end a segment. Each of the others is the last batch of a producer, which
-/// Apache's broker serves too.
-const MAX_SKIPPED_BATCHES: usize = 256;
+/// The steps with which one read skips empty batches, apart from those into the next segment. A step passes up to a fetch's size.
+const MAX_SKIPS: usize = 256;
 
 /// Isolation level of a read (Java: `FetchIsolation`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -204,22 +204,44 @@ impl Log {
             return Err(self.out_of_range_error(offset));
         }
 
-        let Some(mut found) = self.find_first_batch(&mut limits)? else {
+        let Some(found) = self.find_first_batch(&mut limits)? else {
             return Ok(self.empty_plan(limits.isolation));
         };
 
-        // Many programs stop at an answer without records, and old clients repeat its offset for ever. So a consumer skips the empty
-        // batches that end compacted segments or cover accepted losses. A fetch of one byte asks for the very batch at its offset.
+        // A fetch of one byte asks for the very batch at its offset.
         let is_consumer =
             matches!(limits.isolation, Isolation::HighWatermark | Isolation::TxnCommitted);
-        let mut skips_left =
-            if is_consumer && limits.max_bytes > 1 { MAX_SKIPPED_BATCHES } else { 0 };
-        while found.first.is_empty && skips_left > 0 {
-            let former_offset = std::mem::replace(&mut limits.offset, found.first.last_offset + 1);
-            match self.find_first_batch(&mut limits) {
+        if !is_consumer || limits.max_bytes <= 1 {
+            return self.plan_span(found, &limits, min_one_batch);
+        }
+
+        let span = self.avoid_empty_batches(found, &mut limits)?;
+        self.plan_span(span, &limits, min_one_batch)
+    }
+
+    /// Moves a consumer past the empty batches at its offset, and ends its answer before the next row of them.
+    ///
+    /// Such batches end compacted segments and cover accepted losses, where Apache's broker has none. Many programs stop at an
+    /// answer without records, old clients repeat its offset for ever, and kafka-go panics at two empty batches in a row.
+    fn avoid_empty_batches(
+        &mut self,
+        mut span: Span,
+        limits: &mut ReadLimits<'_>,
+    ) -> Result<Span, LogError> {
+        let mut skips_left = MAX_SKIPS;
+        while span.first.is_empty && skips_left > 0 {
+            let row = self.find_empty_row(span, limits)?;
+            if let Some([_, last]) = row.filter(|[first, _]| first.position == span.first.position)
+            {
+                span.first = last;
+                limits.offset = last.first_offset;
+            }
+
+            let former_offset = std::mem::replace(&mut limits.offset, span.first.last_offset + 1);
+            match self.find_first_batch(limits) {
                 Ok(Some(next)) => {
-                    skips_left -= usize::from(next.segment == found.segment);
-                    found = next;
+                    skips_left -= usize::from(next.segment == span.segment);
+                    span = next;
                 }
                 // The last empty batch takes the consumer to the end, or to the damage.
                 Ok(None) | Err(LogError::Missing { .. }) => {
@@ -229,7 +251,48 @@ impl Log {
                 Err(error) => return Err(error),
             }
         }
-        self.plan_span(found, &limits, min_one_batch)
+
+        let row = self.find_empty_row(span, limits)?;
+        if let Some([first, _]) = row.filter(|[first, _]| first.position > span.first.position) {
+            span.end_before(first);
+        }
+        Ok(span)
+    }
+
+    /// Returns the first and the last batch of the first row of empty ones that this read would send.
+    fn find_empty_row(
+        &mut self,
+        span: Span,
+        limits: &ReadLimits<'_>,
+    ) -> Result<Option<[BatchPosition; 2]>, LogError> {
+        if !span.may_have_empty_row {
+            return Ok(None);
+        }
+
+        let bound = self.visible_end(limits.isolation);
+        let start = span.first.position;
+        let checked_end = span.checked.map_or(u64::MAX, |checked| checked.position);
+        let mut scanner =
+            self.segments[span.segment].scan_with(start, limits.disk).up_to(checked_end);
+
+        let is_row = |[first, last]: &[BatchPosition; 2]| first != last;
+        let mut empty: Option<[BatchPosition; 2]> = None;
+        while scanner.position() - start < limits.max_bytes as u64 {
+            let batch = match scanner.next_header() {
+                Ok(Some((position, header))) if header.last_offset() < bound => {
+                    BatchPosition::new(position, &header)
+                }
+                Ok(_) => break,
+                Err(error) => return Err(self.classify_error(span.segment, limits.offset, error)),
+            };
+
+            if batch.is_empty {
+                empty.get_or_insert([batch; 2])[1] = batch;
+            } else if let Some(row) = empty.take().filter(is_row) {
+                return Ok(Some(row));
+            }
+        }
+        Ok(empty.filter(is_row))
     }
 
     /// Returns the intact batches from the reader's offset on, if it may see the first of them.

@@ -213,6 +213,10 @@ impl Segment {
         self.recent.front().map(|first| first.first_offset)
     }
 
+    pub(super) fn has_recent_empty_batch(&self) -> bool {
+        self.recent.iter().any(|batch| batch.is_empty)
+    }
+
     /// Whether everything from here on is of the last appends.
     pub(super) fn is_in_recent_appends(&self, position: u64) -> bool {
         self.recent.front().is_some_and(|first| first.position <= position)

@@ -38,6 +38,7 @@ pub(in crate::log) struct CheckedRange {
     /// The first and the last batch of the latest check. Its reader continues at the last, and others often begin at the first.
     latest: [BatchPosition; 2],
     has_transactions: bool,
+    empty_batches: usize,
     /// The file's modification time before the check.
     modified_ns: i128,
     tick: u64,
@@ -49,6 +50,7 @@ impl CheckedRange {
         self.offsets.end = walked.last.last_offset + 1;
         self.end_position = walked.last.position + walked.last.size as u64;
         self.has_transactions |= walked.has_transactions;
+        self.empty_batches += walked.empty_batches;
         self.latest = [walked.first, walked.last];
     }
 
@@ -58,7 +60,13 @@ impl CheckedRange {
 
     fn span_from(&self, segment: usize, first: BatchPosition) -> Span {
         let end = CheckedEnd { position: self.end_position, next_offset: self.offsets.end };
-        Span { segment, first, checked: Some(end), may_have_transactions: self.has_transactions }
+        Span {
+            segment,
+            first,
+            checked: Some(end),
+            may_have_transactions: self.has_transactions,
+            may_have_empty_row: self.empty_batches > 1,
+        }
     }
 }
 
@@ -88,6 +96,16 @@ pub(in crate::log) struct Span {
     /// `None`: all further batches were appended a moment ago.
     pub(in crate::log) checked: Option<CheckedEnd>,
     pub(in crate::log) may_have_transactions: bool,
+    /// Two batches in a row may have no records.
+    pub(in crate::log) may_have_empty_row: bool,
+}
+
+impl Span {
+    /// Ends the span before one of its batches.
+    pub(in crate::log) fn end_before(&mut self, batch: BatchPosition) {
+        self.checked =
+            Some(CheckedEnd { position: batch.position, next_offset: batch.first_offset });
+    }
 }
 
 /// The intact batches that a walk has passed.
@@ -96,6 +114,7 @@ struct Walked {
     first: BatchPosition,
     last: BatchPosition,
     has_transactions: bool,
+    empty_batches: usize,
 }
 
 /// The reason why a check has ended without a batch.
@@ -219,7 +238,14 @@ impl Log {
             let first = self.segments[index].locate(offset, limits.disk)?;
             let first = first.ok_or(NoSpan::EndsAt(offset))?;
             let may_have_transactions = self.segments[index].has_new_transactions;
-            return Ok(Span { segment: index, first, checked: None, may_have_transactions });
+            let may_have_empty_row = self.segments[index].has_recent_empty_batch();
+            return Ok(Span {
+                segment: index,
+                first,
+                checked: None,
+                may_have_transactions,
+                may_have_empty_row,
+            });
         }
 
         let tick = self.damage.ticks;
@@ -242,6 +268,7 @@ impl Log {
                     end_position: 0,
                     latest: [walked.first, walked.last],
                     has_transactions: false,
+                    empty_batches: 0,
                     modified_ns,
                     tick,
                 },
@@ -352,11 +379,16 @@ impl Log {
                 return found.ok_or(NoSpan::Flawed);
             }
 
-            let walked =
-                found.get_or_insert(Walked { first: batch, last: batch, has_transactions: false });
+            let walked = found.get_or_insert(Walked {
+                first: batch,
+                last: batch,
+                has_transactions: false,
+                empty_batches: 0,
+            });
             let mut accept = |position: u64, header: &BatchHeader| {
                 walked.last = BatchPosition::new(position, header);
                 walked.has_transactions |= header.is_transactional();
+                walked.empty_batches += usize::from(walked.last.is_empty);
                 *limits.budget = limits.budget.saturating_sub(header.size);
 
                 let bytes = position + header.size as u64 - walked.first.position;

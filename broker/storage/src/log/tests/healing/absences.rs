@@ -78,6 +78,35 @@ fn consumer_skips_the_empty_batches_of_superseded_segments() {
 }
 
 #[test]
+fn replica_that_has_caught_up_serves_no_row_of_empty_batches() {
+    let mut history = History::default();
+    history.put(None, "first", Some("value"));
+    history.pad(100);
+    let mut leader = Replica::new(&history, compacted());
+    leader.compact();
+    let mut replica = Replica::new(&History::default(), compacted());
+    replica.follow(&mut leader);
+
+    let has_row = |log: &mut Log, offset, isolation| {
+        let bytes = send(&log.read(offset, 1000, isolation, true, Disk::Wait).unwrap());
+        let counts = Vec::from_iter(Batches::new(&bytes).map(|batch| batch.unwrap().header.count));
+        counts.windows(2).any(|pair| pair == [0, 0])
+    };
+    assert!(has_row(&mut replica.log, 0, Isolation::LogEnd));
+    assert_eq!(replica.table(), leader.table());
+
+    // With the second high watermark, no record is visible after the row.
+    for end in [history.end, leader.base_of(3)] {
+        replica.log.set_high_watermark(end);
+        for offset in 0..end {
+            assert!(!has_row(&mut replica.log, offset, Isolation::HighWatermark), "{offset}");
+            assert!(!has_row(&mut replica.log, offset, Isolation::TxnCommitted), "{offset}");
+        }
+        replica.log.forget_checks();
+    }
+}
+
+#[test]
 fn consumer_skips_an_accepted_loss() {
     let mut replica = Replica::new(&History::plain(30), config());
     let lost = replica.base_of(1);

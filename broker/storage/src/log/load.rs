@@ -4,7 +4,7 @@
 //! After an unclean stop only what lies past the recovery point is read and checked. A closed segment with a summary is not read.
 //!
 //! If a log ends before its checkpointed start after a crash, records were deleted and then its end was lost. It continues at the
-//! checkpointed start, and its former data is kept next to it.
+//! checkpointed start. Its former data is kept next to it, unless the log's own marker confirms that start.
 
 use std::collections::BTreeSet;
 use std::path::Path;

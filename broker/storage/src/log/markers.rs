@@ -17,7 +17,7 @@ use super::file;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Marker {
-    /// The segments below this offset were deleted on purpose.
+    /// The records below this offset were deleted on purpose.
     LogStart(i64),
     /// The start of all replicas, if the limit of a disk has shortened this one.
     SharedStart(i64),

@@ -553,6 +553,28 @@ impl Log {
         Ok(sound.offset)
     }
 
+    /// Removes all segments of a log that ends before its checkpointed start.
+    fn remove_segments_before_start(&mut self, end: i64) -> io::Result<()> {
+        let mut segments = self.segments.take_from(0).into_iter();
+
+        // Premise: the log's own marker confirms that these records were deleted. A checkpoint alone may be wrong.
+        if self.start.recorded() >= Some(self.log_start()) {
+            tracing::info!(
+                "[{}] The log continues at offset {}, after its deleted records",
+                self.name,
+                self.log_start()
+            );
+            return segments.try_for_each(Segment::remove);
+        }
+
+        tracing::warn!(
+            "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
+            self.name,
+            self.log_start()
+        );
+        segments.try_for_each(|segment| segment.keep_as_damaged().map(drop))
+    }
+
     /// Returns the log's end. Begins an empty segment at the log start if no usable segment is left.
     pub(super) fn recover_log_end(
         &mut self,
@@ -577,16 +599,7 @@ impl Log {
                 return Ok(end);
             }
 
-            tracing::warn!(
-                "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
-                self.name,
-                self.log_start()
-            );
-
-            // Premise: the records below the checkpointed start are deleted. The checkpoint may be wrong, so they are kept.
-            for segment in self.segments.take_from(0) {
-                segment.keep_as_damaged()?;
-            }
+            self.remove_segments_before_start(end)?;
             self.epochs.clear();
         }
 

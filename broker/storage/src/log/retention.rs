@@ -59,6 +59,10 @@ impl Log {
         if let Some(first) = self.start.shorten_lost(offset) {
             self.record_start(first)?;
         }
+        // A power cut can take the records below this start. Recovery then needs to know that the checkpoint is right.
+        if offset > self.log_start().max(self.recovery_point) {
+            self.record_start(offset)?;
+        }
         if self.start.stored_shared().is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start()).then_some(offset))?;
             self.epochs.truncate_from_start(self.shared_start());

@@ -178,6 +178,23 @@ fn a_start_beyond_the_end_deletes_nothing_after_a_clean_stop() {
 }
 
 #[test]
+fn power_cut_that_takes_only_deleted_records_is_no_damage() {
+    let (dir, size) = twenty(LogConfig { segment_bytes: 1 << 20, ..config() });
+    let mut log = load(dir.path(), false, 10);
+    log.set_high_watermark(20);
+    log.delete_on_request(20).unwrap();
+    drop(log);
+
+    let data = OpenOptions::new().write(true).open(path(dir.path(), ".log")).unwrap();
+    data.set_len(10 * size as u64).unwrap();
+    let options =
+        LoadOptions { clean: false, log_start: 20, recovery_point: 10, ..options(config()) };
+    let log = Log::load(dir.path(), options).unwrap();
+    assert_eq!((log.log_start(), log.log_end()), (20, 20));
+    assert!(kept(dir.path()).is_empty() && !log.has_damage());
+}
+
+#[test]
 fn wrong_index_misplaces_no_truncation() {
     let (dir, size) = twenty(LogConfig { segment_bytes: 1 << 20, ..config() });
     let mut log = load(dir.path(), true, 20);

@@ -312,6 +312,8 @@ impl Log {
 
         for &base in bases {
             let mut segment = Segment::open(&self.dir, base, recovery.now_ms)?;
+            segment.forget_outdated_checksum();
+
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
             let next = bases.range(base + 1..).next();
             let to_recover = !clean && next.is_none_or(|next| *next > self.recovery_point);

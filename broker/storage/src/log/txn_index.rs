@@ -4,7 +4,8 @@
 //! records as committed. So the index counts only if this broker has derived it from the batches, and it still has its checksum.
 
 use std::io;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use broker_common::log_files::AbortedTxn;
 use proto::checksum::{crc32c, crc32c_append};
@@ -53,6 +54,15 @@ fn encode(entries: &[AbortedTxn]) -> Vec<u8> {
     entries.iter().flat_map(|txn| txn.to_bytes()).collect()
 }
 
+/// Returns whether Apache's recovery has written an index after the note on its data file. Its entries may differ from ours, and
+/// be just as right. That recovery ends with the offset index, and a failing disk changes the time of no file.
+fn is_rebuilt_since_note(index: &Path, data: &Path) -> io::Result<bool> {
+    let modified = |path: &Path| path.metadata().map(|found| (found.mtime(), found.mtime_nsec()));
+    let written = modified(index)?;
+    let noted = data.metadata().map(|found| (found.ctime(), found.ctime_nsec()))?;
+    Ok(noted < written && written <= modified(&index.with_extension("index"))?)
+}
+
 impl TxnIndex {
     /// Opens the index of the batches in `data`.
     pub(super) fn at_path(path: PathBuf, data: &DataFile) -> io::Result<Self> {
@@ -84,6 +94,14 @@ impl TxnIndex {
             }
             None => file::remove_attribute(data.path(), CHECKSUM_NOTE),
         };
+    }
+
+    /// Takes the index as unverified if another broker has rebuilt it.
+    pub(super) fn forget_outdated_checksum(&mut self, data: &DataFile) {
+        if data.len() > 0 && is_rebuilt_since_note(self.file.path(), data.path()).unwrap_or(false) {
+            self.distrust();
+            self.store_checksum(data);
+        }
     }
 
     pub(super) fn distrust(&mut self) {

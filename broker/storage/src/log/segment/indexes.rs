@@ -110,6 +110,10 @@ impl Segment {
         Ok(())
     }
 
+    pub(in crate::log) fn forget_outdated_checksum(&mut self) {
+        self.txns.forget_outdated_checksum(&self.log);
+    }
+
     /// Ignores the index of aborted transactions until it is derived again.
     pub(in crate::log) fn distrust_aborts(&mut self) {
         self.txns.distrust();

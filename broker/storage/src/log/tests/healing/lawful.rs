@@ -71,3 +71,27 @@ fn formerly_compacted_log_without_checkpoints_survives_a_crash() {
     assert_eq!(replica.scrub(), 0);
     assert_eq!(replica.rows().len(), 12);
 }
+
+#[test]
+fn index_of_aborts_that_another_broker_has_rebuilt_is_no_damage() {
+    let mut history = History::plain(1);
+    history.add_records(Some(7));
+    history.add_marker(7, false);
+    (0..20).for_each(|_| history.add_records(None));
+
+    for (rebuilt, findings) in [(&[".txnindex", ".index"][..], 0), (&[], 1)] {
+        let mut replica = Replica::new(&history, config());
+        let expected = replica.rows();
+        replica.restart(|replica| {
+            // Brokers differ in an entry's last field, the last stable offset.
+            flip_bit(&replica.path(0, ".txnindex"), 33, 0);
+            let later = std::time::SystemTime::now() + std::time::Duration::from_secs(60);
+            for suffix in [".txnindex", ".index"] {
+                let time = if rebuilt.contains(&suffix) { later } else { std::time::UNIX_EPOCH };
+                std::fs::File::open(replica.path(0, suffix)).unwrap().set_modified(time).unwrap();
+            }
+        });
+        assert_eq!(replica.scrub(), findings);
+        assert_eq!(replica.rows(), expected);
+    }
+}

@@ -22,18 +22,67 @@
 //! - *A power cut* can take deletions that a follower had fetched. That is why a leader holds all of them, and not only those
 //!   after the follower's last position.
 //!
+//! # The bound
+//!
+//! A broker may be away for months. So each replica gives up the hold when its deletions cost too much ([`HoldCost`]), and
+//! then purges as Apache's broker does.
+//!
 //! # Logs that the rule cannot protect
 //!
-//! An older copy of a log has lost what it once had, and no leader holds anything for a log that is not assigned. So each log
+//! A hold may be given up, an older copy has lost what it once had, and nothing is held for a log that is not assigned. So each log
 //! records the end of its purged deletions. A follower that fetches below that offset has missed some (`damage/missed.rs`), unless
 //! all its records stem from the same leader's log.
 
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 
 use broker_common::ids::BrokerId;
 
+use super::file;
 use super::markers::{self, Marker};
+
+/// A log holds this many bytes of deletions even on a nearly full disk, where a copy would find no room.
+pub(super) const ALWAYS_HELD_BYTES: u64 = 64 << 10;
+
+/// Deletions of up to this size are held even if the rest of their log is smaller.
+const SMALL_HOLD_BYTES: u64 = 4 << 20;
+
+/// A log doubles between two compactions, and its deletions are counted one compaction late. So a hold ends at this part of a limit.
+const PART_OF_LIMIT: u64 = 8;
+
+/// The sizes that decide whether a log continues to hold its deletions.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HoldCost {
+    pub(crate) deletion_bytes: u64,
+    /// The size of the compacted segments, with those deletions.
+    pub(crate) clean_bytes: u64,
+    /// The size beyond which retention deletes live keys.
+    pub(crate) retention_bytes: Option<u64>,
+    pub(crate) deletion_bytes_of_all_logs: u64,
+    /// The room that the disk has until it counts as full.
+    pub(crate) spare_bytes: u64,
+}
+
+impl HoldCost {
+    /// Returns the reason to give up the hold, if there is one.
+    pub(crate) fn find_excess(&self) -> Option<&'static str> {
+        let held = self.deletion_bytes;
+        let rest = self.clean_bytes.saturating_sub(held);
+        let is_near = |limit: u64| held > limit.saturating_sub(2 * rest) / PART_OF_LIMIT;
+        if held <= ALWAYS_HELD_BYTES {
+            None
+        } else if held > SMALL_HOLD_BYTES.max(rest) {
+            Some("they are larger than the rest of the log")
+        } else if self.retention_bytes.is_some_and(is_near) {
+            Some("they bring the log near retention.bytes")
+        } else if self.deletion_bytes_of_all_logs > self.spare_bytes / PART_OF_LIMIT {
+            Some("the disk needs their room")
+        } else {
+            None
+        }
+    }
+}
 
 /// The facts about deletions that a replica sends to another one. Apache's broker sends none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,6 +109,8 @@ pub(super) struct Purged {
     end: i64,
     /// Set while a new replica has all its records from one leader's log.
     sole_source: Option<Source>,
+    /// The size of the deletions that the last compaction has kept. It is 0 until the first one after a start.
+    pub(super) kept_bytes: u64,
 }
 
 impl Purged {
@@ -68,7 +119,7 @@ impl Purged {
             Marker::PurgedBelow(offset) => Some(*offset),
             _ => None,
         });
-        Self { end: ends.max().unwrap_or(0), sole_source: None }
+        Self { end: ends.max().unwrap_or(0), sole_source: None, kept_bytes: 0 }
     }
 
     pub(super) fn end(&self) -> i64 {
@@ -77,6 +128,14 @@ impl Purged {
 
     pub(super) fn raise(&mut self, end: i64, dir: &Path) {
         self.store(self.end.max(end), dir);
+    }
+
+    /// Raises the end on stable storage. Only that shows an absent replica that it has missed these deletions.
+    pub(super) fn raise_durably(&mut self, end: i64, dir: &Path) -> io::Result<()> {
+        let end = self.end.max(end);
+        markers::replace(dir, Some(Marker::PurgedBelow(self.end)), Some(Marker::PurgedBelow(end)))?;
+        self.end = end;
+        file::sync_dir(dir)
     }
 
     /// Forgets the offsets from `log_end` on, because the log has no batches there.
@@ -111,6 +170,35 @@ impl Purged {
         let marker = |offset| (offset > 0).then_some(Marker::PurgedBelow(offset));
         if let Err(error) = markers::replace(dir, marker(former), marker(end)) {
             tracing::debug!("{error}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hold_ends_when_its_deletions_cost_too_much() {
+        const MB: u64 = 1 << 20;
+        for (held, rest, retention_bytes, of_all_logs, is_given_up) in [
+            (1000, 0, Some(2000), 900 * MB, false),
+            (3 * MB, 0, None, 3 * MB, false),
+            (5 * MB, 0, None, 5 * MB, true),
+            (5 * MB, 6 * MB, None, 5 * MB, false),
+            (MB, 0, Some(100 * MB), MB, false),
+            (MB, 0, Some(3 * MB), MB, true),
+            (MB, 48 * MB, Some(100 * MB), MB, true),
+            (MB, 0, None, 200 * MB, true),
+        ] {
+            let cost = HoldCost {
+                deletion_bytes: held,
+                clean_bytes: held + rest,
+                retention_bytes,
+                deletion_bytes_of_all_logs: of_all_logs,
+                spare_bytes: 1000 * MB,
+            };
+            assert_eq!(cost.find_excess().is_some(), is_given_up, "{cost:?}");
         }
     }
 }

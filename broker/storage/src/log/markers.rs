@@ -7,7 +7,7 @@
 //! | `damaged-segment-N` | by the next flush | The next read or scrub finds the damage again. |
 //! | `unread-offsets-N-M` | at each change, and before the removal | The log warns. |
 //! | `missed-from-N` | when the file is created | The follower does not append the batches. |
-//! | `purged-below-N` | by the next flush or compaction | After a restart, an older copy of a follower may stay unnoticed. |
+//! | `purged-below-N` | by the next flush or compaction, or before a hold is given up | After a restart, an older copy of a follower may stay unnoticed. |
 
 use std::io;
 use std::ops::Range;

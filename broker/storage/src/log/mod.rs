@@ -108,6 +108,7 @@ pub use decompression_cost::{Search, is_slow_to_decompress};
 pub use decompression_memory::validate_within_memory;
 pub(crate) use decompression_memory::{cleaner_limit, read_within_memory};
 pub use deletions::DeletionNotes;
+pub(crate) use deletions::HoldCost;
 #[cfg(test)]
 pub(crate) use epoch::LeaderEpochs;
 pub use error::LogError;

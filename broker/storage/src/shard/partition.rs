@@ -77,6 +77,8 @@ pub struct Partition {
     pub(super) bytes_to_recover: u64,
     pub(super) room: ReplicaSpace,
     pub(super) handover: Option<Box<Handover>>,
+    /// The last search for a handover has found no intact replica in the ISR.
+    pub(super) has_no_successor: bool,
     /// since its last role, the controller has assigned another topic of this name
     pub(super) is_of_former_topic: bool,
     shortage_logged_ms: Option<i64>,
@@ -107,6 +109,7 @@ impl Partition {
             bytes_to_recover: 0,
             room: ReplicaSpace::default(),
             handover: None,
+            has_no_successor: false,
             is_of_former_topic: false,
             shortage_logged_ms: None,
             leaders_purgeable_end: 0,
@@ -563,7 +566,7 @@ impl Partition {
 
         let ReadItem { offset, max_bytes, isolation, .. } = *item;
         // Other replicas get the missed offsets with the records.
-        if item.follower.is_none() && isolation != Isolation::Repair {
+        if item.follower.is_none() && isolation != Isolation::Repair && !self.is_last_resort() {
             self.log.check_nothing_missed(offset, matches!(self.role, Role::Leader(_)))?;
         }
 

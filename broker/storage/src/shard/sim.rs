@@ -254,7 +254,14 @@ impl SimShard {
         }
 
         let producers = hosted.log.last_of_producers();
-        let job = Job { summary, dirty, producers, clock, purgeable_end: hosted.purgeable_end() };
+        let job = Job {
+            summary,
+            dirty,
+            producers,
+            clock,
+            purgeable_end: hosted.purgeable_end(),
+            gives_up_hold: false,
+        };
         let mut swaps =
             Swaps { shard: self, partition, summary: &job.summary, done: 0, limit: max_swaps };
         let result = job.run(CLEANER_BUFFERS, &mut swaps);
@@ -265,7 +272,7 @@ impl SimShard {
 
         let _ = self.run_on(partition, move |hosted| {
             match result {
-                Ok((end, _)) => hosted.log.record_cleaned(&job.summary, end),
+                Ok((end, stats)) => hosted.log.record_cleaned(&job.summary, end, stats),
                 Err(CleanError::Damaged { segment, .. }) => hosted.log.suspect_offset(segment),
                 Err(_) => {}
             }

@@ -39,6 +39,8 @@ pub struct LogSummary {
     /// where the active segment begins
     pub active: i64,
     pub segments: Vec<SealedSegment>,
+    /// The size of the tombstones and markers that the last compaction has kept.
+    pub deletion_bytes: u64,
     /// The checksums of all indexes of aborted transactions, the active one's included, if each has one.
     pub(in crate::log) txn_checksums: Option<Vec<TxnChecksum>>,
     pub(in crate::log) lineage: Lineage,
@@ -213,6 +215,7 @@ mod tests {
             recovery_point: 0,
             active: 100,
             segments: (0..10).map(segment).collect(),
+            deletion_bytes: 0,
             txn_checksums: None,
             lineage: Lineage::default(),
             copy_count: 0,

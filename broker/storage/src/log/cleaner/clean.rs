@@ -11,14 +11,16 @@ use std::path::Path;
 
 use broker_common::clock::AgeClock;
 use broker_common::log_files::{Continuity, Flaw};
-use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, Record, RecordsError};
+use proto::records::{Batch, BatchHeader, Counts, Filter, Filtered, RecordsError};
 
 use super::aborted::find_aborted;
 use super::candidate::{DirtyRange, LogSummary, SealedSegment, Times, group_segments};
-use super::offset_map::{OffsetMap, Offsets};
+use super::newest::{NewestIndex, NewestRecords};
+use super::offset_map::OffsetMap;
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
 use crate::log::append::marker_of;
+use crate::log::deletions::ALWAYS_HELD_BYTES;
 use crate::log::file;
 use crate::log::output::Output;
 use crate::log::scan::{Scanner, Step};
@@ -27,6 +29,9 @@ use crate::log::swap::SWAP_GUARD;
 
 /// Keys that wait for their places in the map. They take memory in addition to the map.
 const MAX_STAGED_KEYS: usize = 4096;
+
+/// During a hold, a compacted segment of this size is written again only if it changes.
+const MIN_SPARED_SEGMENT_BYTES: u64 = 256 << 10;
 
 /// The last batch of an idempotent producer in a log. Compaction keeps its header, which has the producer's epoch and sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +50,8 @@ pub struct Job {
     pub clock: AgeClock,
     /// Every assigned replica has the tombstones and markers below this offset.
     pub purgeable_end: i64,
+    /// The later ones are purged too, because their hold costs too much.
+    pub gives_up_hold: bool,
 }
 
 /// Buffers of a compaction.
@@ -79,6 +86,8 @@ pub struct Stats {
     pub written: u64,
     pub records: Counts,
     pub without_key: usize,
+    /// The size of the tombstones that stay, and of the markers whose records are gone.
+    pub deletion_bytes: u64,
     pub map_utilization: f64,
 }
 
@@ -112,6 +121,8 @@ pub struct CleanedSegment {
     pub end: i64,
     /// The offset after the last tombstone or marker that this compaction has purged so far.
     pub(super) purged_end: i64,
+    /// A replica may not have the deletions that were purged from these segments.
+    pub(super) purges_held: bool,
 }
 
 /// The log's owner and the clock, as a compaction needs them.
@@ -184,8 +195,13 @@ impl Job {
         let mut transactions = Transactions::new(aborted);
         let mut newest =
             NewestRecords { part: self.dirty.first..end, index: NewestIndex::Keys(map) };
-        let whole = 0..self.summary.segments_between(0, end).end;
-        for group in group_segments(&self.summary, whole) {
+        for group in self.plan_groups(end) {
+            if self.is_spared(group.start)
+                && round.pass_unchanged(group.start, &mut newest, &mut transactions)?
+            {
+                continue;
+            }
+
             let cleaned = round.clean_segments(group, &mut newest, &mut transactions)?;
             if let Some(offset) = round.first_unmapped {
                 // The checkpoint was wrong, so the next compaction begins there.
@@ -195,6 +211,30 @@ impl Job {
             round.host.hand_over(cleaned)?;
         }
         Ok((end, round.stats))
+    }
+
+    /// Groups the segments below `end` that are merged. A spared segment stays alone, because new records would change it each time.
+    fn plan_groups(&self, end: i64) -> Vec<Range<usize>> {
+        let count = self.summary.segments_between(0, end).end;
+        let mut groups = Vec::new();
+        let mut next = 0;
+        for spared in (0..count).filter(|at| self.is_spared(*at)) {
+            groups.extend(group_segments(&self.summary, next..spared));
+            next = spared + 1;
+            groups.push(spared..next);
+        }
+        groups.extend(group_segments(&self.summary, next..count));
+        groups
+    }
+
+    /// Returns whether a segment may consist of held deletions, which each compaction would write to the card again.
+    fn is_spared(&self, at: usize) -> bool {
+        let summary = &self.summary;
+        let end = summary.end_of(at);
+        let is_held = !self.gives_up_hold && self.purgeable_end < end && end <= self.dirty.first;
+        is_held
+            && summary.deletion_bytes > ALWAYS_HELD_BYTES
+            && summary.segments[at].size >= MIN_SPARED_SEGMENT_BYTES
     }
 
     /// Syncs the records that replace older ones, before the older ones are deleted: a power cut leaves one of
@@ -217,66 +257,6 @@ impl Job {
             let modified = FromFiles(summary).modified(last)?.min(self.clock.earliest_ms());
             Ok(modified.saturating_sub(summary.config.delete_retention_ms))
         })
-    }
-}
-
-/// The newest record of each key that has one in the part of the log that was mapped.
-struct NewestRecords {
-    part: Range<i64>,
-    index: NewestIndex,
-}
-
-enum NewestIndex {
-    /// older records are asked for by their keys
-    Keys(OffsetMap),
-    /// those of the part itself by their offsets, which is quicker
-    Offsets(Offsets),
-}
-
-impl NewestIndex {
-    /// Switches to lookups by offset. The keys are needed only for the records before the mapped part.
-    fn forget_keys(&mut self) {
-        if let Self::Keys(map) = self {
-            let offsets = map.take_offsets();
-            *self = Self::Offsets(offsets);
-        }
-    }
-}
-
-impl NewestRecords {
-    /// Whether the offsets in the header of a data batch show that none of its records stays.
-    fn has_none_in(&mut self, batch: &BatchHeader) -> bool {
-        // The header of an old format does not have the first offset.
-        let first = batch.offset;
-        let last = batch.last_offset();
-        if batch.magic < 2 || !self.part.contains(&first) || !self.part.contains(&last) {
-            return false;
-        }
-
-        self.index.forget_keys();
-        match &mut self.index {
-            NewestIndex::Keys(_) => false,
-            NewestIndex::Offsets(offsets) => {
-                offsets.first_from(first).is_none_or(|next| next > last)
-            }
-        }
-    }
-
-    /// Returns whether a record has a key that no later one supersedes, or lies after the mapped part.
-    fn is_current(&mut self, record: &Record<'_>) -> bool {
-        record.offset >= self.part.end
-            || record.key.is_some_and(|key| self.is_newest(key, record.offset))
-    }
-
-    fn is_newest(&mut self, key: &[u8], offset: i64) -> bool {
-        let is_mapped = offset >= self.part.start;
-        if is_mapped {
-            self.index.forget_keys();
-        }
-        match &mut self.index {
-            NewestIndex::Keys(map) => map.get(key).is_none(),
-            NewestIndex::Offsets(offsets) => !is_mapped || offsets.contains(offset),
-        }
     }
 }
 
@@ -374,6 +354,48 @@ impl<A: CleanerHost> Round<'_, A> {
         Ok(map.insert_staged())
     }
 
+    /// Passes a segment if compaction would write the same batches again. Returns whether it has passed it.
+    fn pass_unchanged(
+        &mut self,
+        at: usize,
+        newest: &mut NewestRecords,
+        transactions: &mut Transactions,
+    ) -> Result<bool, CleanError> {
+        let summary = &self.job.summary;
+        let sealed = &summary.segments[at];
+        let mut segment = Segment::to_read(&summary.dir, sealed.base_offset)?;
+        let mut batches = segment.scan(0).with_read_size(self.buffers.buffer);
+        let mut continuity = Continuity::new(sealed.base_offset, summary.end_of(at));
+
+        let former_stats = self.stats;
+        let mut passed = transactions.clone();
+        let mut unchanged_end = sealed.base_offset;
+        while let Some(batch) = verified_batch(sealed, &mut batches, &mut continuity)? {
+            self.host.pace(batch.header.size)?;
+            let is_last = batch.header.next_offset() == summary.end_of(at);
+            let place = Place { keeps_tombstones: true, is_last };
+            let is_same =
+                match self.filter_batch(&batch, newest, &mut passed, place, &mut Vec::new()) {
+                    Ok(Filtered::Same) => true,
+                    Ok(Filtered::Other(bytes)) => bytes[..] == *batch.bytes,
+                    // The pass that writes the segment reports the error.
+                    Ok(Filtered::Nothing) | Err(_) => false,
+                };
+            if !is_same {
+                break;
+            }
+            unchanged_end = batch.header.next_offset();
+        }
+
+        let counted = std::mem::replace(&mut self.stats, former_stats);
+        if unchanged_end < summary.end_of(at) {
+            return Ok(false);
+        }
+        self.stats.deletion_bytes = counted.deletion_bytes;
+        *transactions = passed;
+        Ok(true)
+    }
+
     /// Writes what stays of some segments into one, or into several if it is too large.
     fn clean_segments(
         &mut self,
@@ -454,6 +476,7 @@ impl<A: CleanerHost> Round<'_, A> {
             segments,
             end,
             purged_end: self.purged_end,
+            purges_held: self.purged_end > self.job.purgeable_end.max(first),
         })
     }
 
@@ -489,9 +512,9 @@ impl<A: CleanerHost> Round<'_, A> {
         });
         let is_expired = if header.magic >= 2 { is_horizon_past } else { !place.keeps_tombstones };
 
-        // Premise: all replicas have the batch, and an earlier compaction of this one has removed the records that it deletes.
-        let purgeable_end = self.job.purgeable_end.min(newest.part.start);
-        let may_purge = is_expired && header.last_offset() < purgeable_end;
+        // Premise: each replica has the batch or will be copied, and an earlier compaction has removed the records that it deletes.
+        let is_held = header.last_offset() >= self.job.purgeable_end && !self.job.gives_up_hold;
+        let may_purge = is_expired && !is_held && header.last_offset() < newest.part.start;
 
         let mut marker_may_go = false;
         let drops_all_records = if header.is_control() {
@@ -530,6 +553,7 @@ impl<A: CleanerHost> Round<'_, A> {
         };
 
         let mut without_key = 0;
+        let mut deletions = u64::from(marker_may_go && !may_purge);
         let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
             if drops_all_records || header.is_control() {
                 return !drops_all_records;
@@ -550,9 +574,14 @@ impl<A: CleanerHost> Round<'_, A> {
             if is_purged {
                 self.purged_end = header.next_offset();
             }
+            deletions += u64::from(record.value.is_none() && !is_purged);
             !is_purged
         })?;
 
+        // The batch may be compressed, so each of its records counts as an equal part.
+        let size = if let Filtered::Other(bytes) = &left { bytes.len() } else { header.size };
+        self.stats.deletion_bytes +=
+            (size as u64 * deletions).checked_div(counts.kept as u64).unwrap_or(0);
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
         self.stats.records.kept += counts.kept;

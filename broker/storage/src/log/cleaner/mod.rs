@@ -16,6 +16,7 @@
 mod aborted;
 mod candidate;
 mod clean;
+mod newest;
 mod offset_map;
 mod owner;
 mod transactions;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use super::candidate::{LogSummary, SealedSegment};
-use super::clean::{CleanedSegment, LastOf};
+use super::clean::{CleanedSegment, LastOf, Stats};
 use crate::log::error::LogError;
 use crate::log::partition_log::Log;
 use crate::log::segment::Segment;
@@ -24,6 +24,7 @@ impl Log {
             recovery_point: self.recovery_point,
             active: self.segments[sealed].base_offset,
             segments: segments.map(|segment| segment.describe()).collect(),
+            deletion_bytes: self.purged.kept_bytes,
             txn_checksums: self.segments.iter().map(|segment| segment.txns.checksum()).collect(),
             lineage: self.segments.lineage(),
             copy_count: self.copy_count(),
@@ -89,8 +90,9 @@ impl Log {
     }
 
     /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
-    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64) {
+    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, stats: Stats) {
         if self.continues(summary) {
+            self.purged.kept_bytes = stats.deletion_bytes;
             self.cleaned_to = Some(offset);
         }
     }
@@ -114,6 +116,14 @@ impl Log {
         let Some(replaced) = self.replaced_range(summary, &cleaned) else {
             return Ok(false);
         };
+
+        if cleaned.purges_held {
+            let stored = self.purged.raise_durably(cleaned.purged_end, &self.dir);
+            if self.is_out_of_room(&stored) {
+                return Ok(false);
+            }
+            self.poison_on_error(stored)?;
+        }
 
         for base in cleaned.segments.iter().map(|segment| segment.base_offset) {
             if !self.producers.outlasts_compaction(base)? {

@@ -7,7 +7,7 @@ use proto::records::{BatchHeader, EndTxnMarker};
 
 use crate::log::AbortedTxn;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Transactions {
     /// those still to come, the first at the end
     aborted: Vec<AbortedTxn>,

@@ -1,7 +1,8 @@
 //! The offsets at which a replica has missed deletions, because it is an older copy, was not assigned, or is only half copied.
 //!
 //! It may still have the values of those tombstones, or the open transactions of those markers. That counts as damage: the
-//! replica serves no consumer below these offsets until it is copied again. An absence causes none of this (`deletions.rs`).
+//! replica serves no consumer below these offsets until it is copied again. An absence causes this only if the others
+//! have given up their hold (`deletions.rs`).
 
 use std::io;
 use std::ops::Range;
@@ -90,6 +91,11 @@ impl Log {
             self.damage.has_new_work = true;
         }
         Ok(())
+    }
+
+    /// Returns whether the last attempt to copy this replica has met an obstacle.
+    pub(crate) fn is_copy_stalled(&self) -> bool {
+        self.damage.missed.obstacle.is_some()
     }
 
     /// Fails if a reader at this offset may get deleted records. A leader serves them while no whole replica answers.

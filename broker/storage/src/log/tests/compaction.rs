@@ -60,6 +60,7 @@ fn job(log: &Log, now_ms: i64) -> Job {
         producers: log.last_of_producers(),
         clock,
         purgeable_end: log.high_watermark(),
+        gives_up_hold: false,
     }
 }
 
@@ -76,10 +77,16 @@ pub(super) fn compact_held(log: &mut Log, now_ms: i64) -> Stats {
     run(Job { purgeable_end: 0, ..job(log, now_ms) }, log, buffers(1000)).unwrap()
 }
 
+/// Compacts while another replica is outside the ISR, and holds nothing for it.
+pub(super) fn give_up_hold(log: &mut Log, now_ms: i64) -> Stats {
+    run(Job { purgeable_end: 0, gives_up_hold: true, ..job(log, now_ms) }, log, buffers(1000))
+        .unwrap()
+}
+
 fn run(job: Job, log: &mut Log, buffers: CleanerBuffers) -> Result<Stats, CleanError> {
     let summary = job.summary.clone();
     let (end, stats) = job.run(buffers, &mut Here { log, summary })?;
-    log.record_cleaned(&job.summary, end);
+    log.record_cleaned(&job.summary, end, stats);
     Ok(stats)
 }
 

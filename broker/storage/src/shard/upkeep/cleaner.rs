@@ -14,11 +14,12 @@ use std::time::{Duration, Instant};
 use broker_common::config::KafkaConfig;
 use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::disk_space::Volume;
 use proto_runtime::process::memory::limit_bytes;
 
 use crate::log::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LastOf,
-    LogSummary, MAX_SEGMENT_BYTES, Stats, cleaner_limit, file, remove_unfinished,
+    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, HoldCost, Job,
+    LastOf, LogSummary, MAX_SEGMENT_BYTES, Stats, cleaner_limit, file, remove_unfinished,
 };
 use crate::shard::command::Command;
 use crate::shard::shards::Shards;
@@ -42,6 +43,8 @@ pub struct CleanerSettings {
     /// reads and writes, all threads together
     pub bytes_per_second: f64,
     pub backoff: Duration,
+    /// `log.dir.min.free.bytes`
+    pub min_free_bytes: Option<u64>,
 }
 
 impl Default for CleanerSettings {
@@ -54,6 +57,7 @@ impl Default for CleanerSettings {
             io_buffer: 512 << 10,
             bytes_per_second: f64::MAX,
             backoff: Duration::from_secs(15),
+            min_free_bytes: None,
         }
     }
 }
@@ -69,6 +73,7 @@ impl CleanerSettings {
             load_factor: config.log_cleaner_io_buffer_load_factor,
             io_buffer: usize::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0),
             bytes_per_second: config.log_cleaner_io_max_bytes_per_second,
+            min_free_bytes: config.log_dir_min_free_bytes,
             backoff: Duration::from_millis(
                 u64::try_from(config.log_cleaner_backoff_ms).unwrap_or(0),
             ),
@@ -143,6 +148,8 @@ struct State {
     last: BTreeMap<usize, (Stats, Duration)>,
     max_dirty_ratio: f64,
     max_delay_ms: i64,
+    /// The size of the tombstones and markers in all logs.
+    deletion_bytes: u64,
     last_run: Option<Instant>,
     io_bytes: u64,
     /// until then the bytes that were read and written use up what is allowed
@@ -357,6 +364,7 @@ impl Thread {
         found.sort_by(|a, b| a.dirty.ratio().total_cmp(&b.dirty.ratio()));
         let mut state = self.cleaner().lock();
         state.last_run = Some(Instant::now());
+        state.deletion_bytes = logs.iter().map(|(_, summary)| summary.deletion_bytes).sum();
 
         // A log that is gone, or is no longer compacted, loses its mark.
         state.uncleanable.retain(|partition, mark| {
@@ -409,7 +417,16 @@ impl Thread {
                 return Ok(None);
             }
 
-            let job = Job { summary: summary.clone(), dirty, producers, clock, purgeable_end };
+            let gives_up_hold =
+                purgeable_end < dirty.first && self.gives_up_hold(partition, &summary, dirty);
+            let job = Job {
+                summary: summary.clone(),
+                dirty,
+                producers,
+                clock,
+                purgeable_end,
+                gives_up_hold,
+            };
             let buffers = self.cleaner().lock().settings.buffers_per_thread();
             let mut host = CompactionHost {
                 thread: self,
@@ -419,7 +436,7 @@ impl Thread {
                 done_to: &mut done_to,
             };
             let (end, stats) = job.run(buffers, &mut host)?;
-            self.finish(partition, &summary, end)?;
+            self.finish(partition, &summary, end, stats)?;
             Ok(Some((dirty.first, end, stats)))
         });
         match cleaned {
@@ -436,17 +453,51 @@ impl Thread {
         }
     }
 
+    /// Decides whether the deletions that a log holds for an absent replica cost too much.
+    fn gives_up_hold(
+        &self,
+        partition: &TopicPartition,
+        summary: &LogSummary,
+        dirty: DirtyRange,
+    ) -> bool {
+        let config = &summary.config;
+        let min_free = self.cleaner().lock().settings.min_free_bytes;
+        // Some file systems report no size.
+        let volume = Volume::read(&summary.dir).ok().filter(|volume| volume.total_bytes > 0);
+        let spare =
+            volume.map(|volume| volume.free_bytes.saturating_sub(volume.min_free_bytes(min_free)));
+        let cost = HoldCost {
+            deletion_bytes: summary.deletion_bytes,
+            clean_bytes: dirty.clean_bytes,
+            retention_bytes: if config.delete {
+                config.retention_bytes.try_into().ok()
+            } else {
+                None
+            },
+            deletion_bytes_of_all_logs: self.cleaner().lock().deletion_bytes,
+            spare_bytes: spare.unwrap_or(u64::MAX),
+        };
+
+        let Some(reason) = cost.find_excess() else { return false };
+        tracing::info!(
+            "{partition} no longer keeps expired tombstones and markers for replicas outside the ISR, because {reason}. A replica \
+             that has missed some is copied when it returns"
+        );
+        true
+    }
+
     /// Syncs the new segments' names to stable storage before anything relies on them.
     fn finish(
         &self,
         partition: &TopicPartition,
         summary: &LogSummary,
         end: i64,
+        stats: Stats,
     ) -> Result<(), CleanError> {
         file::sync_dir(&summary.dir)?;
         let summary = summary.clone();
         let reported = self.shards.blocking_run_on(partition, move |hosted| {
-            hosted.log.record_cleaned(&summary, end);
+            hosted.log.record_cleaned(&summary, end, stats);
             Ok(())
         });
         reported.map_err(|_| CleanError::GivenUp)

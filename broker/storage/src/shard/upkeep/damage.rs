@@ -176,7 +176,14 @@ impl Partition {
 
     /// Has a damaged leader offer its leadership to the replicas that have the missing records. A quick repair ends that first.
     pub fn ask_handover(&mut self, intact: Vec<BrokerId>) {
-        if intact.is_empty() || !self.may_ask_handover() {
+        if !self.may_ask_handover() {
+            return;
+        }
+
+        let isr = self.leader().map_or(&[][..], |leader| leader.isr().committed());
+        let has_successor = intact.iter().any(|replica| isr.contains(replica));
+        self.has_no_successor = !has_successor && self.log.is_copy_stalled();
+        if intact.is_empty() {
             return;
         }
 
@@ -185,8 +192,14 @@ impl Partition {
         self.context.damage.handovers_until_ms.fetch_max(until_ms, Ordering::AcqRel);
     }
 
+    /// Returns whether this leader has missed deletions, and can neither be copied nor hand over. It then serves what it has.
+    pub(in crate::shard) fn is_last_resort(&self) -> bool {
+        self.has_no_successor && self.log.is_copy_stalled()
+    }
+
     /// Ends the wish to hand over, because another replica leads.
     pub(in crate::shard) fn end_handover(&mut self) {
+        self.has_no_successor = false;
         if let Some(handover) = &mut self.handover {
             handover.intact.clear();
         }

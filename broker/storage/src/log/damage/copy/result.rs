@@ -174,13 +174,11 @@ fn stall(
         let obstacle = match state {
             RepairState::WaitsForRoom => "Its new copy waits for free space",
             RepairState::Failed => "The broker cannot write its new copy",
-            _ => {
-                "No other replica can show that now, so consumers may get deleted keys while this one leads"
-            }
+            _ => "No other replica can show that now",
         };
         if is_new {
             log.report_damage(&format!(
-                "This replica of {} may have missed deletions at the {}. {obstacle}.",
+                "This replica of {} may have missed deletions at the {}. {obstacle}, so consumers may get deleted keys while it has to lead.",
                 log.name,
                 describe_offsets(&missed)
             ));

@@ -1,6 +1,6 @@
 //! Compacted replicas without damage: followers that return or are new, and the batches that consumers get.
 
-use super::super::compaction::{RETENTION, compact_held, compacted};
+use super::super::compaction::{RETENTION, compact_held, compacted, give_up_hold};
 use super::copies::compacted_pair;
 use super::*;
 
@@ -36,6 +36,49 @@ fn follower_that_returns_fetches_the_held_deletions_and_is_not_compared() {
         replica.remove_tombstones(&mut history);
         assert_eq!(replica.log.purged.end(), 22);
     }
+}
+
+#[test]
+fn follower_is_copied_after_its_hold_was_given_up() {
+    let mut history = History::default();
+    history.put(None, "leaver", Some("address"));
+    history.add_keys(0..20);
+    let [mut replica, mut leader] = compacted_pair(&history);
+    history.put(None, "leaver", None);
+
+    let kept = [compact_held, compact_held, give_up_hold].map(|compact| {
+        history.pad(15);
+        leader.catch_up(&history);
+        leader.now_ms += RETENTION;
+        compact(&mut leader.log, leader.now_ms).deletion_bytes > 0
+    });
+    assert_eq!(kept, [true, true, false]);
+
+    leader.open_again(false, false);
+    replica.now_ms = leader.now_ms;
+    replica.follow(&mut leader);
+    assert!(replica.log.has_damage());
+    replica.heal(&mut [&mut leader]);
+    assert_eq!(replica.table(), leader.table());
+}
+
+#[test]
+fn held_segment_is_written_again_only_if_it_changes() {
+    let mut history = History::default();
+    history.put(None, "rare", Some("old"));
+    (0..300).for_each(|key| history.put(None, &format!("{key:01000}"), None));
+    let mut replica = Replica::new(&history, LogConfig { segment_bytes: 1 << 20, ..compacted() });
+
+    let rewritten = ["sensor", "sensor", "sensor", "rare", "sensor"].map(|key| {
+        history.put(None, key, Some("new"));
+        replica.catch_up(&history);
+        replica.log.roll(history.end, NOW).unwrap();
+        let stats = compact_held(&mut replica.log, NOW);
+        assert!(stats.deletion_bytes > 300_000);
+        stats.written > 1000
+    });
+    assert_eq!(rewritten, [true, true, false, true, false]);
+    assert_eq!(replica.rows().len(), 302);
 }
 
 #[test]

@@ -3,12 +3,15 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug)]
 pub(super) struct RotatingFile {
     path: PathBuf,
     file: File,
+    /// The device and the inode of `file`.
+    identity: (u64, u64),
     len: u64,
     max_bytes: u64,
     max_files: u32,
@@ -24,8 +27,10 @@ impl RotatingFile {
         }
 
         let file = append(path)?;
+        let opened = file.metadata()?;
         Ok(Self {
-            len: file.metadata()?.len(),
+            identity: (opened.dev(), opened.ino()),
+            len: opened.len(),
             path: path.to_owned(),
             file,
             max_bytes,
@@ -41,6 +46,13 @@ impl RotatingFile {
     /// Writes a line. An error is given for the first of several lines that are lost, and the file gets their
     /// number once it takes lines again.
     pub(super) fn write(&mut self, line: &[u8]) -> io::Result<()> {
+        // logrotate or a cleaning job may have taken the file away. If no new one can be opened, the former one gets the line.
+        let is_at_path =
+            self.path.metadata().is_ok_and(|found| (found.dev(), found.ino()) == self.identity);
+        if !is_at_path {
+            let _ = self.reopen();
+        }
+
         let size = u64::try_from(line.len()).unwrap_or(u64::MAX);
         let mut result = Ok(());
         if self.len > 0 && self.len.saturating_add(size) > self.max_bytes {
@@ -89,8 +101,15 @@ impl RotatingFile {
             std::fs::remove_file(&self.path)?;
         }
 
+        self.reopen()
+    }
+
+    /// Opens the file that the path names now. A folder that the owner has removed stays removed.
+    fn reopen(&mut self) -> io::Result<()> {
         self.file = append(&self.path)?;
-        self.len = self.file.metadata()?.len();
+        let opened = self.file.metadata()?;
+        self.identity = (opened.dev(), opened.ino());
+        self.len = opened.len();
         Ok(())
     }
 
@@ -125,6 +144,21 @@ mod tests {
         let mut again = RotatingFile::open(&path, 10, 2).unwrap();
         again.write(b"five..\n").unwrap();
         assert_eq!(read("server.log.1").as_deref(), Some("four..\n"));
+    }
+
+    #[test]
+    fn file_that_was_removed_or_replaced_is_opened_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let mut file = RotatingFile::open(&path, 1000, 1).unwrap();
+        std::fs::remove_file(&path).unwrap();
+        file.write(b"one").unwrap();
+
+        std::fs::rename(&path, path.with_extension("old")).unwrap();
+        std::fs::write(&path, "").unwrap();
+        file.write(b"two").unwrap();
+        assert_eq!(std::fs::read(path.with_extension("old")).unwrap(), b"one");
+        assert_eq!(std::fs::read(&path).unwrap(), b"two");
     }
 
     #[test]

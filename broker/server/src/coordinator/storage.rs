@@ -360,8 +360,8 @@ fn committed_offset(
         (Ok(info), None) => Ok(info.first_offset),
         (Ok(_), Some(why)) => Err(why),
         (Err(e), _) => {
-            // The partition logs a shortage of replicas itself.
-            if !matches!(e, LogError::NotEnoughReplicas { .. }) {
+            // The partition logs a shortage of replicas itself, and a new leader is no fault.
+            if !matches!(e, LogError::NotEnoughReplicas { .. } | LogError::NotHere { .. }) {
                 warn!("[{partition}] append failed: {e}");
             }
             Err(e.code())

@@ -22,7 +22,14 @@ pub(crate) struct IsrReport {
 }
 
 impl IsrReport {
+    /// Takes replicas that the controller took out, because their brokers are gone. Their lag is not the reason.
     pub(crate) fn record_left(&mut self, partition: &TopicPartition, all: &[ReplicaLag]) {
+        for gone in all {
+            self.record_absent(partition, &[ReplicaLag { behind_ms: gone.silent_ms, ..*gone }]);
+        }
+    }
+
+    fn record_absent(&mut self, partition: &TopicPartition, all: &[ReplicaLag]) {
         for lagging in all {
             let without = self.without.entry(lagging.replica).or_default();
             if without.insert(partition.clone()) {
@@ -42,7 +49,7 @@ impl IsrReport {
                 *worst = *lagging;
             }
         }
-        self.record_left(partition, all);
+        self.record_absent(partition, all);
     }
 
     /// A replica is in sync. Counts if it was not.
@@ -254,7 +261,7 @@ mod tests {
     #[test]
     fn a_replica_that_has_just_stopped_is_reported_as_stopped() {
         let mut report = IsrReport::default();
-        let stopped = ReplicaLag { behind_ms: 20, ..lagging(Some(0), 20) };
+        let stopped = ReplicaLag { behind_ms: 20, ..lagging(Some(0), 2) };
         report.record_left(&TopicPartition::new("t", 0), &[stopped]);
         let line = report.take_lines().0.remove(0);
         let begin = "broker 3 does not fetch any more: t-0 goes on without it. It has stopped";

@@ -23,6 +23,13 @@ pub struct Cause {
     pub recovery: String,
 }
 
+impl Cause {
+    /// Returns whether the observer of the cause with this id has reached no quorum.
+    pub fn is_without_quorum(id: &str) -> bool {
+        id.ends_with(&format!("{:?}", Effect::NoQuorum))
+    }
+}
+
 /// The effect on clients, the worst last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
@@ -251,17 +258,32 @@ impl<'a> Outage<'a> {
 
     fn judge(&self, partition: &Partition, min_in_sync: Option<usize>) -> Effect {
         let remaining = partition.replicas.iter().filter(|id| !self.brokers.contains(id));
-        let in_sync = remaining.filter(|id| self.cluster.is_in_sync(partition, **id)).count();
+        let in_sync = remaining.filter(|id| self.cluster.is_in_sync(partition, **id));
+        let writable = in_sync.clone().filter(|id| !self.is_full(**id)).count();
         let needed = min_in_sync.map(|count| count.min(partition.replicas.len()));
         match needed {
-            _ if in_sync == 0 => Effect::NoReads,
-            Some(needed) if in_sync < needed => Effect::NoWrites,
-            _ if in_sync == partition.replicas.len() => Effect::None,
-            Some(needed) if in_sync == needed => Effect::NoReserve,
-            None if in_sync == 1 => Effect::UnknownMinimum,
+            _ if in_sync.clone().count() == 0 => Effect::NoReads,
+            _ if writable < needed.unwrap_or(1) => Effect::NoWrites,
+            _ if writable == partition.replicas.len() => Effect::None,
+            Some(needed) if writable == needed => Effect::NoReserve,
+            None if writable == 1 => Effect::UnknownMinimum,
             None => Effect::UnknownReserve,
             Some(_) => Effect::None,
         }
+    }
+
+    fn is_full(&self, broker: i32) -> bool {
+        let dirs = self.cluster.brokers.get(&broker).map_or(&[][..], |one| &one.log_dirs);
+        !dirs.is_empty() && dirs.iter().all(|dir| dir.shortage.is_some())
+    }
+
+    /// Returns the worst effect on the topic of offsets. A consumer joins its group only when the coordinator has written there.
+    fn judge_groups(&self) -> Effect {
+        let Some(topic) = self.cluster.topics.get("__consumer_offsets") else {
+            return Effect::None;
+        };
+        let effects = topic.partitions.iter().map(|one| self.judge(one, topic.min_in_sync));
+        effects.fold(Effect::None, Effect::max)
     }
 
     fn judge_quorum(&self) -> Effect {
@@ -294,6 +316,13 @@ impl<'a> Outage<'a> {
         } else {
             "Clients can still read and write.".to_owned()
         };
+        let (readers, groups) = match self.judge_groups() {
+            Effect::NoWrites | Effect::NoReads => {
+                ("Clients without a group", " Consumers may be unable to join their groups.")
+            }
+            Effect::UnknownMinimum => ("Clients without a group", ""),
+            _ => ("Clients", ""),
+        };
         let sentence = match worst {
             Effect::None => works,
             Effect::UnknownReserve => format!(
@@ -301,10 +330,12 @@ impl<'a> Outage<'a> {
             ),
             Effect::NoReserve => format!("{works} One more failure stops writes."),
             Effect::UnknownMinimum => {
-                "Clients can still read, and write if min.insync.replicas is 1. One more failure stops writes.".to_owned()
+                format!(
+                    "{readers} can still read, and write if min.insync.replicas is 1. One more failure stops writes."
+                )
             }
             Effect::NoWrites => {
-                format!("Clients can still read, but cannot write to {partitions} with acks=all.")
+                format!("{readers} can still read, but cannot write to {partitions} with acks=all.")
             }
             Effect::NoReads => match count(Effect::NoWrites) {
                 0 => format!("Clients can neither read nor write {partitions}."),
@@ -316,16 +347,20 @@ impl<'a> Outage<'a> {
                 format!("{quorum} has no leader, so clients cannot rely on reads or writes.")
             }
         };
-        (worst, sentence)
+        (worst, sentence + groups)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{Broker, Topic};
+    use crate::cluster::{Broker, LogDir, Shortage, Topic};
 
     fn describe(in_sync: &[i32], min_in_sync: Option<usize>) -> String {
+        Outage::new(&cluster_with("t", in_sync, min_in_sync), &[]).describe_effect().1
+    }
+
+    fn cluster_with(topic: &str, in_sync: &[i32], min_in_sync: Option<usize>) -> Cluster {
         let mut cluster = Cluster::default();
         for id in in_sync {
             cluster.brokers.insert(*id, Broker { state: BrokerState::Up, ..Broker::default() });
@@ -336,9 +371,24 @@ mod tests {
             in_sync: in_sync.to_vec(),
             ..Partition::default()
         };
-        cluster.topics.insert("t".into(), Topic { min_in_sync, partitions: vec![partition] });
+        cluster.topics.insert(topic.into(), Topic { min_in_sync, partitions: vec![partition] });
         cluster.add_missing_brokers();
-        Outage::new(&cluster, &[]).describe_effect().1
+        cluster
+    }
+
+    #[test]
+    fn verdict_promises_no_reads_to_groups_whose_offsets_cannot_be_written() {
+        let cluster = cluster_with("__consumer_offsets", &[1], Some(2));
+        let (_, sentence) = Outage::new(&cluster, &[]).describe_effect();
+        assert!(sentence.starts_with("Clients without a group can still read"), "{sentence}");
+    }
+
+    #[test]
+    fn verdict_promises_no_writes_to_a_full_disk() {
+        let mut cluster = cluster_with("t", &[1, 2], Some(2));
+        let full = LogDir { shortage: Some(Shortage::Inodes), ..LogDir::default() };
+        cluster.brokers.get_mut(&2).unwrap().log_dirs.push(full);
+        assert_eq!(Outage::new(&cluster, &[]).describe_effect().0, Effect::NoWrites);
     }
 
     #[test]

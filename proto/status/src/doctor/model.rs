@@ -14,6 +14,7 @@ impl Facts {
             let dirs = dirs.map(|dir| LogDir {
                 path: dir.path.clone(),
                 has_failed: dir.has_failed,
+                shortage: dir.shortage,
                 ..LogDir::default()
             });
             let broker = Broker {

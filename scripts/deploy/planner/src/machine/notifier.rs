@@ -58,6 +58,10 @@ pub(crate) fn run_round() -> Result<(), Failure> {
 
     let Some(message) = watch.compose(&config.machine) else { return Ok(()) };
     if let Err(failure) = post_news(&config, &message) {
+        if matches!(failure, Failure::NotPosted(_)) {
+            watch.mark_unreachable(&config.machine);
+            write_private(&recent, &serde_json::to_vec(&watch)?)?;
+        }
         fs::write(FAILURE_FILE, failure.to_string())?;
         return Err(failure);
     }

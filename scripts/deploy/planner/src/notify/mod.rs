@@ -142,6 +142,9 @@ struct Alert {
     /// The findings that follow from an outage.
     #[serde(default)]
     details: Vec<String>,
+    /// It is about this machine, so its end can be seen while other machines are down.
+    #[serde(default)]
+    is_local: bool,
     brokers: BTreeSet<i64>,
     seen_rounds: u32,
     /// The rounds in a row that have seen it as an error.
@@ -210,17 +213,18 @@ impl Watch {
         for finding in findings.iter().filter(|one| !one.has_rule(Rule::Notify)) {
             let key = finding.identify();
             let known = self.alerts.get(&key);
+            let is_local = finding.machine.as_ref() == Some(&round.host_name);
             let is_responsible = round.is_speaker
-                || finding.machine.as_ref() == Some(&round.host_name)
+                || is_local
                 || FAULTS_OF_SPEAKER.iter().any(|rule| finding.has_rule(*rule))
                 || known.is_some_and(|alert| alert.seen_rounds >= LASTING_ROUNDS);
             let has_room = known.is_some() || self.alerts.len() < MAX_ALERTS;
             if is_responsible && has_room && seen.insert(key.clone()) {
-                self.count(key, finding, findings);
+                self.count(key, finding, is_local, findings);
             }
         }
 
-        // An outage hides other findings among its details, and a greater outage hides a smaller one.
+        // An outage hides the findings among its details, those of the lost machines, and a smaller outage.
         let has_outage = findings.iter().any(|one| one.cause.is_some());
         let details = findings.iter().filter(|one| one.cause.is_some());
         let hidden = BTreeSet::from_iter(
@@ -234,7 +238,7 @@ impl Watch {
         // A finding that has lasted stays until its end is known and posted.
         self.alerts.retain(|key, alert| {
             let has_lasted = alert.seen_rounds >= LASTING_ROUNDS;
-            let is_hidden = is_blind || hidden.contains(key) || (has_outage && alert.is_outage());
+            let is_hidden = is_blind || hidden.contains(key) || (has_outage && !alert.is_local);
             let may_continue = seen.contains(key) || (is_hidden && has_lasted);
             if !may_continue {
                 alert.clear_rounds = alert.clear_rounds.saturating_add(1);
@@ -243,7 +247,7 @@ impl Watch {
         });
     }
 
-    fn count(&mut self, key: String, finding: &Observation, all: &[Observation]) {
+    fn count(&mut self, key: String, finding: &Observation, is_local: bool, all: &[Observation]) {
         // In a rolling restart replicas are behind all the time, but on one broker after the other.
         let alert = self.alerts.entry(key).or_default();
         let brokers = finding.list_brokers();
@@ -253,6 +257,7 @@ impl Watch {
         }
 
         alert.brokers = brokers;
+        alert.is_local = is_local && finding.cause.is_none();
         if let Some(cause) = &finding.cause {
             let details = all.iter().filter(|one| one.cause.is_some()).take(MAX_DETAILS);
             alert.text = clean(&cause.sentence);
@@ -305,6 +310,18 @@ impl Watch {
             lines.push(format!("For the remedies, run on {machine}: sudo kafka-doctor.sh"));
         }
         Some(lines.join("\n"))
+    }
+
+    /// Notes that the address was unreachable. If the quorum was too, this machine knows nothing of the others.
+    pub(crate) fn mark_unreachable(&mut self, machine: &str) {
+        for (key, alert) in &mut self.alerts {
+            if Cause::is_without_quorum(key) && alert.posted.is_none() {
+                alert.text = format!("{machine} could not reach a majority of the cluster.");
+                alert.details =
+                    vec!["It could not post either, so it may have been cut off.".into()];
+                alert.end = Some(format!("{machine} reaches the cluster again."));
+            }
+        }
     }
 
     pub(crate) fn mark_posted(&mut self) {

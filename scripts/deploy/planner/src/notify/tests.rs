@@ -15,7 +15,7 @@ fn finding(id: &str, level: &str, sentence: &str) -> Observation {
 }
 
 /// A digit is a broker that is down, `w` and `e` are this machine's disk, `b` is its dead broker, and `?` a failed doctor.
-/// A capital is an outage.
+/// `r` is another machine's disk. A capital is an outage, and `B` one without a quorum.
 fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
     let disk = |level| Observation {
         machine: Some("pi".into()),
@@ -26,7 +26,7 @@ fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
         '.' => Vec::new(),
         'A' | 'B' => {
             let cause = Cause {
-                id: state.into(),
+                id: if state == 'B' { "B: NoQuorum".into() } else { state.into() },
                 sentence: format!("{state} is down."),
                 recovery: format!("{state} is back."),
             };
@@ -36,6 +36,7 @@ fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
             }]
         }
         'w' => vec![disk("warning")],
+        'r' => vec![Observation { machine: None, ..disk("warning") }],
         'e' => vec![disk("error")],
         'b' => vec![finding("brokers", "error", "no broker answers: refused")],
         id => vec![
@@ -74,6 +75,8 @@ fn lasting_finding_is_posted_once_and_so_is_its_end() {
         ("a broker that ends again and again", "2.2.2.2.2..", "......E...O"),
         ("a disk that fills", "wwwweeeeww..", "...W...E...O"),
         ("an unknown state is no end", "2222bbb???2..", "...E........O"),
+        ("the full disk of a dead machine", "rrrrAAAA..", "...W...E.O"),
+        ("this disk during an outage", "wwwwAAAA..", "...W.O.E.O"),
         ("a doctor that fails", "?????..", "...E..O"),
     ] {
         let mut watch = Watch::default();
@@ -86,6 +89,18 @@ fn lasting_finding_is_posted_once_and_so_is_its_end() {
 fn failed_post_is_repeated_even_after_the_end_of_its_finding() {
     assert_eq!(play(&mut Watch::default(), "22222222", true, 6), "......E.");
     assert_eq!(play(&mut Watch::default(), "2222.......", true, 8), "........EO.");
+}
+
+#[test]
+fn machine_that_was_cut_off_reports_no_other_as_down() {
+    let mut watch = Watch::default();
+    play(&mut watch, "BBBB", true, usize::MAX);
+    watch.mark_unreachable("pi");
+    play(&mut watch, ".", false, usize::MAX);
+
+    let message = watch.compose("pi").unwrap();
+    assert!(message.starts_with("Error: pi could not reach a majority"), "{message}");
+    assert!(!message.contains("down") && !message.contains("ZooKeeper"), "{message}");
 }
 
 #[test]

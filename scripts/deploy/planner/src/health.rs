@@ -26,6 +26,9 @@ pub(crate) struct Partition {
     pub factor: usize,
     pub in_sync: Vec<i64>,
     pub leader: Option<i64>,
+    /// The deletion of its topic is not finished, but no client sees it.
+    #[serde(default)]
+    pub is_deleted: bool,
 }
 
 impl Cluster {

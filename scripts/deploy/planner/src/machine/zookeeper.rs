@@ -137,6 +137,7 @@ async fn read_configs(client: &ZkClient, path: &str) -> Option<BTreeMap<String, 
 
 async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
     let widen = |ids: &[i32]| Vec::from_iter(ids.iter().copied().map(i64::from));
+    let deleted = access::children(client, paths::DELETE_TOPICS, false).await.ok()?;
     let mut partitions = Vec::new();
     for (topic, data) in read_children(client, paths::TOPICS).await? {
         let znode = TopicAssignment::decode(&data).ok().filter(|one| !one.partitions.is_empty())?;
@@ -146,6 +147,7 @@ async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
                 index,
                 replicas: widen(&assignment.replicas),
                 factor: assignment.replicas.len().saturating_sub(assignment.removing.len()),
+                is_deleted: deleted.contains(&topic),
                 ..Partition::default()
             });
         }

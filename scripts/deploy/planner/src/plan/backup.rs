@@ -133,6 +133,7 @@ impl Layout<'_> {
         steps.push((leader.unwrap_or_default(), Step::SaveZnodes));
 
         let partitions = self.cluster.iter().flat_map(|cluster| &cluster.partitions);
+        let partitions = partitions.filter(|partition| !partition.is_deleted);
         let mut topics = BTreeSet::from_iter(partitions.map(|partition| partition.topic.clone()));
         topics.remove(TRANSACTIONS_TOPIC);
         steps.push((0, Step::EndBackup(topics.into_iter().collect())));

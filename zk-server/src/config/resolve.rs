@@ -4,6 +4,7 @@
 use proto::java::config_lint::{
     Shape, Stray, Unit, intended_key, intended_number, invisible_key_warning, lint_value,
 };
+use proto::java::interval::parse_interval_ms;
 use proto::java::properties::{Place, Properties, Repeated, decode_long, nearest_key};
 use proto::java::text::{is_word, trim};
 use proto_runtime::process::java_options;
@@ -503,21 +504,6 @@ fn stray_character_hint(text: &str) -> String {
 fn number_hint(name: &str, text: &str) -> String {
     let number = intended_number(text, Unit::from_key(name));
     number.map_or_else(String::new, |number| format!(", {number}"))
-}
-
-/// Of a text like `12`, `30m` or `7d`: a number alone counts hours, as it did before ZooKeeper 3.10 (Java:
-/// `Time.parseTimeInterval`).
-fn parse_interval_ms(text: &str) -> Option<i64> {
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match text[number.len()..].to_ascii_lowercase().as_str() {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60 * 1000,
-        "" | "h" => 3600 * 1000,
-        "d" => 24 * 3600 * 1000,
-        _ => return None,
-    };
-    number.parse::<i32>().ok().map(|number| i64::from(number) * unit)
 }
 
 fn default(name: &str) -> &'static str {

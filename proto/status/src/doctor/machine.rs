@@ -364,7 +364,10 @@ fn foreign_files(folder: &Path, owner: u32) -> Option<(usize, String)> {
         let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
     };
-    let upper = list(folder);
+
+    // The root of each ext4 has this folder, which no server uses.
+    let mut upper = list(folder);
+    upper.retain(|path| !path.ends_with("lost+found"));
     let lower = upper.iter().filter(|path| path.is_dir()).flat_map(|path| list(path));
     let all = upper.iter().cloned().chain(lower).take(MAX_COMPARED_FILES);
     let is_foreign = |path: &PathBuf| {
@@ -455,6 +458,7 @@ mod tests {
         };
         assert_eq!(foreign_with("myid", 0o600), Some(1));
         assert_eq!(foreign_with("myid", 0o644), None);
+        assert_eq!(foreign_with("lost+found", 0o700), None);
         assert_eq!(foreign_with("log.1", 0o644), Some(1));
     }
 

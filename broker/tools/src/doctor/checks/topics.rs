@@ -166,8 +166,11 @@ fn user_topics(facts: &Facts) -> impl Iterator<Item = &Topic> {
 
 pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
     let brokers = facts.kafka().map_or(0, |kafka| kafka.brokers.len());
-    let factor =
-        if topic == OFFSETS_TOPIC { brokers.min(REPLICATED_FROM) } else { REPLICATED_FROM };
+    let mut topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let is_second_enough =
+        topics.any(|one| one.name == topic && replication_factor(one) == 1 && min_in_sync(one) < 2);
+    let factor = if brokers == 2 && is_second_enough { 2 } else { REPLICATED_FROM };
+    let condition = if brokers < factor { "once three brokers run: " } else { "" };
 
     // The option is a regular expression, in which a period would match other topics.
     let pattern = match name_or(topic, "TOPIC") {
@@ -175,7 +178,7 @@ pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
         name => name.to_owned(),
     };
     format!(
-        "kafka-topics.sh --bootstrap-server {} --alter --topic {pattern} --replication-factor {factor}",
+        "{condition}kafka-topics.sh --bootstrap-server {} --alter --topic {pattern} --replication-factor {factor}",
         facts.broker_address()
     )
 }

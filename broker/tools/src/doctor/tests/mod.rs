@@ -228,6 +228,24 @@ fn sound_cluster_has_no_findings() {
 }
 
 #[test]
+fn purge_interval_with_a_unit_is_no_finding() {
+    let mut facts = sound();
+    lines(&mut facts, Kind::ZooKeeper, "autopurge.purgeInterval", "30m");
+    assert!(run(&facts).is_empty());
+}
+
+#[test]
+fn advice_for_a_third_replica_names_the_third_broker() {
+    let mut facts = sound();
+    kafka(&mut facts).brokers.remove(&3);
+    test_topic(&mut facts).partitions.iter_mut().for_each(|one| one.replicas = vec![1, 2]);
+
+    let found = run(&facts);
+    let finding = found.iter().find(|one| one.sentence.contains("one loss stops")).unwrap();
+    assert!(finding.command.starts_with("once three brokers run: "), "{finding:?}");
+}
+
+#[test]
 fn harmless_differences_are_no_findings() {
     let harmless: [Break; 9] = [
         // the default, in another unit

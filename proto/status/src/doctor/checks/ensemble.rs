@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::shell_word;
+use proto::java::interval::parse_interval_ms;
 use proto::java::properties::decode_long;
 use proto::quorum::QuorumServer;
 use proto_runtime::format::text::format_size;
@@ -278,7 +279,10 @@ pub(super) fn check_single_host(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn check_autopurge(facts: &Facts) -> Vec<Finding> {
     let files = facts.files(Kind::ZooKeeper);
-    let off = files.filter(|(_, file)| file.number("autopurge.purgeInterval").unwrap_or(0) <= 0);
+    let off = files.filter(|(_, file)| {
+        let interval = file.value("autopurge.purgeInterval");
+        interval.and_then(parse_interval_ms).unwrap_or(0) <= 0
+    });
     off.map(|(machine, file)| {
         let sentence = "old snapshots and logs are never deleted";
         let command = "set autopurge.purgeInterval=24";

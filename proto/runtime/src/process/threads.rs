@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The tries of one minute.
+const MAX_TRIES: u32 = 120;
 
 /// Fails unless `count` further threads can run at once.
 fn check_room(count: usize) -> io::Result<()> {
@@ -23,7 +25,8 @@ fn check_room(count: usize) -> io::Result<()> {
     })
 }
 
-/// Waits until a start can have `count` further threads. The warning bypasses the log, which needs a thread itself.
+/// Waits until a start can have `count` further threads, and ends the process after a minute. The lines bypass the log, which
+/// needs a thread itself.
 pub fn wait_for_room(count: usize) {
     let Err(error) = check_room(count) else { return };
     let _ = writeln!(
@@ -31,9 +34,15 @@ pub fn wait_for_room(count: usize) {
         "The start waits until it can have {count} further threads ({error}). End other programs, or raise ulimit -u or the \
          container's limit of processes"
     );
-    while check_room(count).is_err() {
+
+    for _ in 0..MAX_TRIES {
         thread::sleep(RETRY_INTERVAL);
+        if check_room(count).is_ok() {
+            return;
+        }
     }
+    let _ = writeln!(io::stderr(), "The server did not start: it has waited a minute for threads");
+    std::process::exit(1);
 }
 
 /// Builds a runtime that always has a thread for blocking work. Such work then waits if no further thread can start. Without

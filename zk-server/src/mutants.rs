@@ -92,6 +92,8 @@ pub enum Mutant {
     AgeByWallClock,
     /// a voter with a new disk elects the first history that it hears of (261)
     EmptyVotesAtOnce,
+    /// a scrub or a synchronization writes `currentEpoch` into a folder that has lost its history
+    EpochWithoutHistory,
 }
 
 /// Whether one of the bugs is in that take a leader's lease away.

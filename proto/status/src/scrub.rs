@@ -167,6 +167,20 @@ impl Report {
 }
 
 impl Damage {
+    /// Describes a running ZooKeeper server whose files are no longer in `folder`.
+    pub fn of_lost_files(folder: &str, now_ms: i64) -> Self {
+        let reason = "its files were removed, moved or replaced while the server ran, so a restart from that folder loses this \
+                      server's present znodes";
+        let remedy = "if you meant that, stop the server now, and after a move configure the new place; otherwise keep it \
+                      running, and store its znodes again with zkServer.sh scrub";
+        Self {
+            subject: format!("ZooKeeper's data in {folder}"),
+            reason: reason.to_owned(),
+            found_ms: now_ms,
+            remedy: remedy.to_owned(),
+        }
+    }
+
     /// Returns the sentence for the log, the history and the findings.
     pub fn sentence(&self) -> String {
         format!("{} is damaged: {}.", self.subject, self.reason)

@@ -28,6 +28,9 @@ pub enum StoreError {
     #[error("{0}")]
     Datadir(String),
 
+    #[error("snapshots or logs were removed, moved or replaced while the server runs")]
+    LostFiles,
+
     /// `dataDir` and `dataLogDir` do not belong together.
     #[error("{}", mismatch.describe(log_dir, snap_dir))]
     Unpaired { mismatch: Mismatch, log_dir: PathBuf, snap_dir: PathBuf },

@@ -202,6 +202,26 @@ impl Store {
         has_history.then_some(&self.trail)
     }
 
+    /// Whether another program has removed, moved or replaced files that a start needs. It reads only their names. All that was
+    /// appended is synced.
+    pub fn has_lost_files(&self) -> Result<bool, StoreError> {
+        let Some(trail) = self.trail() else { return Ok(false) };
+        let list = |dir: &Path, prefix| match self.disk.list(dir) {
+            Ok(entries) => Ok(names::sorted_by_zxid(dir, &entries, prefix)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(StoreError::io("list", dir)(error)),
+        };
+
+        // The logs are listed first, because a running job removes one only after it has written a snapshot.
+        let logs = list(&self.log_dir, LOG)?;
+        let Some(snapshot) = list(&self.snap_dir, SNAPSHOT)?.pop() else { return Ok(true) };
+
+        let continues =
+            |log: &Named| log.zxid <= snapshot.zxid || trail.is_next(snapshot.zxid, log.zxid);
+        let has_logs = snapshot.zxid >= trail.last() || logs.iter().any(continues);
+        Ok(snapshot.zxid < trail.base() || !has_logs || self.log.is_detached())
+    }
+
     /// Creates removed folders and their pairing again, and leaves an open log that was removed or replaced. Returns the files
     /// that it has written. All that was appended is synced.
     pub(super) fn reattach(&mut self, device: &dyn Disk) -> Result<Vec<PathBuf>, StoreError> {

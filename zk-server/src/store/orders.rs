@@ -13,6 +13,8 @@
 //! - Before the first transaction of an epoch that `currentEpoch` does not know, its epoch is written to `currentEpoch.tmp`. A
 //!   server that dies between the two leaves a folder from which Java starts. Java refuses transactions that are newer than the
 //!   epoch, unless that file explains them.
+//! - `currentEpoch` never reaches the disk before its history, because an empty member would win an election with it. So a scrub
+//!   writes no epoch, and a folder that has lost its files gets only `currentEpoch.tmp`.
 //! - TRUNC to a transaction that this server never had cuts to the last one before it. Java keeps the one after it.
 
 use std::path::{Path, PathBuf};
@@ -356,14 +358,15 @@ impl Worker {
         self.store.update_pairing();
     }
 
-    /// Restores the folders and the small files from memory, between two calls of [`Self::execute_orders`].
+    /// Restores the folders and their pairing from memory, between two calls of [`Self::execute_orders`].
     pub fn prepare_scrub(&mut self) -> Result<scrub::Prepared, StoreError> {
         debug_assert!(self.pending.is_none(), "the trail has only synced transactions");
         let Some(trail) = self.store.trail().cloned() else {
             return Ok(scrub::Prepared::default());
         };
         let device = self.synced.folders().device();
-        let mut restored = self.store.reattach(&device)?;
+        let restored = self.store.reattach(&device)?;
+        let mut wrong_epochs = Vec::new();
 
         // During a synchronization, `claim_epoch` may have removed a file on purpose.
         if let Some(known) = self.epochs.clone().filter(|known| known.current == self.claimed) {
@@ -371,12 +374,14 @@ impl Worker {
                 [(EpochFile::Accepted, known.accepted), (EpochFile::Current, known.current)]
             {
                 if epochs::read(&device, self.store.snap_dir(), which).ok() != Some(Some(value)) {
-                    self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))?;
-                    restored.push(self.store.snap_dir().join(which.file_name()));
+                    wrong_epochs.push(self.store.snap_dir().join(which.file_name()));
+                }
+                if mutants::is_active(Mutant::EpochWithoutHistory) {
+                    self.store_epoch(which, value)?;
                 }
             }
         }
-        Ok(scrub::Prepared { trail: Some(trail), restored })
+        Ok(scrub::Prepared { trail: Some(trail), restored, wrong_epochs })
     }
 
     /// Carries out all orders, with as few syncs as they allow. What is done is reported even when a later
@@ -443,9 +448,7 @@ impl Worker {
                 if !mutants::is_active(Mutant::EpochBeforeHistory) {
                     self.sync(runner, done)?;
                 }
-                retry_while_disk_full(runner, || {
-                    self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
-                })?;
+                retry_while_disk_full(runner, || self.store_epoch(which, value))?;
                 if which == EpochFile::Current {
                     self.claimed = value;
                 }
@@ -460,12 +463,14 @@ impl Worker {
                 self.sync(runner, done)?;
                 // a snapshot that is being written may hold what goes away now
                 runner.finish();
+                self.check_files_for_reload()?;
                 retry_while_disk_full(runner, || self.store.truncate(zxid))?;
                 self.reload(done)?;
             }
             DiskOrder::Reload => {
                 self.sync(runner, done)?;
                 runner.finish();
+                self.check_files_for_reload()?;
                 retry_while_disk_full(runner, || self.store.close())?;
                 self.reload(done)?;
             }
@@ -506,6 +511,19 @@ impl Worker {
 
         self.claimed = epoch;
         Ok(())
+    }
+
+    fn store_epoch(&mut self, which: EpochFile, value: Epoch) -> Result<(), StoreError> {
+        let is_without_history = which == EpochFile::Current && self.store.has_lost_files()?;
+        if is_without_history && !mutants::is_active(Mutant::EpochWithoutHistory) {
+            return self.write_epoch(|disk, dir| epochs::write_unfinished(disk, dir, value));
+        }
+        self.write_epoch(|disk, dir| epochs::write(disk, dir, which, value))
+    }
+
+    /// Fails if files are lost. The member would read an older tree, and vote for it with its present epoch.
+    fn check_files_for_reload(&self) -> Result<(), StoreError> {
+        if self.store.has_lost_files()? { Err(StoreError::LostFiles) } else { Ok(()) }
     }
 
     /// Calls `write`, and frees some of the log's preallocation while the disk is full, so that elections continue.

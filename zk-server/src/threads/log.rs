@@ -43,6 +43,8 @@ enum Order {
     Snapshot(Image, SnapshotSender),
     /// Restore the small files, and report the history that the others must have.
     PrepareScrub(mpsc::Sender<Result<Prepared, StoreError>>),
+    /// Report whether files that a start needs are gone.
+    FindLostFiles(mpsc::Sender<Result<bool, StoreError>>),
     /// Close the log, and replace damaged files by a snapshot.
     Repair(RepairOrder),
     /// Remove old snapshots and logs.
@@ -183,8 +185,17 @@ impl LogQueue {
 
     /// Waits for [`Worker::prepare_scrub`]. Returns `None` if the server is stopping.
     pub(super) fn prepare_scrub(&self) -> Option<Result<Prepared, StoreError>> {
+        self.ask(Order::PrepareScrub)
+    }
+
+    /// Returns `None` if the server is stopping.
+    pub(super) fn has_lost_files(&self) -> Option<Result<bool, StoreError>> {
+        self.ask(Order::FindLostFiles)
+    }
+
+    fn ask<T>(&self, order: fn(mpsc::Sender<T>) -> Order) -> Option<T> {
         let (answer, result) = mpsc::channel();
-        self.push(Order::PrepareScrub(answer));
+        self.push(order(answer));
         self.wake();
         result.recv().ok()
     }
@@ -405,6 +416,10 @@ impl Files {
                     self.write(done)?;
                     // The receiver waits for as long as the process runs.
                     let _ = answer.send(self.worker.prepare_scrub());
+                }
+                Order::FindLostFiles(answer) => {
+                    self.write(done)?;
+                    let _ = answer.send(self.worker.store().has_lost_files());
                 }
                 Order::Repair(order) => {
                     self.orders.push(DiskOrder::Roll);

@@ -3,6 +3,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -131,39 +132,39 @@ fn paired_folders_start_after_a_scrub_has_replaced_lost_files() {
 }
 
 #[test]
-fn members_restore_their_folders_and_epochs() {
+fn members_restore_their_folders_and_only_report_their_epochs() {
     let dir = tempfile::tempdir().unwrap();
     let mut ensemble = Ensemble::local(dir.path(), 3, 0);
     ensemble.start_all(&[Kind::Ours; 3]);
     ensemble.through(1, |client| client.create("/before", 0));
     ensemble.wait_level();
 
-    for (id, accident) in [
-        (1, "rm -r *"),
-        (2, "cd version-2; rm log.*; echo 0 > currentEpoch"),
-        (3, "rm -r version-2"),
-    ] {
+    for (id, accident) in
+        [(1, "rm -r *"), (2, "cd version-2; rm log.* currentEpoch"), (3, "rm -r version-2")]
+    {
         let data = ensemble.member_dir(id).join("data");
-        let small_files = || {
-            ["myid", "version-2/currentEpoch", "version-2/acceptedEpoch"]
-                .map(|name| fs::read(data.join(name)).unwrap())
-        };
         assert!(!scrub(&data).success().contains("Repaired"));
-        let before = small_files();
 
         run_in(&data, accident);
-        assert!(scrub(&data).success().contains("Repaired"), "{accident}");
-        assert_eq!(small_files(), before);
+        let done = scrub(&data);
+        assert!(done.stdout.contains("Repaired") && !done.status.success(), "{done:?}");
+        assert!(done.stderr.contains("currentEpoch is damaged"), "{done:?}");
+        assert!(data.join("myid").exists() && !data.join("version-2/currentEpoch").exists());
     }
 
     ensemble.through(1, |client| client.create("/after", 0));
     (1..=3).for_each(|id| ensemble.kill(id));
     ensemble.start_all(&[Kind::Ours; 3]);
     for id in 1..=3 {
+        scrub(&ensemble.member_dir(id).join("data")).success();
         for path in ["/before", "/after"] {
             assert!(ensemble.through(id, |client| client.synced(path)).is_some(), "{id}: {path}");
         }
     }
+
+    let data = ensemble.member_dir(1).join("data");
+    run_in(&data, "echo 0 > version-2/acceptedEpoch");
+    assert!(scrub(&data).stderr.contains("acceptedEpoch is damaged"));
 }
 
 #[test]
@@ -257,21 +258,48 @@ fn apaches_server_starts_from_repaired_files() {
     assert!(has(&server, "/before") && has(&server, "/after"));
 }
 
+const LOSS: &str = "a restart from that folder loses";
+
+fn doctor_reports_loss(file: &Path) -> bool {
+    let mut doctor = Command::new(binary("zk-server"));
+    doctor.arg0("zk-doctor").arg("--config").arg(file);
+    run(doctor, b"").stdout.contains(LOSS)
+}
+
 #[test]
-fn removed_data_folder_is_written_again_without_a_request() {
+fn moved_data_folder_is_reported_and_gets_the_later_writes() {
     let dir = tempfile::tempdir().unwrap();
     let config = ZkConfig::new(dir.path());
-    let data = config.data_dir();
+    let file = config.write();
     let mut server = config.start_ours();
     create(&server, "/first");
 
-    fs::rename(&data, dir.path().join("removed")).unwrap();
-    wait_until("a new snapshot", || {
-        data.join("version-2").exists() && !names(&data, "snapshot.").is_empty()
-    });
+    run_in(dir.path(), "mv data moved");
+    wait_until("the warning", || server.process.log().contains(LOSS));
+    assert!(doctor_reports_loss(&file));
     create(&server, "/second");
-    server.process.kill();
+    server.process.stop();
+    assert!(!config.data_dir().exists());
 
+    run_in(dir.path(), "mv moved data");
     let server = config.start_ours();
     assert!(has(&server, "/first") && has(&server, "/second"));
+}
+
+#[test]
+fn removed_files_are_stored_again_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path()).line("scrub.interval.ms=1");
+    let (file, data) = (config.write(), config.data_dir());
+    let server = config.start_ours();
+    create(&server, "/first");
+
+    // A pass is due at each poll, and the warning needs two polls.
+    run_in(&data, "rm version-2/*");
+    wait_until("the finding", || server.process.log().contains(LOSS) && doctor_reports_loss(&file));
+    assert!(names(&data, "").is_empty());
+    assert_eq!(server.process.log().matches(LOSS).count(), 1);
+
+    scrub(&data).success();
+    assert!(!names(&data, "snapshot.").is_empty() && !doctor_reports_loss(&file));
 }

@@ -14,7 +14,7 @@ use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::{Runner, Service};
-use proto_security::secrets::shown_value;
+use proto_security::secrets::{HIDDEN, shown_value};
 
 use super::facts::{
     ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
@@ -23,6 +23,7 @@ use super::facts::{
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
 use super::{KafkaSupport, certificates, kernel, server_check, storage, unused, zookeeper};
+use crate::scrub::{Damage, Report};
 use crate::tool::config_file::{DEFAULT_LOG_DIR, read_properties, read_with_overrides};
 use crate::tool::process::ServerProcess;
 use crate::tool::{Error, QUORUM_FOLDER};
@@ -184,7 +185,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
 
             // A broker answers for its own folders, because its file does not list the damage.
             if key == "dataDir" || folder.has_voter {
-                folder.scrub = crate::scrub::Report::read(path);
+                folder.scrub = Report::read(path).or_else(|| report_missing_folder(file, path));
             }
             if key == log_key || folder.has_voter {
                 folder.sync_ms = storage::sync_ms(path);
@@ -192,6 +193,30 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
         }
         machine.folders.extend(folder);
     }
+}
+
+/// Returns the report that a running server cannot write, because its `dataDir` is gone.
+fn report_missing_folder(file: &ConfigFile, folder: &Path) -> Option<Report> {
+    let server = ServerProcess::with_file(&file.path)?;
+    let name = folder.to_str().filter(|name| !name.contains(HIDDEN) && !name.contains("${"))?;
+    let seen_by_server =
+        format!("/proc/{}/root{}", server.pid, server.folder?.join(folder).display());
+    let is_missing = !Path::new(&seen_by_server).try_exists().ok()?;
+
+    // A server that still waits for its address has not opened a folder.
+    let is_data = |path: PathBuf| {
+        ["version-2", QUORUM_FOLDER].iter().any(|part| path.to_string_lossy().contains(part))
+    };
+    let is_lost = is_missing && open_files(server.pid).any(is_data);
+    is_lost.then(|| Report {
+        damage: vec![Damage::of_lost_files(name, now_ms())],
+        ..Report::default()
+    })
+}
+
+fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
+    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    open.filter_map(|entry| std::fs::read_link(entry.path()).ok())
 }
 
 /// Adds the Java options of a running ZooKeeper server that checks read. Lines of the file count more.
@@ -256,9 +281,7 @@ fn add_broker_data(file: &mut ConfigFile, pid: Option<u32>) {
 
 /// Returns the folders whose `.lock` a process has open. The folder of a voter counts as its metadata directory.
 fn locked_folders(pid: u32) -> BTreeSet<PathBuf> {
-    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    let files = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
-    let locks = files.filter(|path| path.ends_with(".lock"));
+    let locks = open_files(pid).filter(|path| path.ends_with(".lock"));
     let folder_of = |lock: PathBuf| {
         let mut folders = lock.ancestors().skip(1);
         folders.find(|folder| !folder.ends_with(QUORUM_FOLDER)).map(Path::to_owned)

@@ -36,6 +36,8 @@ pub struct Prepared {
     pub trail: Option<Trail>,
     /// small files that were missing or wrong, and are written again
     pub restored: Vec<PathBuf>,
+    /// epoch files that are missing or wrong, and stay so
+    pub wrong_epochs: Vec<PathBuf>,
 }
 
 /// The two `version-2` folders of a server.

@@ -3,6 +3,9 @@
 //!
 //! `zkServer.sh scrub` requests a pass with the file [`REQUEST_FILE`], and reads the progress from the report's file. So it
 //! needs no port and no login, and only a user who may write the data folder can start a pass.
+//!
+//! Files that were removed, moved or replaced are only reported, because their owner may have meant it. A requested pass stores
+//! the znodes again.
 
 mod identity;
 mod pace;
@@ -10,7 +13,7 @@ mod pace;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::clock::now_ms;
@@ -34,8 +37,6 @@ use pace::Pace;
 pub const REQUEST_FILE: &str = "scrub.request";
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Polls without a data folder after which a pass begins. A removal of the folders above it has ended by then.
-const REMOVAL_POLLS: u32 = 5;
 /// Time after a start, or after a pass that has failed, in which no pass begins by itself.
 const START_DELAY: Duration = Duration::from_secs(600);
 /// Time between two writes of the place of a pass.
@@ -108,6 +109,8 @@ pub(super) fn start(net: &Arc<Net>) {
         net: net.clone(),
         identity: Identity::read(net),
         damaged: Findings::default(),
+        wrong_epochs: Vec::new(),
+        is_requested: false,
         has_passed: false,
         idle_since: Instant::now(),
         failed_repair: None,
@@ -134,6 +137,13 @@ impl Findings {
     }
 }
 
+/// Returns the last changes of `dataDir` and of the folders `version-2`.
+fn read_change_times(config: &Config) -> [Option<SystemTime>; 3] {
+    let snap_dir = config.data_dir.join(VERSION_DIR);
+    let log_dir = config.data_log_dir.join(VERSION_DIR);
+    [&config.data_dir, &snap_dir, &log_dir].map(|dir| dir.metadata().ok()?.modified().ok())
+}
+
 fn stopping_error() -> StoreError {
     StoreError::Datadir("the server is stopping".to_owned())
 }
@@ -142,6 +152,9 @@ struct Scrubber {
     net: Arc<Net>,
     identity: Identity,
     damaged: Findings,
+    wrong_epochs: Vec<PathBuf>,
+    /// an operator has requested the last pass
+    is_requested: bool,
     /// a pass has ended since the start of the server
     has_passed: bool,
     /// the start of the server, or the end of the last pass
@@ -153,23 +166,19 @@ struct Scrubber {
 impl Scrubber {
     fn run(mut self) {
         let net = self.net.clone();
-        let folders =
-            [&net.config.data_dir, &net.config.data_log_dir].map(|dir| dir.join(VERSION_DIR));
-        let mut missing_polls: u32 = 0;
+        let mut previous_times = None;
+        let mut checked_times = None;
         loop {
             std::thread::sleep(POLL_INTERVAL);
             net.scrub.take_request();
 
-            // Writes would go to a file without a name. The memory still has all znodes, and a pass stores them again.
-            let has_folders = folders.iter().all(|folder| folder.exists());
-            missing_polls = if has_folders { 0 } else { missing_polls.saturating_add(1) };
-            if missing_polls == REMOVAL_POLLS {
-                tracing::error!(
-                    "The data in {} was removed while this server runs",
-                    describe_folders(&net.config)
-                );
-                self.scrub();
+            // The check waits until the folders are quiet, because a new report would make a running `rm -r` fail.
+            let times = Some(read_change_times(&net.config));
+            if times == previous_times && times != checked_times {
+                self.report_lost_files();
+                checked_times = times;
             }
+            previous_times = times;
 
             let is_retry_due = self.failed_repair.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
             if net.scrub.has_request() || self.is_pass_due() {
@@ -178,6 +187,32 @@ impl Scrubber {
                 net.scrub.save();
             }
         }
+    }
+
+    /// Lists lost files as damage for as long as they are lost, and warns once.
+    fn report_lost_files(&self) {
+        let Some(Ok(is_lost)) = self.net.log.has_lost_files() else { return };
+        let scrub = &self.net.scrub;
+        let loss = Damage::of_lost_files(&describe_folders(&self.net.config), now_ms());
+
+        if !is_lost {
+            scrub.update(|report| report.damage.retain(|known| known.subject != loss.subject));
+        } else if scrub.update(|report| report.add_damage(loss.clone())) {
+            tracing::warn!("{} ({})", loss.sentence(), loss.remedy);
+        }
+
+        let stored = Report::read(&scrub.data_dir).unwrap_or_default();
+        if stored.damage != scrub.report().damage && scrub.data_dir.exists() {
+            scrub.save();
+        }
+    }
+
+    /// Fails if files are lost, and no operator has asked to store them again.
+    fn check_may_write(&self) -> Result<(), StoreError> {
+        if !self.is_requested && self.net.log.has_lost_files().ok_or_else(stopping_error)?? {
+            return Err(StoreError::LostFiles);
+        }
+        Ok(())
     }
 
     fn is_pass_due(&self) -> bool {
@@ -200,23 +235,45 @@ impl Scrubber {
         let net = self.net.clone();
         // A request that arrives during this pass gets a whole pass of its own.
         let requests = net.scrub.open_requests.load(Ordering::Acquire);
-        if requests > 0 {
+        self.is_requested = requests > 0;
+        if self.is_requested {
             net.scrub.update(|report| report.place = None);
         }
 
-        if let Err(error) = self.check_files() {
-            tracing::error!("The scrub cannot check the snapshots and logs: {error}");
-            net.scrub.update(|report| report.unchecked_files = 1);
-        }
+        let checked = self.check_files();
         self.idle_since = Instant::now();
+        match checked {
+            Ok(()) => {}
+            Err(StoreError::LostFiles) => return,
+            Err(error) => {
+                tracing::error!("The scrub cannot check the snapshots and logs: {error}");
+                net.scrub.update(|report| report.unchecked_files = 1);
+            }
+        }
 
         if !self.damaged.is_empty() {
             self.repair_after_pass();
         }
+        self.report_wrong_epochs();
 
         net.scrub.open_requests.fetch_sub(requests, Ordering::AcqRel);
         net.scrub.update(|report| report.requested_passes += u64::from(requests > 0));
         net.scrub.save();
+    }
+
+    fn report_wrong_epochs(&mut self) {
+        const REMEDY: &str =
+            "when the snapshots and logs are intact, restart this member while all others serve";
+        for path in self.wrong_epochs.drain(..) {
+            let damage = Damage {
+                subject: path.display().to_string(),
+                reason: "it is missing or has another epoch".to_owned(),
+                found_ms: now_ms(),
+                remedy: REMEDY.to_owned(),
+            };
+            tracing::error!("{} ({REMEDY})", damage.sentence());
+            self.net.scrub.update(|report| report.add_damage(damage));
+        }
     }
 
     fn check_files(&mut self) -> Result<(), StoreError> {
@@ -273,7 +330,9 @@ impl Scrubber {
 
     /// Restores the folders and small files that a start needs. Returns the history that the other files must have.
     fn restore_small_files(&mut self) -> Result<Option<Trail>, StoreError> {
+        self.check_may_write()?;
         let mut prepared = self.net.log.prepare_scrub().ok_or_else(stopping_error)??;
+        self.wrong_epochs = prepared.wrong_epochs;
         let folders = self.synced_log()?.folders();
         prepared.restored.extend(self.identity.restore(&self.net, &folders)?);
 
@@ -395,6 +454,7 @@ impl Scrubber {
             report.add_repair(&subject, now_ms());
             report.clone()
         });
+        self.report_wrong_epochs();
 
         let sentence = format!("The new snapshot {} replaces {subject}", snapshot.display());
         tracing::warn!("{sentence}");
@@ -427,6 +487,8 @@ impl Scrubber {
 
     /// Hands the present state to the log thread, and waits for the result.
     fn order_repair(&self) -> Result<Repaired, RepairError> {
+        self.check_may_write()?;
+
         let (answer, result) = mpsc::channel();
         self.net.core.with_server(move |server| {
             // A server without a quorum has also applied transactions that a leader may still cut.

@@ -1,6 +1,7 @@
 //! A file of the disk, as the store holds it open.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use zk_server::store::disk::DiskFile;
@@ -38,6 +39,10 @@ impl SimFile {
 }
 
 impl DiskFile for SimFile {
+    fn is_at(&self, path: &Path) -> bool {
+        self.disk.world().find(path).is_ok_and(|inode| inode == self.inode)
+    }
+
     fn size(&self) -> io::Result<u64> {
         self.with(|world, inode| {
             world.alive()?;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use harness::rng::Rng;
 
+use super::emptied::Removal;
 use super::faults::{Fault, Kind, Planned};
 use super::plan::{MS, Plan, SECOND};
 use super::scenarios::Scenario;
@@ -98,6 +99,10 @@ pub enum Step {
     NewDisk {
         outdated: usize,
     },
+    /// The operator removes the files of a running member.
+    Remove(Removal),
+    /// All stop, and the member with all transactions starts last.
+    RestartAfter(Removal),
     /// The server gets its own disks back.
     Return(usize),
     /// The operator empties a member that no quorum has refilled since its start.
@@ -118,9 +123,9 @@ pub struct Aftermath {
     copies: Vec<(usize, [Folder; 2])>,
     away: Option<Away>,
     /// an accident has changed its folders since its last start
-    is_struck: bool,
+    pub(super) is_struck: bool,
     /// the folders may not belong together
-    may_refuse: bool,
+    pub(super) may_refuse: bool,
     /// one folder is as it was, so a start must not accept less than the server had
     must_be_whole: bool,
     refusals: u32,
@@ -186,6 +191,7 @@ impl Plan {
 
 impl World {
     pub(super) fn schedule_accidents(&mut self) {
+        self.schedule_removal();
         if let Some(at) = self.plan.new_disk_at {
             let outdated = self.rng.below(3);
             self.schedule(at, Event::Accident(Step::Outdate(outdated)));
@@ -213,6 +219,8 @@ impl World {
             Step::Strike(index) => self.begin_accident(index),
             Step::Outdate(server) => self.power_cut(server),
             Step::NewDisk { outdated } => self.start_with_new_disk(outdated),
+            Step::Remove(removal) => self.remove_files(removal),
+            Step::RestartAfter(removal) => self.restart_after(removal),
             Step::Return(server) => self.return_disks(server),
             Step::GiveUp { server, life } => self.give_up_refill(server, life),
             Step::SetClock { server, by_ms } => self.servers[server].wall_offset_ms += by_ms,

@@ -93,7 +93,8 @@ impl World {
     }
 
     fn note_fork(&mut self) {
-        let may_fork = self.copies.has_lost_data && self.plan.new_disk_at.is_none();
+        let is_single_loss = self.plan.new_disk_at.is_some() || self.plan.removal.is_some();
+        let may_fork = self.copies.has_lost_data && !is_single_loss;
         if may_fork && !std::mem::replace(&mut self.copies.is_forked, true) {
             self.log(|| FORKED.to_owned());
             self.coverage.happened(FORKED);

@@ -31,7 +31,7 @@ pub enum Order {
 
 /// Jobs wait until the world does them.
 #[derive(Default)]
-struct Later {
+pub(super) struct Later {
     jobs: Vec<Job>,
     done: Vec<DiskDone>,
     /// the disk, if the server waits for room on it
@@ -180,6 +180,9 @@ impl World {
             self.disk_failed(index);
             return;
         }
+        if done.iter().any(|done| matches!(done, DiskDone::EpochWritten { .. })) {
+            self.check_no_false_loss(index);
+        }
         for done in done {
             let at = done_at + 1 + self.rng.next_u64() % 200;
             let at = self.servers[index].in_order(at);
@@ -239,7 +242,7 @@ impl World {
     }
 
     /// A failed disk operation ends the process.
-    fn disk_failed(&mut self, index: usize) {
+    pub(super) fn disk_failed(&mut self, index: usize) {
         if self.servers[index].disk.has_refused() {
             self.coverage.happened("started after a failed sync");
         }

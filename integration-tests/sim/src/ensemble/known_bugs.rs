@@ -4,6 +4,7 @@
 use proto::quorum::PacketType;
 
 use super::accidents::{CLOCK_AHEAD, LOG_DISK_ABSENT, NEW_DISK, TWO_EMPTIED, TWO_OLDER};
+use super::emptied::EMPTIED_WHILE_RUNNING;
 use super::faults::Kind;
 use super::lock_scenarios::{
     APACHE_LEADER_CUT, AWAITED_LEADER, DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT,
@@ -49,6 +50,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         &[In("proposals come while a learner is synchronised")],
     ),
     ("261: a member with a new disk elects an outdated one", &[In(NEW_DISK.name)]),
+    ("an emptied member gets an epoch, and wins an election", &[In(EMPTIED_WHILE_RUNNING.name)]),
     ("4925: a hole in the committed log", &[In("a follower with old history leads next")]),
     (
         "5094: an interrupted TRUNC leaves memory ahead of the disk",
@@ -614,6 +616,7 @@ pub const SCENARIOS: &[Scenario] = &[
     PAIR_CUT,
     LOG_DISK_ABSENT,
     NEW_DISK,
+    EMPTIED_WHILE_RUNNING,
     TWO_EMPTIED,
     TWO_OLDER,
     CLOCK_AHEAD,

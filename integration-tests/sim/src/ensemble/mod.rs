@@ -26,6 +26,7 @@ pub mod clients;
 mod connections;
 pub mod copies;
 pub mod coverage;
+pub mod emptied;
 pub mod facts;
 pub mod faults;
 pub mod files;

@@ -7,6 +7,7 @@ use zk_server::ids::ServerId;
 use zk_server::quorum::View;
 
 use super::accidents::Accident;
+use super::emptied::Removal;
 use super::faults::{Fault, Kind, Planned};
 use super::settings::Limit;
 use super::triggers::Trigger;
@@ -59,6 +60,8 @@ pub struct Plan {
     pub has_log_disk: bool,
     /// the beginning of the loss of one disk, which must cost no transaction
     pub new_disk_at: Option<u64>,
+    /// the removal of a running member's files, which must cost no transaction either
+    pub removal: Option<Removal>,
     /// `readonlymode.enabled`; some clients are content to read then
     pub read_only: bool,
     /// machines that are in no configuration at first
@@ -246,6 +249,7 @@ impl Plan {
             accidents: Vec::new(),
             has_log_disk: false,
             new_disk_at: None,
+            removal: None,
             read_only: false,
             spares: 0,
             reconfig: false,

@@ -4,6 +4,7 @@
 #![allow(clippy::print_stdout, reason = "tells what found each bug")]
 
 use sim::Failure;
+use sim::ensemble::emptied::Work;
 use sim::ensemble::{Plan, SCENARIOS, Scenario, World};
 use zk_server::mutants::{self, Mutant};
 
@@ -300,6 +301,14 @@ fn emptied_member_elects_an_outdated_one() {
     let signs =
         ["AcknowledgedIsKept", "Agreement", "PrefixConsistency", "PrimaryIntegrity", "Leadership2"];
     assert!(signs.contains(&failure.property), "{failure}");
+}
+
+#[test]
+fn epoch_in_an_emptied_folder_empties_the_ensemble() {
+    for work in [Work::Scrub, Work::SyncFromMemory] {
+        let plan = |step| Plan::with_removal(0, work, step + 1);
+        is_found(Mutant::EpochWithoutHistory, "AcknowledgedIsKept", plan);
+    }
 }
 
 #[test]

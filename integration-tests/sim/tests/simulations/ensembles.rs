@@ -6,6 +6,7 @@ use std::process::Command;
 use harness::proc::{binary, repo_root};
 use harness::rng::seed;
 use sim::Coverage;
+use sim::ensemble::emptied::{WORK_FINISHED, Work};
 use sim::ensemble::{KNOWN_BUGS, Plan, SCENARIOS, Scenario, Shown, World};
 
 /// The seeds of the basic run, and those that the extended run adds.
@@ -69,6 +70,19 @@ fn situations_of_known_bugs_break_nothing() {
 fn accidents_destroy_no_copy() {
     let first = seed() % 1_000_000_000;
     simulate(&format!("--first {first} --seeds 20 --accidents --jobs 1"));
+}
+
+#[test]
+fn emptied_member_may_stop_at_every_step_of_a_scrub_and_of_a_synchronization() {
+    let seed = seed();
+    println!("TEST_SEED={seed}");
+    for work in Work::ALL {
+        let is_last = |step: u64| {
+            println!("{work:?}, step {step}");
+            run(Plan::with_removal(seed, work, step)).happened.contains_key(WORK_FINISHED)
+        };
+        assert!((1..100).any(is_last), "{work:?} does not end");
+    }
 }
 
 #[test]

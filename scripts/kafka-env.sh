@@ -72,6 +72,14 @@ read_extra_args() {
   done
 }
 
+# Waits for the addresses of server $1 with the arguments "$2 ...", because a detached server cannot show its wait or its failure.
+await_addresses() {
+  # A pipe in the place of the file can be read only once.
+  if [ "${daemon_mode:-}" = yes ] && [ -f "${2:-}" ]; then
+    "$1" --control await-addresses "${@:2}" || exit
+  fi
+}
+
 # Runs "$2 ..." as a server: in the foreground, or detached with its output in LOG_DIR/$1.out.
 # daemon_mode says which.
 run_server() {

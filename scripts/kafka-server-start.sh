@@ -12,11 +12,13 @@ fi
 
 program=$(kafka_binary broker) || exit 1
 read_extra_args
-if [ "$1" = -daemon ]; then
+first=$1
+if [ "$first" = -daemon ]; then
   daemon_mode=yes
   shift
-  # On a machine of deploy.sh a unit runs the broker.
-  if [ $# = 1 ] && "$program" --control start-unit "$kafka_home" "$1"; then exit 0; fi
 fi
+await_addresses "$program" "$@"
+# On a machine of deploy.sh a unit runs the broker.
+if [ "$first $#" = "-daemon 1" ] && "$program" --control start-unit "$kafka_home" "$1"; then exit 0; fi
 case " $* " in " --check "* | *" --temporary "*) exec "$program" "$@" ;; esac
 run_server "${output_name:-kafkaServer}" "$program" --as-java "$kafka_class" "$@"

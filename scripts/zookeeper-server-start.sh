@@ -18,4 +18,5 @@ program=$(kafka_binary zk-server) || exit 1
 export ZOO_LOG_DIR=${ZOO_LOG_DIR:-$LOG_DIR}
 # As zkServer.sh does.
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
+await_addresses "$program" "$@"
 run_server "${output_name:-zookeeper}" "$program" --as-java "$zookeeper_class" "$@"

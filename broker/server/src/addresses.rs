@@ -19,7 +19,8 @@ use proto_client::kafka_client::Security;
 use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::logging::STARTUP;
-use proto_runtime::net::{listen, names};
+use proto_runtime::net::listen::{self, OwnHosts};
+use proto_runtime::net::names;
 use proto_runtime::process::clock::now_ms;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -30,20 +31,20 @@ use crate::net::Net;
 use crate::start_error::{StartError, to_start_error};
 
 /// The advertised addresses: this host's name for empty hosts, bound ports for 0.
-fn advertised_end_points(config: &KafkaConfig, net: &Net) -> Result<Vec<EndPoint>, StartError> {
+fn advertised_end_points(config: &KafkaConfig, net: &Net) -> Vec<EndPoint> {
     let mut end_points = Vec::new();
     for point in &config.advertised_listeners {
-        let host = if point.host.is_empty() { host_name(config)? } else { point.host.clone() };
+        let host = if point.host.is_empty() { host_name() } else { point.host.clone() };
         let port = if point.port == 0 { net.port(&point.name).unwrap_or(0) } else { point.port };
         end_points.push(EndPoint { host, port, ..point.clone() });
     }
-    Ok(end_points)
+    end_points
 }
 
 /// The registration of this broker in ZooKeeper.
-pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo, StartError> {
-    Ok(BrokerInfo {
-        end_points: advertised_end_points(config, net)?,
+pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> BrokerInfo {
+    BrokerInfo {
+        end_points: advertised_end_points(config, net),
         jmx_port: -1,
         rack: config.broker_rack.clone(),
         timestamp_ms: now_ms(),
@@ -51,7 +52,7 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> Result<BrokerInfo,
         group_protocols: config.group_protocols(),
         reports_logs: true,
         knows_eligible: true,
-    })
+    }
 }
 
 /// The key that gives the advertised addresses, and its line.
@@ -163,13 +164,10 @@ async fn is_of_this_machine(ip: IpAddr) -> bool {
 
 /// Warns of advertised addresses that lead nowhere. The start continues, because a name or a forwarded port may arrive later, and
 /// clients may know a name that is unknown here. Returns the other endpoints that do not lead straight to a listener.
-pub(crate) async fn check_advertised(
-    config: &KafkaConfig,
-    net: &Net,
-) -> Result<Vec<EndPoint>, StartError> {
+pub(crate) async fn check_advertised(config: &KafkaConfig, net: &Net) -> Vec<EndPoint> {
     let mut doubtful = Vec::new();
     let (key, place) = advertised_key(config);
-    for point in advertised_end_points(config, net)? {
+    for point in advertised_end_points(config, net) {
         // A node in KRaft mode never connects to itself, so a lone one may advertise only a forwarded port.
         let is_for_brokers = point.name == config.inter_broker_listener && config.node.is_none();
         let addresses = match tokio::net::lookup_host((point.host.as_str(), point.port)).await {
@@ -201,7 +199,7 @@ pub(crate) async fn check_advertised(
         }
         doubtful.push(point);
     }
-    Ok(doubtful)
+    doubtful
 }
 
 fn describe_unknown_name(
@@ -232,17 +230,19 @@ pub(crate) fn find_unknown_names(config: &KafkaConfig) -> Vec<String> {
     warnings.collect()
 }
 
-/// Waits until this host's name has an address, if the broker advertises that name.
-pub(crate) async fn wait_for_host_name(config: &KafkaConfig) {
-    if config.advertised_listeners.iter().all(|point| !point.host.is_empty()) {
-        return;
-    }
-    let Err(why) = host_name(config) else { return };
+/// Returns the hosts that a start waits for: those of the listeners, and that of a node's controller.
+pub fn own_hosts(config: &KafkaConfig) -> Vec<OwnHosts> {
+    let controller = config.node.as_ref().and_then(|node| node.controller.as_ref());
+    let of_listener = |point: &EndPoint| OwnHosts {
+        place: config.settings.location_of("listeners"),
+        hosts: vec![point.host.clone()],
+    };
+    config.listeners.iter().chain(controller).map(of_listener).collect()
+}
 
-    warn!(target: STARTUP, "{why}. The start waits until that name has an address");
-    while host_name(config).is_err() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+pub(crate) async fn wait_for_own_hosts(config: &KafkaConfig) -> Result<(), StartError> {
+    let warn = |line: &str| warn!(target: STARTUP, "{line}");
+    listen::wait_for_hosts(&own_hosts(config), warn).await.map_err(StartError)
 }
 
 /// Connects to the advertised addresses, and warns where this broker does not answer.
@@ -295,16 +295,9 @@ async fn check_broker_answers(
     }
 }
 
-/// The full name of this host: others need not know the short one.
-fn host_name(config: &KafkaConfig) -> Result<String, StartError> {
-    names::canonical_host_name().map_err(|_| {
-        StartError(format!(
-            "{}: clients would be told to connect to {}, this host's name, which has no address: \
-             add advertised.listeners=PLAINTEXT://ADDRESS:PORT",
-            config.settings.location_of("listeners"),
-            names::host_name()
-        ))
-    })
+/// The full name of this host: others need not know the short one. A name without an address has no full form.
+fn host_name() -> String {
+    names::canonical_host_name().unwrap_or_else(|_| names::host_name())
 }
 
 /// Returns when what zookeeper.connect names is a Kafka broker, this one or another.

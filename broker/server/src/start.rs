@@ -41,7 +41,7 @@ use tracing::{info, warn};
 
 use crate::addresses::{
     broker_info, check_advertised, check_end_points, dial_advertised, is_no_zookeeper,
-    localhost_warning, wait_for_host_name,
+    localhost_warning, wait_for_own_hosts,
 };
 use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
@@ -58,6 +58,7 @@ use crate::start_error::{StartError, to_start_error};
 use crate::txn::producer_id_blocks::skip_used_ids;
 use crate::txn::{ProducerIds, ZkBlocks};
 
+pub use crate::addresses::own_hosts;
 pub use check::{check, is_known_key};
 pub use config_file::read_config;
 use identity::{Identity, resolve_identity};
@@ -209,11 +210,16 @@ pub fn serve(config: KafkaConfig, lifetime: Lifetime, dump: &ThreadDump) -> Resu
 }
 
 async fn run(config: KafkaConfig, lifetime: Lifetime, dump: &ThreadDump) -> Result<(), StartError> {
-    if let Some(node) = &config.node {
-        return roles::run_node(&config, node, lifetime, dump).await;
+    let mut stop_events = StopEvents::listen(lifetime)?;
+    tokio::select! {
+        waited = wait_for_own_hosts(&config) => waited?,
+        stop = stop_events.wait() => return stop,
     }
 
-    let mut stop_events = StopEvents::listen(lifetime)?;
+    if let Some(node) = &config.node {
+        return roles::run_node(&config, node, lifetime, stop_events, dump).await;
+    }
+
     warn_of(&config, lifetime);
     run_broker(config, lifetime, &mut stop_events, dump).await
 }
@@ -356,9 +362,8 @@ async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<b
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     info!("starting");
     let mut log_dirs = open_dirs(&config).await?;
-    wait_for_host_name(&config).await;
-    let mut net = Net::bind_ports(&config).await.map_err(to_start_error)?;
-    let mut doubtful = check_advertised(&config, &net).await?;
+    let mut net = Net::bind_ports(&config).map_err(to_start_error)?;
+    let mut doubtful = check_advertised(&config, &net).await;
     let first_dir = log_dirs.paths().next().map(Path::to_owned).unwrap_or_default();
     let client_config = client_config(&config).map_err(to_start_error)?;
     for warning in certificate_warnings(&client_config) {
@@ -374,7 +379,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         why = is_no_zookeeper(&config, &net) => return Err(why),
         why = stored::mistake_in_file(&config) => return Err(why),
     };
-    let mut info = broker_info(&config, &net)?;
+    let mut info = broker_info(&config, &net);
     let Identity { cluster, id, ids } =
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
     let of_file = config;
@@ -384,9 +389,11 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         || config.advertised_listeners != of_file.advertised_listeners
     {
         drop(net);
-        net = Net::bind_ports(&config).await.map_err(to_start_error)?;
-        doubtful = check_advertised(&config, &net).await?;
-        info = broker_info(&config, &net)?;
+        // Listeners that are stored in ZooKeeper were unknown before the folders were locked.
+        wait_for_own_hosts(&config).await?;
+        net = Net::bind_ports(&config).map_err(to_start_error)?;
+        doubtful = check_advertised(&config, &net).await;
+        info = broker_info(&config, &net);
     }
 
     let net = net.protect(&config).map_err(to_start_error)?;

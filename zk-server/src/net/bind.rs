@@ -13,8 +13,6 @@ pub(super) struct Obstacle {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) error: io::Error,
-    /// See [`Listener::is_late`].
-    pub(super) is_late: bool,
 }
 
 /// Opens a port at each address of this server. A server has several so that a network may fail: one address is enough, and
@@ -30,7 +28,7 @@ pub(super) async fn open_all(
         let listener = Listener::open(bound_host, port, Options::default()).await;
         if let Some(error) = listener.obstacle() {
             let error = io::Error::new(error.kind(), error.to_string());
-            obstacles.push(Obstacle { host, port, error, is_late: listener.is_late() });
+            obstacles.push(Obstacle { host, port, error });
         }
         listeners.push(listener);
     }
@@ -38,7 +36,7 @@ pub(super) async fn open_all(
     if obstacles.len() < listeners.len() {
         obstacles.retain(|one| one.error.kind() == io::ErrorKind::AddrInUse);
     }
-    obstacles.into_iter().min_by_key(|one| !one.is_late).map_or(Ok(listeners), Err)
+    obstacles.into_iter().next().map_or(Ok(listeners), Err)
 }
 
 /// Runs a search of `/proc` while another thread serves the sockets. It takes seconds on a busy machine.

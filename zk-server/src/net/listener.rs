@@ -24,7 +24,7 @@ const BACKLOG: i32 = 4096;
 /// Connections over a limit that may send a four-letter word, at a time.
 const MAX_REFUSED: usize = 64;
 
-/// Binds, and waits for a name or a network that is late. An error says what to change.
+/// Binds a port for clients. An error says what to change.
 pub async fn bind(port: &ClientPort) -> Result<Listener, String> {
     let failed = |address: &str, error: &io::Error| {
         let line = port.server.map(|id| format!("server.{id}"));
@@ -62,11 +62,7 @@ pub async fn bind(port: &ClientPort) -> Result<Listener, String> {
         port.port
     );
     let listener = Listener::open(host, port.port, options).await;
-    if let (true, Some(error)) = (listener.is_late(), listener.obstacle()) {
-        tracing::warn!(target: STARTUP, "Waiting for the address {host}. If it is wrong: {}", failed(&address, error));
-    }
-
-    let listener = listener.wait_until_bound().await.map_err(|error| failed(&address, &error))?;
+    let listener = listener.require_bound().map_err(|error| failed(&address, &error))?;
     if let Ok(bound) = listener.local_addr() {
         let shown = format_address(host, bound.ip());
         tracing::info!(target: STARTUP, "binding to port {shown}:{}", port.port);

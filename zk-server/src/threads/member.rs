@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
+use proto_runtime::net::listen::OwnHosts;
 use proto_runtime::process::limits::Descriptors;
 
 use super::clock::Clock;
@@ -153,6 +154,19 @@ pub(crate) fn election_net_settings(
         auth: config.quorum_auth.clone(),
         voter: None,
     }
+}
+
+/// Returns the hosts of the election port, if a start needs one of them.
+pub(super) fn election_hosts(config: &Config) -> Option<OwnHosts> {
+    let own = config.members.quorum.server(config.server_id?)?;
+    let has_port = config.members.distributed && config.voter.is_none();
+    // With `electionPortBindRetry=0`, a name may get its address only after the client port has answered a probe.
+    if !has_port || config.ensemble.listen_on_all || config.ensemble.election_bind_retries == 0 {
+        return None;
+    }
+
+    let hosts = own.addresses.iter().map(|(host, ..)| host.clone()).collect();
+    Some(OwnHosts { place: own.place.to_string(), hosts })
 }
 
 /// A server whose own line has a wildcard listens on all interfaces, also when a leader has sent it the address that

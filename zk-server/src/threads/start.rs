@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
-use proto_runtime::net::listen::Listener;
+use proto_runtime::net::listen::{self, Listener, OwnHosts};
 use proto_runtime::process::limits::Descriptors;
 use tokio::time::MissedTickBehavior;
 
@@ -56,8 +56,20 @@ pub struct Origin {
     pub text: String,
 }
 
+/// Returns the hosts that a start waits for.
+pub(crate) fn own_hosts(config: &Config) -> Vec<OwnHosts> {
+    let for_clients = config.client.iter().chain(&config.tls.port).map(|port| OwnHosts {
+        place: port.place.to_string(),
+        hosts: port.host.iter().cloned().collect(),
+    });
+    for_clients.chain(member::election_hosts(config)).collect()
+}
+
 /// Starts everything on the current runtime.
 pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, StartError> {
+    let warn = |line: &str| tracing::warn!(target: STARTUP, "{line}");
+    listen::wait_for_hosts(&own_hosts(&config), warn).await.map_err(unexpected_error)?;
+
     let clock = Clock::start();
     let open_files = proto_runtime::process::limits::raise_open_files().unwrap_or_else(|error| {
         tracing::warn!("cannot raise the limit of open files: {error}");
@@ -238,8 +250,6 @@ async fn run(
     }
 }
 
-const MOVED_PORT_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
-
 fn address_of(listener: Option<&Listener>) -> Option<SocketAddr> {
     listener?.local_addr().ok()
 }
@@ -277,12 +287,7 @@ async fn serve_clients(listener: Option<Listener>, net: Arc<Net>) {
             continue;
         }
 
-        // A later configuration may correct an address that never arrives.
-        let Ok(bound) = tokio::time::timeout(MOVED_PORT_WAIT, listener::bind(&port)).await else {
-            tracing::error!("Clients stay on the old port: the new address has not arrived");
-            continue;
-        };
-        match bound {
+        match listener::bind(&port).await {
             Ok(listener) => {
                 net.bound.set(address_of(Some(&listener)));
                 if let Some(old) = accepting.replace(accept(listener)) {

@@ -163,7 +163,7 @@ fn descriptor_limits() -> Descriptors {
 impl Net {
     /// Binds every listener of the configuration, and reads its key stores and users.
     pub fn bind(config: &KafkaConfig) -> Result<Self, BindError> {
-        Self::open(config)?.protect(config)
+        Self::bind_ports(config)?.protect(config)
     }
 
     /// Reads the key stores and users of the listeners.
@@ -175,30 +175,15 @@ impl Net {
         Ok(self)
     }
 
-    /// Binds every listener, and waits for names and networks that are late. Listeners with TLS or SASL serve no client without
-    /// [`Self::protect`].
-    pub(crate) async fn bind_ports(config: &KafkaConfig) -> Result<Self, BindError> {
-        let mut net = Self::open(config)?;
-        for (point, listener) in std::mem::take(&mut net.bound) {
-            if let Some(error) = listener.obstacle() {
-                let place = config.settings.location_of("listeners");
-                warn!(target: proto_runtime::logging::STARTUP, "{place}: listeners={point}: the start waits until this machine has that address ({error})");
-            }
-            let bound = listener.wait_until_bound().await;
-            let listener = bound.map_err(|error| BindError::new(config, &point, error))?;
-            net.bound.push((point, listener));
-        }
-        Ok(net)
-    }
-
-    fn open(config: &KafkaConfig) -> Result<Self, BindError> {
+    /// Binds every listener. Those with TLS or SASL serve no client without [`Self::protect`].
+    pub(crate) fn bind_ports(config: &KafkaConfig) -> Result<Self, BindError> {
         let settings = NetSettings::new(config);
         let mut bound = Vec::new();
         for point in &config.listeners {
             let found = bind_addresses(point, &config.listeners);
             let listener = Listener::open_at(found, &point.host, point.port, settings.sockets);
             let listener =
-                listener.refuse_mistake().map_err(|error| BindError::new(config, point, error))?;
+                listener.require_bound().map_err(|error| BindError::new(config, point, error))?;
             bound.push((point.clone(), listener));
         }
 

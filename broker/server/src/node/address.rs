@@ -31,7 +31,7 @@ pub(super) async fn check_port(formatted: &FormattedNode) -> Result<(), StartErr
     let problem = match error.kind() {
         ErrorKind::AddrInUse => format!("is taken{}", port_holder::describe(port)),
         ErrorKind::PermissionDenied => "needs root".to_owned(),
-        // An address or a name may still appear, so the child decides.
+        // The child fails too, but its message names a generated file.
         _ => {
             warn!(
                 "{place}: {listener} cannot be opened: {error}: name an address of this machine in listeners"

@@ -24,9 +24,9 @@ pub(super) async fn run_node(
     config: &KafkaConfig,
     node: &Node,
     lifetime: Lifetime,
+    mut stop_events: StopEvents,
     dump: &ThreadDump,
 ) -> Result<(), StartError> {
-    let mut stop_events = StopEvents::listen(lifetime)?;
     let formatted = FormattedNode::read(config, node);
     let formatted = formatted.map_err(|error| unformatted::explain(error, config, node))?;
     voter_config::check_with_files(&formatted.config, &formatted.node).map_err(to_start_error)?;

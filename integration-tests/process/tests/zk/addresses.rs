@@ -358,6 +358,7 @@ fn clients_port_answers_while_the_own_name_has_no_address() {
     }
     let dir = tempfile::tempdir().unwrap();
     let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0).unwrap().line("server.1=zk1:2888:3888");
+    ensemble.own_line(1, "electionPortBindRetry=0");
     let known = format!("{} zk1\n", ensemble.addr(1).ip());
     for id in ensemble.ids() {
         ensemble.names(id, if id == 1 { "127.0.0.1 localhost\n" } else { &known });
@@ -371,6 +372,27 @@ fn clients_port_answers_while_the_own_name_has_no_address() {
     ensemble.start(2, OURS);
     ensemble.wait_serving();
     ensemble.wait_log(1, "my election bind port: zk1:3888");
+}
+
+#[test]
+fn member_owns_nothing_until_its_late_name_is_its_own() {
+    if let Some(why) = netns::unavailable() {
+        return skipped(&why);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::on_hosts(dir.path(), 3, 0).unwrap();
+    for id in [1, 2] {
+        ensemble.own_line(id, &format!("server.{id}=late:2888:3888"));
+        ensemble.names(id, "127.0.0.1 localhost\n");
+        ensemble.start(id, OURS);
+        ensemble.wait_log(id, "The start waits up to 60 s");
+        assert!(TcpStream::connect(ensemble.addr(id)).is_err());
+        assert!(!ensemble.member_dir(id).join("data/version-2").exists());
+        ensemble.names(id, &format!("{} late\n", ensemble.addr(1).ip()));
+    }
+
+    ensemble.wait_log(1, "my election bind port: late:3888");
+    assert_eq!(ensemble.process(2).wait().code(), Some(14));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Listening sockets, as Java's servers open them: no host, `0.0.0.0` and `::` all mean every interface, with IPv4 and
 //! IPv6 where the machine has both; a name means the first of its addresses.
 //!
-//! Names and addresses may arrive after the server, and DHCP may change them. So each port of both servers is a [`Listener`],
-//! which binds as soon as it can, and follows its name.
+//! Names and addresses may arrive after the server, and DHCP may change them. So a start begins with [`wait_for_hosts`], and each
+//! port of both servers is a [`Listener`], which follows its name.
 
-use std::io;
+use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,8 +12,9 @@ use std::time::Duration;
 use proto::java::text::is_word;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::logging::without_hidden;
 use crate::net::names::ipv4_first;
 use crate::net::resolver;
 
@@ -23,6 +24,10 @@ pub const IPV4_PROPERTY: &str = "java.net.preferIPv4Stack";
 /// Time between two tries to bind, and between two lookups of a bound name.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which a start waits for its addresses. A name that is late looks like a typing mistake.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time after which a lookup counts as late. It continues, and a later try gets its answer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 static IS_IPV4_ONLY: AtomicBool = AtomicBool::new(false);
 
@@ -104,13 +109,77 @@ fn is_network_absent(address: &SocketAddr) -> bool {
     is_local && UdpSocket::bind((any, 0)).is_ok_and(|socket| socket.connect(address).is_err())
 }
 
-/// Opens a port without which a server can run. It fails only for a mistake.
-pub async fn bind_host(host: &str, port: u16) -> io::Result<Listener> {
-    let listener = Listener::open(host, port, Options::default()).await.refuse_mistake()?;
-    if let Some(error) = listener.obstacle() {
-        tracing::warn!("Port {port} opens when this machine has the address {host}: {error}");
+fn has_address(address: &SocketAddr) -> bool {
+    let mut any_port = *address;
+    any_port.set_port(0);
+    UdpSocket::bind(any_port).is_ok()
+}
+
+/// The hosts of a port that a server needs. One of them is enough.
+#[derive(Debug)]
+pub struct OwnHosts {
+    /// the file and the line of the port
+    pub place: String,
+    pub hosts: Vec<String>,
+}
+
+/// Describes a host whose name or network may still arrive. Returns `None` if any host can be bound, or if no wait would help.
+async fn find_late_host(hosts: &[String]) -> Option<String> {
+    let mut late = None;
+    for host in hosts {
+        let reason = match timeout(LOOKUP_TIMEOUT, look_up(host, 0)).await {
+            Ok(Ok(found)) if found.iter().any(has_address) => return None,
+            Ok(Ok(found)) if !found.iter().any(is_network_absent) => continue,
+            Ok(Ok(_)) => "its network is absent".to_owned(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the name service does not answer".to_owned(),
+        };
+        late = Some(format!("{host} is not an address of this machine ({reason})"));
     }
-    Ok(listener)
+    late
+}
+
+/// Waits for late names and networks, and fails after a minute. The caller must not own a lock, a port or a pid file yet,
+/// because a corrected start needs them.
+pub async fn wait_for_hosts(ports: &[OwnHosts], warn: impl Fn(&str)) -> Result<(), String> {
+    let deadline = Instant::now() + START_TIMEOUT;
+    let seconds = START_TIMEOUT.as_secs();
+    for OwnHosts { place, hosts } in ports {
+        let Some(late) = find_late_host(hosts).await else { continue };
+        warn(&format!("{place}: {late}. The start waits up to {seconds} s for it."));
+
+        while let Some(late) = find_late_host(hosts).await {
+            if Instant::now() >= deadline {
+                return Err(format!(
+                    "{place}: after {seconds} s, {late}: correct that host, or start again when the network is up."
+                ));
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+/// Waits on the terminal of a script that is about to detach a server. Returns false after it has printed the failure.
+pub fn wait_in_script(ports: &[OwnHosts]) -> bool {
+    let print = |line: &str| drop(writeln!(io::stderr(), "{}", without_hidden(line)));
+    // Without a runtime, the server's own wait is left.
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_time().build() else {
+        return true;
+    };
+    runtime.block_on(wait_for_hosts(ports, print)).inspect_err(|error| print(error)).is_ok()
+}
+
+/// Opens a port without which a server can run. With a late name or network, it is bound later.
+pub async fn bind_host(host: &str, port: u16) -> io::Result<Listener> {
+    let found = look_up(host, port).await;
+    let may_be_late = found.as_ref().map_or(true, |all| all.iter().any(is_network_absent));
+    let listener = Listener::open_at(found, host, port, Options::default());
+    if let (Some(error), true) = (listener.obstacle(), may_be_late) {
+        tracing::warn!("Port {port} opens when this machine has the address {host}: {error}");
+        return Ok(listener);
+    }
+    listener.require_bound()
 }
 
 /// A port at a configured host, which may not be bound yet.
@@ -120,7 +189,8 @@ pub struct Listener {
     port: u16,
     options: Options,
     socket: io::Result<TcpListener>,
-    is_late: bool,
+    /// the first socket of a name that got its IPv4 address later
+    early_ipv6: Option<TcpListener>,
     looked_up_at: Instant,
 }
 
@@ -137,10 +207,15 @@ impl Listener {
         port: u16,
         options: Options,
     ) -> Self {
-        let is_absent = found.as_ref().map_or(true, |all| all.iter().any(is_network_absent));
         let socket = found.and_then(|addresses| bind_first(&addresses, &options));
-        let is_late = socket.is_err() && is_absent;
-        Self { host: host.to_owned(), port, options, socket, is_late, looked_up_at: Instant::now() }
+        Self {
+            host: host.to_owned(),
+            port,
+            options,
+            socket,
+            early_ipv6: None,
+            looked_up_at: Instant::now(),
+        }
     }
 
     /// Returns the reason why the port is not bound.
@@ -148,30 +223,13 @@ impl Listener {
         self.socket.as_ref().err()
     }
 
-    /// Whether the obstacle can pass by itself: the name has no address, or its network is absent.
-    pub fn is_late(&self) -> bool {
-        self.is_late
-    }
-
-    /// Fails with an obstacle that does not pass by itself.
-    pub fn refuse_mistake(self) -> io::Result<Self> {
-        match self.socket {
-            Err(error) if !self.is_late => Err(error),
-            _ => Ok(self),
-        }
+    /// Fails with the obstacle, if there is one.
+    pub fn require_bound(self) -> io::Result<Self> {
+        Ok(Self { socket: Ok(self.socket?), ..self })
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.as_ref().map_err(io::Error::kind)?.local_addr()
-    }
-
-    /// Waits while the port [is late](Self::is_late). It is then bound, or the error is a mistake.
-    pub async fn wait_until_bound(mut self) -> io::Result<Self> {
-        while self.is_late {
-            sleep_until(self.looked_up_at + RETRY_INTERVAL).await;
-            self = Self::open(&self.host, self.port, self.options).await;
-        }
-        self.refuse_mistake()
     }
 
     /// Waits for a connection, at the address that the host has by then. It can be cancelled.
@@ -183,6 +241,7 @@ impl Listener {
                 Ok(socket) if is_fixed => return socket.accept().await,
                 Ok(socket) => tokio::select! {
                     accepted = socket.accept() => return accepted,
+                    Some(accepted) = self.accept_early_ipv6() => return accepted,
                     found = self.look_up_after(LOOKUP_INTERVAL) => found,
                 },
                 Err(_) => self.look_up_after(RETRY_INTERVAL).await,
@@ -192,20 +251,26 @@ impl Listener {
         }
     }
 
+    async fn accept_early_ipv6(&self) -> Option<io::Result<(TcpStream, SocketAddr)>> {
+        Some(self.early_ipv6.as_ref()?.accept().await)
+    }
+
     async fn look_up_after(&self, interval: Duration) -> Vec<SocketAddr> {
         sleep_until(self.looked_up_at + interval).await;
         let port = self.local_addr().map_or(self.port, |bound| bound.port());
         look_up(&self.host, port).await.unwrap_or_default()
     }
 
-    /// Keeps the present socket if its address is still valid, or if none of these addresses can be bound.
+    /// Keeps the present socket if its address is still valid, or if none of these addresses can be bound. A valid socket of
+    /// IPv6 gets one of IPv4 next to it, which a later start would have chosen.
     fn move_to(&mut self, mut addresses: Vec<SocketAddr>) {
+        let mut is_valid = false;
         if let Ok(bound) = self.local_addr() {
             // Clients may know the present address by its number, so it stays open while the machine has it.
-            let is_reachable =
-                !bound.ip().is_loopback() && UdpSocket::bind((bound.ip(), 0)).is_ok();
-            if is_reachable || addresses.contains(&bound) {
-                return;
+            let is_reachable = !bound.ip().is_loopback() && has_address(&bound);
+            is_valid = is_reachable || addresses.contains(&bound);
+            if is_valid {
+                addresses.retain(|address| bound.is_ipv6() && address.is_ipv4());
             }
             // Some systems give their own name a loopback address while the network is down.
             addresses.retain(|address| bound.ip().is_loopback() || !address.ip().is_loopback());
@@ -215,8 +280,10 @@ impl Listener {
         if let Ok(address) = socket.local_addr() {
             tracing::info!("Listening at {address}, which is now the address of {}", self.host);
         }
-        self.socket = Ok(socket);
-        self.is_late = false;
+        let former = std::mem::replace(&mut self.socket, Ok(socket));
+        if is_valid {
+            self.early_ipv6 = former.ok();
+        }
     }
 }
 
@@ -263,11 +330,34 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn name_without_an_address_is_late_and_a_taken_port_is_a_mistake() {
-        let unknown = Err(io::ErrorKind::NotFound.into());
-        let late = Listener::open_at(unknown, "localhost", 0, Options::default());
-        let bound = late.refuse_mistake().unwrap().wait_until_bound().await.unwrap();
+    async fn one_of_several_hosts_is_enough() {
+        // The C library asks no name server for a name with an empty label.
+        let hosts = ["no..name", "127.0.0.1"].map(str::to_owned);
+        assert!(find_late_host(&hosts[..1]).await.is_some());
+        assert_eq!(find_late_host(&hosts).await, None);
+    }
 
+    #[tokio::test]
+    async fn listener_adds_an_ipv4_address_that_arrives_later() {
+        let early = Ok(vec![(Ipv6Addr::LOCALHOST, 0).into()]);
+        let mut listener = Listener::open_at(early, "127.1", 0, Options::default());
+        // The machine may have no IPv6.
+        let Ok(ipv6) = listener.local_addr() else { return };
+
+        listener.move_to(vec![(Ipv4Addr::LOCALHOST, 0).into(), ipv6]);
+        let ipv4 = listener.local_addr().unwrap();
+        assert!(ipv4.is_ipv4());
+        for address in [ipv4, ipv6] {
+            let client = TcpStream::connect(address).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1, client.local_addr().unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn name_without_an_address_is_late_and_a_taken_port_is_a_mistake() {
+        assert!(bind_host("no..name", 0).await.unwrap().obstacle().is_some());
+
+        let bound = bind_host("localhost", 0).await.unwrap();
         let taken = bind_host("localhost", bound.local_addr().unwrap().port()).await;
         assert_eq!(taken.unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }

@@ -28,6 +28,8 @@ pub use unit::{DeployedUnit, unit_of_main_process};
 
 /// The first argument of a script's call. Scripts and programs are installed together, so the other arguments may change.
 pub const OPTION: &str = "--control";
+/// The action that waits for the addresses of a server. The server's own arguments follow it.
+pub const AWAIT_ADDRESSES: &str = "await-addresses";
 
 /// Runs an action of Kafka's scripts. The arguments are the action, the folder of the installation, and the script's own.
 pub fn run(service: Service, arguments: &[String]) -> ExitCode {

@@ -25,13 +25,9 @@ const MANY_TRIES: u32 = 5;
 /// and again each time this number of tries has passed.
 const TRIES_BETWEEN_LINES: u32 = 60;
 
-/// Binds the own addresses, with `electionPortBindRetry`. If a name or a network is late, it calls `on_late`, and retries
-/// without a limit.
-pub(super) async fn bind(
-    net: &Arc<ElectionNet>,
-    mut on_late: impl FnMut(),
-) -> Result<Vec<Listener>, String> {
-    let mut max_tries = net.settings.bind_retry;
+/// Binds the own addresses, with `electionPortBindRetry`.
+pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<Listener>, String> {
+    let max_tries = net.settings.bind_retry;
     let mut tries = 0;
     loop {
         let own = net.own_addresses(&net.lock().active);
@@ -47,11 +43,7 @@ pub(super) async fn bind(
                     .for_each(|(address, one)| log_listener(net, address, one));
                 return Ok(listeners);
             }
-            Err(bind::Obstacle { host, port, error, is_late }) => {
-                if is_late {
-                    max_tries = 0;
-                    on_late();
-                }
+            Err(bind::Obstacle { host, port, error }) => {
                 bind::explain_bind_error("election", &host, port, &net.own_line(), &error)
             }
         };
@@ -136,10 +128,11 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
 /// After a change of this server's own address: the old one is free when this begins.
 pub(super) async fn rebind(net: Arc<ElectionNet>) {
     loop {
-        match bind(&net, || {}).await {
+        match bind(&net).await {
             Ok(listeners) => return run(net, listeners).await,
             Err(error) => tracing::error!("{error}"),
         }
+        tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 

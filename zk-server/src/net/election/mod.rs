@@ -195,14 +195,11 @@ impl ElectionNet {
         let net = self.clone();
         let (done, bound) = oneshot::channel();
         self.accept(async move {
-            // A name may get its address only after the client port has answered a probe.
-            let mut done = Some(done);
-            let mut end_start = |result| drop(done.take().map(|done| done.send(result)));
-            let (result, listeners) = match accept::bind(&net, || end_start(Ok(()))).await {
+            let (result, listeners) = match accept::bind(&net).await {
                 Ok(listeners) => (Ok(()), listeners),
                 Err(error) => (Err(error), Vec::new()),
             };
-            end_start(result);
+            let _ = done.send(result);
             if !listeners.is_empty() {
                 // Without the flag, the probe would take this server for another one.
                 net.bound.store(true, Ordering::Release);

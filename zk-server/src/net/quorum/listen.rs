@@ -202,7 +202,7 @@ pub(super) async fn try_bind(net: &QuorumNet, which: Port) -> Result<Vec<Listene
     };
 
     let opened = bind::open_all(net.addresses(&server, which), net.settings.listen_on_all).await;
-    opened.map_err(|bind::Obstacle { host, port, error, .. }| {
+    opened.map_err(|bind::Obstacle { host, port, error }| {
         let (what, line) = match which {
             Port::Quorum => ("quorum", format!("server.{} ({})", server.id, server.place)),
             Port::Observers => ("observer", "observerMasterPort".to_owned()),

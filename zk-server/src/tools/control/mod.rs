@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use proto_runtime::process::runner::Service;
-use proto_status::control::{DeployedUnit, RunningServer, is_same_file};
+use proto_status::control::{AWAIT_ADDRESSES, DeployedUnit, RunningServer, is_same_file};
 
 use crate::config::{self, JvmFlags};
 
@@ -36,6 +36,12 @@ struct Instance<'a> {
 
 /// Runs `ACTION HOME CONFIG PID_FILE OUTPUT [JAVA OPTION]...`, or an action of Kafka's scripts.
 pub fn run(arguments: &[String], flags: JvmFlags) -> ExitCode {
+    if let [action, file, ..] = arguments {
+        if action == AWAIT_ADDRESSES {
+            return ExitCode::from(u8::from(!start::await_addresses(Path::new(file), flags)));
+        }
+    }
+
     let run_kafkas = || proto_status::control::run(Service::ZooKeeper, arguments);
     let [action, home, config, pid_file, output, options @ ..] = arguments else {
         return run_kafkas();

@@ -6,12 +6,15 @@ use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
+use proto_runtime::net::listen;
 use proto_runtime::process::runner::Service;
 use proto_status::control::{owner_of, unit_of_main_process};
 
 use super::client_port::ClientPort;
 use super::{Instance, MAIN_CLASS, POLL_INTERVAL, announce, create_with_folder, fail, folder_of};
+use crate::config::{self, JvmFlags};
 use crate::net::environment::user_name;
+use crate::threads::start::own_hosts;
 
 /// A server that still reads its files after this time counts as started.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,9 +24,22 @@ const TAKEN_PORT_TIMEOUT: Duration = Duration::from_secs(30);
 const NO_PORT_TIMEOUT: Duration = Duration::from_secs(1);
 const FAILED: &str = "FAILED TO START";
 
+/// Returns false if an address has not arrived. The server itself reports a file that it cannot use.
+pub(super) fn await_addresses(file: &Path, flags: JvmFlags) -> bool {
+    let Ok((config, _)) = config::load(file, flags) else { return true };
+    listen::wait_in_script(&own_hosts(&config))
+}
+
 pub(super) fn run(instance: &Instance<'_>, options: &[String]) -> ExitCode {
+    let find_running = || instance.recorded_server().or_else(|| instance.find_server());
+    if find_running().is_none() && !await_addresses(instance.config, instance.flags.clone()) {
+        out!("Starting zookeeper ... {FAILED}");
+        return ExitCode::FAILURE;
+    }
+
+    // Another start may have succeeded during the wait.
     announce("Starting zookeeper");
-    if let Some(server) = instance.recorded_server().or_else(|| instance.find_server()) {
+    if let Some(server) = find_running() {
         out!("already running as process {}.", server.pid);
         if let Some(unit) = unit_of_main_process(server.pid) {
             err!("systemd has started it: see systemctl status {unit}");

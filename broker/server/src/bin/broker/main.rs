@@ -31,7 +31,10 @@ fn main() -> ExitCode {
 
     let given = proto_runtime::process::console::arguments();
     if given.first().is_some_and(|first| first == control::OPTION) {
-        return control::run(Service::Kafka, &given[1..]);
+        return match &given[1..] {
+            [action, rest @ ..] if action == control::AWAIT_ADDRESSES => await_addresses(rest),
+            arguments => control::run(Service::Kafka, arguments),
+        };
     }
 
     let arguments = match parse(given) {
@@ -81,6 +84,16 @@ fn main() -> ExitCode {
     };
     logging::flush(logging::FLUSH_LIMIT);
     code
+}
+
+/// Fails if an address has not arrived. The broker itself reports a file that it cannot use.
+fn await_addresses(given: &[String]) -> ExitCode {
+    let Ok(arguments) = parse(given.to_vec()) else { return ExitCode::FAILURE };
+    let file = PathBuf::from(arguments.file.unwrap_or_default());
+    let Ok(config) = start::read_config(&file, &arguments.overrides) else {
+        return ExitCode::SUCCESS;
+    };
+    ExitCode::from(u8::from(!listen::wait_in_script(&start::own_hosts(&config))))
 }
 
 /// Errors of standard output are ignored, as its reader may have ended.

@@ -102,6 +102,41 @@ fn scripts_read_zoo_cfg_as_the_server_does() {
     assert!(refused.stderr.contains("dataDir is not set"), "{refused:?}");
 }
 
+#[test]
+fn starts_show_their_wait_for_a_misspelt_host_and_fail_after_a_minute() {
+    // The C library asks no name server for a name with an empty label.
+    let at = Installed::new("clientPortAddress=no..name");
+    let of_broker = "zookeeper.connect=127.0.0.1:1\nlisteners=PLAINTEXT://no..name:9092";
+    let of_node = "process.roles=controller\nnode.id=1\nlisteners=CONTROLLER://no..name:9093\n\
+                   controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@no..name:9093";
+    for (name, lines) in [("broker", of_broker), ("node", of_node)] {
+        fs::write(at.path(name), format!("log.dirs=data\n{lines}")).unwrap();
+    }
+
+    let lines = [
+        "zkServer.sh start",
+        "zkServer.sh start-foreground",
+        "../../kafka/bin/zookeeper-server-start.sh -daemon zookeeper/conf/zoo.cfg",
+        "../../kafka/bin/kafka-server-start.sh -daemon broker",
+        "../../kafka/bin/kafka-server-start.sh broker",
+        "../../kafka/bin/kafka-server-start.sh node",
+    ];
+    let mut starts = Vec::new();
+    for (index, line) in lines.into_iter().enumerate() {
+        let mut command = at.command(line);
+        command.current_dir(at.dir.path());
+        let start = Process::spawn(line, command, &at.path(&format!("{index}.out")));
+        wait_until(line, || start.log().contains("The start waits up to 60 s"));
+        starts.push(start);
+    }
+
+    for mut start in starts {
+        assert_eq!(start.wait().code(), Some(1));
+        assert!(start.log().contains("after 60 s, no..name is not an address"), "{}", start.log());
+    }
+    assert!(!at.path("data").exists(), "a start has made a lock or a pid file");
+}
+
 /// A terminal or a script in ISO-8859-1.
 #[test]
 fn an_argument_that_is_not_utf_8_is_refused_with_a_sentence() {

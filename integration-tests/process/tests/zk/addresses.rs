@@ -392,7 +392,7 @@ fn member_owns_nothing_until_its_late_name_is_its_own() {
     }
 
     ensemble.wait_log(1, "my election bind port: late:3888");
-    assert_eq!(ensemble.process(2).wait().code(), Some(14));
+    assert_eq!(ensemble.take(2).wait().code(), Some(14));
 }
 
 #[test]

@@ -307,7 +307,7 @@ fn emptied_member_elects_an_outdated_one() {
 fn epoch_in_an_emptied_folder_empties_the_ensemble() {
     for work in [Work::Scrub, Work::SyncFromMemory] {
         let plan = |step| Plan::with_removal(0, work, step + 1);
-        is_found(Mutant::EpochWithoutHistory, "AcknowledgedIsKept", plan);
+        is_found(Mutant::EpochWithoutHistory, "PrimaryIntegrity", plan);
     }
 }
 

@@ -21,8 +21,6 @@ const RENEWALS_PER_PERIOD: u64 = 6;
 pub struct Lease {
     /// as announced; 0: the session timeout
     announced_ms: u64,
-    /// the time for which an eligible replica waits before it succeeds this broker
-    eligible_wait_ms: u64,
     /// of the last renewal, but for the short phase
     period_ms: u64,
     until_ms: Option<u64>,
@@ -49,8 +47,8 @@ pub struct Lease {
 }
 
 impl Lease {
-    pub fn new(announced_ms: u64, eligible_wait_ms: u64) -> Self {
-        Self { announced_ms, eligible_wait_ms, ..Self::default() }
+    pub fn new(announced_ms: u64) -> Self {
+        Self { announced_ms, ..Self::default() }
     }
 
     /// ZooKeeper had the registration without a mark at some moment after `sent_ms`.
@@ -186,7 +184,7 @@ impl Lease {
         self.proposed.retain(|tp, (epoch, _)| is_open(tp, *epoch));
     }
 
-    /// Whether broker `id`, this one, can be sure that no replica in sync, and no eligible one, has taken over the partition.
+    /// Whether broker `id`, this one, can be sure that no replica in sync has taken over the partition.
     pub fn may_lead(
         &self,
         id: BrokerId,
@@ -209,10 +207,8 @@ impl Lease {
         let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
 
         // Below the minimum, any replica that has left may be eligible. Stopped brokers cannot vouch, and this leader commits
-        // nothing. So it serves producers as Apache's does, while an eligible replica still waits for it.
-        let is_awaited = now_ms < self.valid_until_ms().saturating_add(self.eligible_wait_ms);
-        let is_replaced = self.is_lost() || !self.deniers.is_empty();
-        let is_strict = is_internal(topic) || is_replaced || !is_awaited;
+        // nothing. So it serves producers as Apache's does, until it learns that it was replaced.
+        let is_strict = is_internal(topic) || self.is_lost() || !self.deniers.is_empty();
         let counts_eligible = is_strict && partition.isr.len() < min_isr;
         let electable = if counts_eligible { &partition.replicas } else { &partition.isr };
         let mut successors = electable.iter().copied().map(BrokerId).chain(proposed.copied());
@@ -311,7 +307,7 @@ mod tests {
     }
 
     fn renewed_at_zero(announced_ms: u64) -> Lease {
-        let mut lease = Lease::new(announced_ms, 10_000);
+        let mut lease = Lease::new(announced_ms);
         lease.on_renewed(0, SESSION_MS);
         lease
     }
@@ -322,9 +318,6 @@ mod tests {
         let leads =
             |lease: &Lease, topic| lease.may_lead(BrokerId(1), topic, &partition(&[1]), 2, 9000);
         assert!(leads(&lease, "t") && !leads(&lease, "__consumer_offsets"));
-
-        // An eligible replica may lead by now, and a broker that is cut off would not learn of it.
-        assert!(!lease.may_lead(BrokerId(1), "t", &partition(&[1]), 2, 13_000));
 
         lease.on_registration_lost(BrokerEpoch(1));
         assert!(!leads(&lease, "t"));
@@ -368,7 +361,7 @@ mod tests {
 
     #[test]
     fn broker_without_a_lease_always_leads() {
-        let mut lease = Lease::new(0, 0);
+        let mut lease = Lease::new(0);
         lease.on_watcher_lost(0);
         lease.on_registration_lost(BrokerEpoch(7));
         assert!(may_lead(&lease, &[1, 2], 1 << 40));

@@ -20,8 +20,8 @@
 //!   replaced. It serves fetches, which get only committed records. A request compares the clock with one atomic, so a paused
 //!   process needs no timer to notice.
 //! - A partition is exempt while the other members of its ISR vouch for the broker. Below `min.insync.replicas` all replicas must
-//!   vouch, because one may be eligible. Producers need that only once such a replica may have ended its wait. An unclean election
-//!   is not covered: stopped replicas could never vouch.
+//!   vouch for a coordinator, because one may be eligible. An unclean election is not covered: stopped replicas could never
+//!   vouch.
 //! - A vouch is an answer to Metadata that lists the broker, and holds for 2 s. A broker of ours takes over no partition from a
 //!   broker until its last vouch has expired. One of Java's does, so both may lead for those 2 s.
 //! - A broker that was replaced, or whose session has expired, registers again. Lease and vouches count again once a controller

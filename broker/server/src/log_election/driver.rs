@@ -57,17 +57,6 @@ pub struct Settings {
     pub is_node: bool,
 }
 
-impl Settings {
-    /// Returns the time for which an eligible replica waits for the last one in sync.
-    pub fn eligible_wait_ms(&self) -> u64 {
-        match self.timeout_ms {
-            None => u64::MAX,
-            Some(ms) if self.is_node => ms.min(self.session_timeout_ms).min(NODE_ELIGIBLE_WAIT_MS),
-            Some(ms) => ms,
-        }
-    }
-}
-
 /// The findings of a start about a log that is not whole.
 #[derive(Debug)]
 pub(super) struct SuspectLog {
@@ -245,7 +234,8 @@ impl LogElections {
     fn waited_after(&self, elapsed_ms: u64) -> Waited {
         let timeout = self.settings.timeout_ms.is_some_and(|timeout_ms| elapsed_ms >= timeout_ms);
         let grace = timeout || elapsed_ms >= self.settings.session_timeout_ms;
-        let for_isr = elapsed_ms >= self.settings.eligible_wait_ms();
+        let is_hasty = self.settings.is_node && self.settings.timeout_ms.is_some();
+        let for_isr = timeout || is_hasty && (grace || elapsed_ms >= NODE_ELIGIBLE_WAIT_MS);
         Waited { for_isr, grace, timeout }
     }
 

@@ -37,7 +37,6 @@ use super::catch_up::CatchUp;
 use super::connections::Connections;
 use super::deleted_topics::DeletedOffsets;
 use super::group_support::GroupSupport;
-use super::local_logs::election_settings;
 use super::share::LazyShares;
 use super::shared_lease::SharedLease;
 use super::stored_settings::StoredSettings;
@@ -149,10 +148,7 @@ impl Broker {
             checkers: Arc::new(Semaphore::new(cores.max(2))),
             producer_ids: OnceLock::new(),
             clock: Clock::start(),
-            lease: Arc::new(SharedLease::new(
-                config.lease_ms().unwrap_or(0),
-                election_settings(BrokerId(id), &config).eligible_wait_ms(),
-            )),
+            lease: Arc::new(SharedLease::new(config.lease_ms().unwrap_or(0))),
             id,
             cluster_id,
             config: ArcSwap::from_pointee(config),

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_FILE};
@@ -110,24 +109,20 @@ impl LocalLogs for BrokerLogs {
     }
 }
 
-pub(super) fn election_settings(id: BrokerId, config: &KafkaConfig) -> Settings {
-    Settings {
-        id,
-        session_timeout_ms: config
-            .zookeeper_session_timeout()
-            .as_millis()
-            .try_into()
-            .unwrap_or(u64::MAX),
-        timeout_ms: config.unclean_recovery_timeout_ms.try_into().ok(),
-        accepts_loss: config.lost_partitions_start_empty,
-        is_node: config.node.is_some(),
-    }
-}
-
 impl BrokerLogs {
     pub(crate) fn elections(&self) -> LogElections {
         let config = self.broker.config();
-        LogElections::new(election_settings(BrokerId(self.broker.id), &config))
+        LogElections::new(Settings {
+            id: BrokerId(self.broker.id),
+            session_timeout_ms: config
+                .zookeeper_session_timeout()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
+            timeout_ms: config.unclean_recovery_timeout_ms.try_into().ok(),
+            accepts_loss: config.lost_partitions_start_empty,
+            is_node: config.node.is_some(),
+        })
     }
 
     /// Logs the partitions that have no log here: those that wait for it, and those that start empty. Java logs nothing.

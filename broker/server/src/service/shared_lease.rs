@@ -24,8 +24,8 @@ pub(crate) struct SharedLease {
 }
 
 impl SharedLease {
-    pub(super) fn new(announced_ms: u64, eligible_wait_ms: u64) -> Self {
-        let lease = Lease::new(announced_ms, eligible_wait_ms);
+    pub(super) fn new(announced_ms: u64) -> Self {
+        let lease = Lease::new(announced_ms);
         Self {
             valid_until_ms: AtomicU64::new(lease.valid_until_ms()),
             lease: Mutex::new(lease),

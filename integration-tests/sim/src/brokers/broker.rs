@@ -10,7 +10,6 @@ use std::time::Duration;
 use broker::controller::LiveBroker;
 use broker::coordinator::AppendId;
 use broker::group::coordinator::GroupCoordinator;
-use broker::log_election::Settings as ElectionSettings;
 use broker::replication::fence::Fence;
 use broker::txn::connections::ProducerConnections;
 use broker::txn::coordinator::TransactionCoordinator;
@@ -186,14 +185,7 @@ impl World {
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
-        let elections = ElectionSettings {
-            id,
-            session_timeout_ms: self.plan.session_timeout_ms(),
-            timeout_ms: Some(self.plan.recovery_timeout_ms),
-            accepts_loss: node.accidents.accepts_loss,
-            is_node: self.plan.elects_as_nodes,
-        };
-        let lease = SharedLease::new(self.plan.lease_ms, elections.eligible_wait_ms());
+        let lease = SharedLease::new(self.plan.lease_ms);
         let logs = Rc::new(SimLogs::new(inventory, shared.clone()));
         let stop = Rc::new(Notify::new());
         let member = Member {
@@ -206,7 +198,9 @@ impl World {
             former: node.former.clone().filter(|_| node.volume.has_session),
             dirs,
             ids: OnceCell::new(),
-            elections,
+            recovery_timeout_ms: self.plan.recovery_timeout_ms,
+            is_node: self.plan.elects_as_nodes,
+            accepts_loss: node.accidents.accepts_loss,
             stored_topic: self.plan.has_accidents().then_some(self.plan.topic),
             logs: logs.clone(),
             stop: stop.clone(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::names::TopicPartition;
+use broker_common::names::{TopicPartition, is_internal};
 use broker_common::zk::json::LeaderAndIsr;
 
 use super::facts::{Entry, Seen};
@@ -150,6 +150,14 @@ impl Leaders {
             Seen::Written { partition, state, .. } => {
                 let before = states.get(partition).map_or(-1, |before| before.leader);
                 self.learn_of_state(partition, before, state);
+
+                // Only the lease of a coordinator asks replicas outside the ISR for a vouch.
+                let was_outside =
+                    |id| states.get(partition).is_some_and(|one| !one.isr.contains(id));
+                let is_new_isr = !state.isr.is_empty() && state.isr.iter().all(was_outside);
+                if is_new_isr && !is_internal(&partition.topic) {
+                    self.deposed.retain(|(of, _), _| of != partition);
+                }
             }
             Seen::Appended { broker, partition, offset, value } => {
                 let is_open = offset >= committed.get(partition).map_or(0, Vec::len) as i64;

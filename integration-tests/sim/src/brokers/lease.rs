@@ -34,9 +34,9 @@ pub(super) struct SharedLease {
 }
 
 impl SharedLease {
-    pub(super) fn new(announced_ms: u64, eligible_wait_ms: u64) -> Rc<Self> {
+    pub(super) fn new(announced_ms: u64) -> Rc<Self> {
         Rc::new(Self {
-            machine: RefCell::new(Lease::new(announced_ms, eligible_wait_ms)),
+            machine: RefCell::new(Lease::new(announced_ms)),
             shortened: watch::Sender::new(()),
             registration_changed: Notify::new(),
         })

@@ -293,7 +293,11 @@ pub(super) struct Member {
     pub(super) dirs: LogDirs,
     /// set once ZooKeeper is known to have the cluster of the disk
     pub(super) ids: OnceCell<IdNotes>,
-    pub(super) elections: Settings,
+    /// `unclean.recovery.timeout.ms`
+    pub(super) recovery_timeout_ms: u64,
+    pub(super) is_node: bool,
+    /// `lost.partitions.start.empty`
+    pub(super) accepts_loss: bool,
     /// the topic whose settings are in ZooKeeper
     pub(super) stored_topic: Option<&'static str>,
     /// notified at a clean stop
@@ -304,7 +308,13 @@ pub(super) struct Member {
 impl Member {
     /// Runs until a clean stop, or until the start is refused.
     pub(super) async fn run(self) {
-        let mut elections = LogElections::new(self.elections);
+        let mut elections = LogElections::new(Settings {
+            id: self.id,
+            session_timeout_ms: self.session_ms,
+            timeout_ms: Some(self.recovery_timeout_ms),
+            accepts_loss: self.accepts_loss,
+            is_node: self.is_node,
+        });
         tokio::select! {
             biased;
             () = self.stop.notified() => {}
@@ -407,7 +417,7 @@ impl Member {
         }
         match elections.before_registration(client, &*self.logs).await {
             Ok(Readiness::Ready { .. }) => {
-                self.shared.out(Output::Surveyed { accepts_loss: self.elections.accepts_loss })
+                self.shared.out(Output::Surveyed { accepts_loss: self.accepts_loss })
             }
             Ok(Readiness::Taken { .. }) => return taken("by another session"),
             Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),

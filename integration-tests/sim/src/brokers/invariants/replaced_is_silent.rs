@@ -2,7 +2,7 @@
 //! that has just started does not know for whom it has vouched, so both may serve for two seconds after its start.
 //!
 //! A leader that is asked to hand over is not judged: it learns of that from the controller alone, as Apache's does. Neither
-//! is an unclean election, whose successor may be a replica that no lease has asked.
+//! is an election outside the ISR, whose successor may be a replica that no lease has asked.
 
 use super::{Facts, Seen, UNCLEAN, Verdict};
 use crate::brokers::plan::SECOND;

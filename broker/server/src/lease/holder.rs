@@ -207,9 +207,9 @@ impl Lease {
         let proposed = proposed.into_iter().flat_map(|(_, isr)| isr);
 
         // Below the minimum, any replica that has left may be eligible. Stopped brokers cannot vouch, and this leader commits
-        // nothing. So it serves producers as Apache's does, until it learns that it was replaced.
-        let is_strict = is_internal(topic) || self.is_lost() || !self.deniers.is_empty();
-        let counts_eligible = is_strict && partition.isr.len() < min_isr;
+        // nothing. So it serves clients as Apache's does, until it learns that it was replaced.
+        let is_replaced = self.is_lost() || !self.deniers.is_empty();
+        let counts_eligible = is_replaced && partition.isr.len() < min_isr;
         let electable = if counts_eligible { &partition.replicas } else { &partition.isr };
         let mut successors = electable.iter().copied().map(BrokerId).chain(proposed.copied());
         successors.all(|peer| peer == id || vouches(&peer))
@@ -313,14 +313,20 @@ mod tests {
     }
 
     #[test]
-    fn leader_below_its_minimum_serves_producers_until_it_is_replaced() {
-        let mut lease = renewed_at_zero(3000);
-        let leads =
-            |lease: &Lease, topic| lease.may_lead(BrokerId(1), topic, &partition(&[1]), 2, 9000);
-        assert!(leads(&lease, "t") && !leads(&lease, "__consumer_offsets"));
+    fn lone_leader_serves_until_it_learns_that_it_was_replaced() {
+        for topic in ["t", "__consumer_offsets", "__transaction_state"] {
+            let leads =
+                |lease: &Lease| lease.may_lead(BrokerId(1), topic, &partition(&[1]), 2, 1 << 40);
+            let mut expired = renewed_at_zero(3000);
+            assert!(leads(&expired));
+            expired.on_registration_lost(BrokerEpoch(1));
+            assert!(!leads(&expired));
 
-        lease.on_registration_lost(BrokerEpoch(1));
-        assert!(!leads(&lease, "t"));
+            let mut denied = renewed_at_zero(3000);
+            denied.on_vouch(BrokerId(2), 0);
+            denied.on_vouch_denied(BrokerId(2));
+            assert!(!leads(&denied));
+        }
     }
 
     #[test]

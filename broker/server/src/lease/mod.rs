@@ -19,9 +19,9 @@
 //! - A broker refuses producers and coordinates nothing after that period, or once ZooKeeper or another broker shows that it was
 //!   replaced. It serves fetches, which get only committed records. A request compares the clock with one atomic, so a paused
 //!   process needs no timer to notice.
-//! - A partition is exempt while the other members of its ISR vouch for the broker. Below `min.insync.replicas` all replicas must
-//!   vouch for a coordinator, because one may be eligible. An unclean election is not covered: stopped replicas could never
-//!   vouch.
+//! - A partition is exempt while the other members of its ISR vouch for the broker. So a leader that is alone in its ISR, and has
+//!   proposed no addition, needs no lease. An election outside the ISR is not covered: stopped replicas could never vouch. While a
+//!   replica is eligible, the leader commits nothing.
 //! - A vouch is an answer to Metadata that lists the broker, and holds for 2 s. A broker of ours takes over no partition from a
 //!   broker until its last vouch has expired. One of Java's does, so both may lead for those 2 s.
 //! - A broker that was replaced, or whose session has expired, registers again. Lease and vouches count again once a controller

@@ -147,7 +147,7 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
                     "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
-                     unless this broker reaches all replicas that could take over"
+                     unless this broker reaches all other replicas in sync"
                 );
             }
 

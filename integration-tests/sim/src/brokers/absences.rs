@@ -3,7 +3,9 @@
 use harness::rng::Rng;
 
 use super::compaction::DAY;
+use super::faults::{Kind, Planned};
 use super::plan::{MS, Plan, SECOND};
+use super::scenarios::aimed;
 use super::world::{Event, World};
 
 /// The name of the rule, as a failure has it.
@@ -42,6 +44,30 @@ impl Plan {
         let until = self.heal_at.min(first.until + 2 * SECOND);
         self.absences.push(Absence { node, from: first.until - 500 * MS, until, is_clean: true });
         self
+    }
+
+    /// Stops two brokers, and cuts the third off from them and from ZooKeeper. The two return, and serve next to it.
+    pub fn with_isolated_last_broker(mut self) -> Self {
+        let mut rng = Rng::new(self.seed ^ 0x10E1);
+        self = match self.seed % 3 {
+            0 => Self { commits: false, ..self },
+            1 => self.with_transactions(),
+            _ => self.with_consumer_group().with_share_group(),
+        };
+
+        let last = rng.below(self.brokers);
+        for turn in 1..self.brokers {
+            let node = (last + turn) % self.brokers;
+            let from = 4 * SECOND + rng.next_u64() % (2 * SECOND);
+            self.absences.push(Absence { node, from, until: 11 * SECOND, is_clean: true });
+        }
+
+        // In some runs the cut meets the return of the others to the ISR.
+        let at = 8 * SECOND + rng.next_u64() % (4 * SECOND);
+        let fault = aimed(Kind::CutOff, last as u64, 22 * SECOND, &mut rng);
+        let heal_at = at + fault.lasts;
+        self.faults.push(Planned { at, fault });
+        Self { pause: 200 * MS, heal_at, end_at: heal_at + self.end_at - self.heal_at, ..self }
     }
 
     /// Stops all brokers in a random order, and starts them in another. In most runs, one stays away until the others are judged.

@@ -417,7 +417,11 @@ impl World {
                 self.goes_on(at, error, next);
             }
             Answer::Offset(Ok(offset)) => {
-                if let Role::Member { done_before, .. } = self.clients[at].role {
+                let client = &self.clients[at];
+                if let Role::Member { done_before, .. } = client.role {
+                    // Such a coordinator does not know the commits that its successor has taken.
+                    let is_outdated = self.facts.leaders.is_bypassed(&client.partition, client.to);
+                    let done_before = if is_outdated { 0 } else { done_before };
                     self.see(&Seen::Offset { offset, done_before });
                 }
                 self.goes_on(at, ErrorCode::NONE, Step::Live);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::ids::LeaderEpoch;
-use broker_common::names::{TopicPartition, is_internal};
+use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 
 use super::facts::{Entry, Seen};
@@ -40,6 +40,8 @@ pub struct Leaders {
     /// The run is too short for an eligible replica to lead.
     pub(super) keeps_lone_records: bool,
     deposed: BTreeMap<(TopicPartition, usize), Deposed>,
+    /// The last members of an ISR that an election has passed over, until they are in sync again.
+    bypassed: BTreeSet<(TopicPartition, usize)>,
     /// Leaders that have kept their process and their session, and have no request to hand over.
     entitled: BTreeSet<(TopicPartition, usize)>,
     /// Brokers that have let a lease of `failover.lease.ms` end. That key gives up their last records.
@@ -62,6 +64,23 @@ impl Leaders {
 
     pub fn successor(&self, partition: &TopicPartition, broker: usize) -> Option<Successor> {
         self.deposed.get(&(partition.clone(), broker))?.successor
+    }
+
+    /// Whether a replica outside the ISR has succeeded this broker, which may not know that.
+    pub fn is_bypassed(&self, partition: &TopicPartition, broker: usize) -> bool {
+        self.bypassed.contains(&(partition.clone(), broker))
+    }
+
+    /// A lease asks no replica outside the ISR for a vouch, so it does not cover the election of one.
+    fn learn_of_isr(&mut self, partition: &TopicPartition, before: &[i32], isr: &[i32]) {
+        let replica = |id: &i32| (partition.clone(), *id as usize - 1);
+        if !isr.is_empty() && isr.iter().all(|id| !before.contains(id)) {
+            self.deposed.retain(|(of, _), _| of != partition);
+            self.bypassed.extend(before.iter().map(replica));
+        }
+        for id in isr {
+            self.bypassed.remove(&replica(id));
+        }
     }
 
     /// Apache's brokers too may lose what this broker alone has of one partition, or of all.
@@ -150,13 +169,8 @@ impl Leaders {
             Seen::Written { partition, state, .. } => {
                 let before = states.get(partition).map_or(-1, |before| before.leader);
                 self.learn_of_state(partition, before, state);
-
-                // Only the lease of a coordinator asks replicas outside the ISR for a vouch.
-                let was_outside =
-                    |id| states.get(partition).is_some_and(|one| !one.isr.contains(id));
-                let is_new_isr = !state.isr.is_empty() && state.isr.iter().all(was_outside);
-                if is_new_isr && !is_internal(&partition.topic) {
-                    self.deposed.retain(|(of, _), _| of != partition);
+                if let Some(before) = states.get(partition) {
+                    self.learn_of_isr(partition, &before.isr, &state.isr);
                 }
             }
             Seen::Appended { broker, partition, offset, value } => {

@@ -214,12 +214,16 @@ impl World {
             return;
         }
         let partition = self.clients[client].partition.clone();
-        self.see(&Seen::Serves {
-            broker: self.conns[&conn].server,
-            partition: &partition,
-            is_coordinator: !matches!(answer, Answer::Produced(_)),
-            now: self.now,
-        });
+        let broker = self.conns[&conn].server;
+        let is_coordinator = !matches!(answer, Answer::Produced(_));
+        if self.facts.leaders.is_bypassed(&partition, broker) {
+            self.coverage.happened(if is_coordinator {
+                "lone coordinator served next to its successor"
+            } else {
+                "lone leader served next to its successor"
+            });
+        }
+        self.see(&Seen::Serves { broker, partition: &partition, is_coordinator, now: self.now });
     }
 
     /// A consumer is served: is this the log that it has read until now?

@@ -111,6 +111,11 @@ pub const SCENARIOS: &[Scenario] = &[
         prepare: |plan, _| *plan = plan.clone().with_ordinary_day(),
     },
     Scenario {
+        name: "the last replica in sync keeps only its clients, and an eligible one takes over",
+        issues: &["lone-leader"],
+        prepare: |plan, _| *plan = plan.clone().with_isolated_last_broker(),
+    },
+    Scenario {
         name: "a controller that was away goes on",
         issues: &["KAFKA-6082", "KAFKA-3083"],
         prepare: |plan, rng| {

@@ -112,6 +112,17 @@ fn ordinary_days_lose_nothing() {
 }
 
 #[test]
+fn replaced_lone_leader_loses_nothing_that_was_committed() {
+    let events = [
+        "lone leader served next to its successor",
+        "lone coordinator served next to its successor",
+    ];
+    let checks =
+        ["AcknowledgedIsCommitted", "CommitsAreKept", "DecidedIsKept", "TransactionsAreWhole"];
+    exercise("lone-leader", 3, &events, &checks);
+}
+
+#[test]
 fn slow_machines_delay_requests_and_refuse_none() {
     let events = ["message waited on a narrow link", "request waited for a lease"];
     exercise("slow-machines", 6, &events, &["LeaseOutlastsLoad", "AcknowledgedIsCommitted"]);

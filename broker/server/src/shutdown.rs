@@ -64,6 +64,9 @@ pub(crate) async fn shut_down(
     membership: tokio::task::JoinHandle<()>,
 ) {
     info!("[KafkaServer id={}] shutting down", broker.id);
+    if let Some(fetchers) = broker.replicas.fetchers() {
+        fetchers.begin_stop();
+    }
     if broker.config().controlled_shutdown_enable {
         broker.metrics.state.set(BrokerState::PendingControlledShutdown);
         controlled_shutdown(broker).await;

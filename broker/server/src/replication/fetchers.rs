@@ -62,6 +62,7 @@ struct State {
     last_reports: HashMap<String, Report>,
     /// num.replica.fetchers
     count: usize,
+    is_stopping: bool,
     is_closed: bool,
 }
 
@@ -96,7 +97,7 @@ impl Fetchers {
                 continue;
             }
             state.leave(&partition, &mut orders);
-            if following.leader.known().is_some() {
+            if following.leader.known().is_some() && !state.is_stopping {
                 state.join(partition, following, &mut orders);
             }
         }
@@ -161,6 +162,12 @@ impl Fetchers {
 
         self.lock().last_reports = reports.iter().cloned().collect();
         reports
+    }
+
+    /// Follows no further leader or epoch. A leader would propose this broker for the ISR, and then need its vouch until a
+    /// controller refuses that.
+    pub(crate) fn begin_stop(&self) {
+        self.lock().is_stopping = true;
     }
 
     /// Stops all fetchers for good.

@@ -274,6 +274,18 @@ async fn follower_of_kafka_2_7_compares_epochs_before_it_fetches() {
 }
 
 #[tokio::test]
+async fn stopping_broker_starts_no_fetch() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (_dir, replicas) = follow(&listener, 1, "").await;
+    let fetchers = replicas.fetchers().unwrap();
+    fetchers.begin_stop();
+    assert_eq!(fetchers.reports().await.len(), 1, "a member of the ISR must not delay commits");
+
+    assign(&replicas, 2, LEADER_EPOCH + 1).await;
+    assert!(fetchers.reports().await.is_empty());
+}
+
+#[tokio::test]
 async fn partitions_are_shared_out_among_fetchers() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (_dir, _replicas) = follow(&listener, 4, "num.replica.fetchers=2").await;

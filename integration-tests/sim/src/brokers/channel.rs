@@ -307,7 +307,10 @@ impl World {
         } else if assigned.state.leader != BrokerId::NONE {
             self.nodes[node].accidents.lacks.remove(&partition);
         }
-        let leader = if leads { BrokerId::NONE } else { assigned.state.leader };
+
+        // A stopping broker starts no fetch. In some runs it does, because the controller has to cope with Apache's brokers too.
+        let is_idle = self.plan.seed % 3 != 0 && self.at(node).is_some_and(|one| one.is_stopping);
+        let leader = if leads || is_idle { BrokerId::NONE } else { assigned.state.leader };
         self.follow(node, &partition, leader, epoch);
         Ok(())
     }

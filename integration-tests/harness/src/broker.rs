@@ -191,6 +191,11 @@ impl RawKafka {
         self.stream.write_all(&bytes)
     }
 
+    /// Closes the sending side. The broker takes the client for gone, but its answers still arrive.
+    pub fn hang_up(&self) -> std::io::Result<()> {
+        self.stream.shutdown(std::net::Shutdown::Write)
+    }
+
     pub fn receive<R: Request>(&mut self, version: i16) -> std::io::Result<R::Response> {
         let mut size = [0; 4];
         self.stream.read_exact(&mut size)?;

@@ -122,7 +122,7 @@ pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
             }));
         }
 
-        let timer = StallTimer::new();
+        let timer = StallTimer::new(&call.peer);
         let additions = join_each(added.iter(), |(resource, entries)| {
             timer.repeat(|| add_acls(&call, resource, entries))
         })
@@ -243,7 +243,7 @@ async fn delete_all(
     for (at, one) in asked.iter().enumerate() {
         results.push(deletion_result(delete_filter(one).map(|filter| filters.push((at, filter)))));
     }
-    let timer = StallTimer::new();
+    let timer = StallTimer::new(&call.peer);
     let search = || candidate_resources(call, control, &filters);
     let candidates = match timer.repeat(search).await {
         Ok(candidates) => candidates,

@@ -189,7 +189,7 @@ async fn alter_all(call: &Call, changes: Vec<Change<'_>>) -> Vec<Result<(), Refu
         *count.entry((change.kind, change.name)).or_default() += 1;
     }
 
-    let timer = &StallTimer::new();
+    let timer = &StallTimer::new(&call.peer);
     let count = &count;
     join_each(changes.iter(), |change| async move {
         if count[&(change.kind, change.name)] > 1 {

@@ -55,7 +55,7 @@ fn decode_name(name: &str) -> Option<Str> {
 
 pub(super) fn describe(call: Call, request: DescribeClientQuotasRequest) -> Handled {
     Handled::pending(async move {
-        let found = StallTimer::new().repeat(|| find(&call, &request)).await;
+        let found = StallTimer::new(&call.peer).repeat(|| find(&call, &request)).await;
         let response = match found {
             Ok(entries) => DescribeClientQuotasResponse {
                 // as Java's, empty and not null
@@ -237,7 +237,7 @@ async fn alter_all(
         results.insert(entity, Err(unknown_server_error()));
     }
 
-    let timer = StallTimer::new();
+    let timer = StallTimer::new(&call.peer);
     let altered = join_each(by_znode.values(), |entries| {
         alter_in_order(call, &timer, entries, request.validate_only)
     })

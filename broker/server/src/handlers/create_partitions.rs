@@ -40,7 +40,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
 
         // of a name that is there more than once nothing is done, and it gets one answer
         let distinct: Vec<_> = unique_by(&request.topics, |topic| &topic.name).collect();
-        let timer = StallTimer::with_timeout(request.timeout_ms);
+        let timer = StallTimer::with_timeout(&call.peer, request.timeout_ms);
         let additions = join_each(distinct.iter(), |topic| async {
             if !is_controller {
                 Err(Refusal::from(ErrorCode::NOT_CONTROLLER))

@@ -43,7 +43,7 @@ impl Creation {
 
 pub(super) fn handle(call: Call, request: CreateTopicsRequest) -> Handled {
     Handled::pending(async move {
-        let timer = StallTimer::with_timeout(request.timeout_ms);
+        let timer = StallTimer::with_timeout(&call.peer, request.timeout_ms);
         let creation = Creation {
             validate_only: request.validate_only,
             deletion_deadline: timer.half_time(),

@@ -50,7 +50,7 @@ fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
     store.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
-/// Repeats a write in each session of the broker until the request's time is over. The answers have no field for a message, so
+/// Repeats a write in each session of the broker while the client is connected. The answers have no field for a message, so
 /// the log has it.
 async fn repeat_write<T, F>(call: &Call, write: impl Fn(ZkClient) -> F) -> Result<T, ErrorCode>
 where
@@ -60,7 +60,7 @@ where
         let client = call.broker.zk.client().map_err(|error| zk_refusal(&error))?;
         write(client).await.map_err(|error| zk_refusal(&error.into()))
     };
-    StallTimer::new().repeat(attempt).await.map_err(|refusal| {
+    StallTimer::new(&call.peer).repeat(attempt).await.map_err(|refusal| {
         warn!("{} of {}: {}", call.api_key, call.peer.address, refusal.text());
         refusal.code
     })

@@ -22,7 +22,7 @@ const FIRST_STRICT_QUOTA_VERSION: i16 = 5;
 
 pub(super) fn handle(call: Call, request: DeleteTopicsRequest) -> Handled {
     Handled::pending(async move {
-        let timer = StallTimer::with_timeout(request.timeout_ms);
+        let timer = StallTimer::with_timeout(&call.peer, request.timeout_ms);
         let ambiguous = request.topics.iter().any(is_ambiguous);
         let mut responses = join_each(requested_topics(&request).into_iter(), |topic| {
             delete(&call, &timer, topic, ambiguous)

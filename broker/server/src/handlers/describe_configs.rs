@@ -31,7 +31,7 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
     }
 
     Handled::pending(async move {
-        let timer = StallTimer::new();
+        let timer = StallTimer::new(&call.peer);
         let reads =
             join_each(elsewhere.iter(), |topic| timer.repeat(|| read_overrides(&call, topic)))
                 .await;

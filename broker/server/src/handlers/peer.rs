@@ -3,13 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use broker_common::names::TopicPartition;
 use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
 
 use crate::service::clients::Senders;
 use crate::service::share::ShareConnection;
@@ -24,6 +28,7 @@ pub struct Peer {
     /// the broker's uptime at the last request of a transaction to a coordinator, or else at the connection's start
     pub(super) last_txn_request_ms: AtomicU64,
     pub address: SocketAddr,
+    pub(crate) socket: Weak<TcpStream>,
     /// name of the listener that it came through
     pub listener: Arc<str>,
     pub principal: Principal,
@@ -56,6 +61,7 @@ impl Peer {
             connection: ConnectionId(NEXT_CONNECTION.fetch_add(1, Ordering::AcqRel)),
             last_txn_request_ms: AtomicU64::new(uptime_ms),
             address,
+            socket: Weak::new(),
             listener,
             principal: Principal::anonymous(),
             may_request_tokens: AtomicBool::new(false),
@@ -79,6 +85,16 @@ impl Peer {
         stranger.software = self.software.clone();
         stranger.software_count = self.software_count.clone();
         stranger
+    }
+
+    /// Whether the client's side is open. A read would not show its end while further requests wait for their turn.
+    pub(super) fn is_connected(&self) -> bool {
+        let Some(socket) = self.socket.upgrade() else { return false };
+        let readiness = pin!(socket.ready(Interest::READABLE));
+        match readiness.poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(ready) => ready.is_ok_and(|ready| !ready.is_read_closed()),
+            Poll::Pending => true,
+        }
     }
 
     pub(super) fn may_request_tokens(&self) -> bool {

@@ -1,56 +1,61 @@
 //! The time limit of a request that needs ZooKeeper. Such a request may change thousands of topics, users or ACLs. So it fails
-//! when it makes no progress, and not when it is long. While ZooKeeper is away, the client gets its answer before its own timeout.
+//! when it makes no progress, and not when it is long. A request without a timeout waits while its connection is open.
 
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
 use proto::kafka::{ErrorCode, Refusal};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Timeout of the requests that have none of their own. Clients wait for 30 s, and an election in ZooKeeper may take 20 s.
-const DEFAULT_TIMEOUT_MS: i32 = 25_000;
+use super::Peer;
+
+/// Timeout of the work for which no client waits: an automatic creation, or a request whose connection is closed.
+const UNATTENDED_TIMEOUT_MS: i32 = 5000;
+
+/// Less than half of the 30 s for which clients usually wait.
+const DEFAULT_HALF_TIME: Duration = Duration::from_secs(12);
 
 /// Minimum timeout of a request. Clients that give less still want it done.
 const MIN_TIMEOUT_MS: i32 = 2000;
-
-/// Timeout of a request that creates topics automatically.
-const AUTO_CREATE_TIMEOUT_MS: i32 = 5000;
 
 const SESSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One timer for all items of a request, which may run side by side. Each item that ends restarts it.
 pub(super) struct StallTimer {
     limit: Duration,
+    /// The client of a request without a timeout. The limit applies only once it has left.
+    client: Option<Arc<Peer>>,
     deadline: Mutex<Instant>,
 }
 
 impl StallTimer {
     /// Starts the timer of a request that has no timeout.
-    pub(super) fn new() -> Self {
-        Self::with_timeout(DEFAULT_TIMEOUT_MS)
+    pub(super) fn new(client: &Arc<Peer>) -> Self {
+        Self { client: Some(client.clone()), ..Self::start(UNATTENDED_TIMEOUT_MS) }
     }
 
     pub(super) fn to_auto_create() -> Self {
-        Self::with_timeout(AUTO_CREATE_TIMEOUT_MS)
+        Self::start(UNATTENDED_TIMEOUT_MS)
     }
 
-    /// Starts a timer that leaves time for the answer's way back. A timeout of zero means that the client does not wait for
-    /// leaders, and not that there is no time.
-    pub(super) fn with_timeout(timeout_ms: i32) -> Self {
-        let ms = match timeout_ms {
-            ..=0 => DEFAULT_TIMEOUT_MS,
-            given => given.max(MIN_TIMEOUT_MS),
-        };
+    /// A timeout of zero means that the client does not wait for leaders, and not that there is no time.
+    pub(super) fn with_timeout(client: &Arc<Peer>, timeout_ms: i32) -> Self {
+        if timeout_ms > 0 { Self::start(timeout_ms) } else { Self::new(client) }
+    }
+
+    /// Starts a timer that leaves time for the answer's way back.
+    fn start(timeout_ms: i32) -> Self {
+        let ms = timeout_ms.max(MIN_TIMEOUT_MS);
         let way_back_ms = (ms / 10).min(1000);
         let limit = Duration::from_millis((ms - way_back_ms).unsigned_abs().into());
-        Self { limit, deadline: Mutex::new(Instant::now() + limit) }
+        Self { limit, client: None, deadline: Mutex::new(Instant::now() + limit) }
     }
 
     /// Returns the end of a wait that begins now, and leaves the request time for its work.
     pub(super) fn half_time(&self) -> Instant {
-        Instant::now() + self.limit / 2
+        Instant::now() + if self.client.is_some() { DEFAULT_HALF_TIME } else { self.limit / 2 }
     }
 
     /// Runs one item. Once the request has stalled, only an item that needs no waiting succeeds.
@@ -70,7 +75,9 @@ impl StallTimer {
                 () = sleep_until(deadline) => {}
             }
 
-            if *self.deadline() == deadline {
+            if self.client.as_ref().is_some_and(|client| client.is_connected()) {
+                *self.deadline() = Instant::now() + self.limit;
+            } else if *self.deadline() == deadline {
                 return Err(self.refusal());
             }
         }
@@ -122,17 +129,21 @@ impl StallTimer {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::time::timeout;
+
     use super::*;
 
     #[test]
     fn limit_leaves_time_for_the_answer() {
-        let limits = [30_000, 0, 300].map(|ms| StallTimer::with_timeout(ms).limit.as_millis());
-        assert_eq!(limits, [29_000, 24_000, 1800]);
+        let limits = [30_000, 300].map(|ms| StallTimer::start(ms).limit.as_millis());
+        assert_eq!(limits, [29_000, 1800]);
     }
 
     #[test]
     fn progress_moves_the_deadline_until_the_request_has_stalled() {
-        let timer = StallTimer::new();
+        let timer = StallTimer::to_auto_create();
         let mut now = Instant::now();
         for _ in 0..100 {
             now += timer.limit / 2;
@@ -150,12 +161,35 @@ mod tests {
         let mut errors =
             [ErrorCode::REQUEST_TIMED_OUT, ErrorCode::INVALID_UPDATE_VERSION].into_iter();
         let item = || std::future::ready(errors.next().map_or(Ok(()), |code| Err(code.into())));
-        assert_eq!(StallTimer::new().repeat(item).await, Ok(()));
+        assert_eq!(StallTimer::to_auto_create().repeat(item).await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn request_without_a_timeout_waits_while_its_connection_is_open() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (socket, address) = listener.accept().await.unwrap();
+        let socket = Arc::new(socket);
+        let mut peer = Peer::new(address, "PLAINTEXT".into(), 0);
+        peer.socket = Arc::downgrade(&socket);
+        let mut timer = StallTimer::with_timeout(&Arc::new(peer), 0);
+        timer.limit = Duration::from_millis(1);
+        timer.restart(Instant::now());
+
+        let mut request = pin!(timer.run(std::future::pending::<Result<(), Refusal>>()));
+        for _ in 0..2 {
+            assert!(timeout(20 * timer.limit, &mut request).await.is_err());
+            client.write_all(b"a further request").await.unwrap();
+        }
+
+        drop(client);
+        assert_eq!(request.await.unwrap_err().code, ErrorCode::REQUEST_TIMED_OUT);
     }
 
     #[tokio::test]
     async fn stalled_request_does_only_what_needs_no_waiting() {
-        let timer = StallTimer { deadline: Mutex::new(Instant::now()), ..StallTimer::new() };
+        let timer =
+            StallTimer { deadline: Mutex::new(Instant::now()), ..StallTimer::to_auto_create() };
         for _ in 0..2 {
             let never = std::future::pending::<Result<(), Refusal>>();
             let refusal = timer.run(never).await.unwrap_err();

@@ -26,7 +26,7 @@ use crate::quota::text;
 pub(super) fn describe(call: Call, request: DescribeUserScramCredentialsRequest) -> Handled {
     Handled::pending(async move {
         let users = request.users.unwrap_or_default();
-        let response = match StallTimer::new().repeat(|| find(&call, &users)).await {
+        let response = match StallTimer::new(&call.peer).repeat(|| find(&call, &users)).await {
             Ok(results) => DescribeUserScramCredentialsResponse {
                 // as Java's, empty and not null
                 error_message: Some(Str::EMPTY),
@@ -114,7 +114,7 @@ pub(super) fn alter(call: Call, request: AlterUserScramCredentialsRequest) -> Ha
     }
 
     Handled::pending(async move {
-        let timer = StallTimer::new();
+        let timer = StallTimer::new(&call.peer);
         let altered = join_each(users.iter(), |(user, changes)| {
             timer.repeat(|| alter_user(&call, user, changes))
         })

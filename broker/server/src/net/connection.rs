@@ -133,16 +133,19 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn new(
         stream: TcpStream,
-        peer: Peer,
+        mut peer: Peer,
         broker: Arc<Broker>,
         rules: Arc<Rules>,
         activity: Arc<Activity>,
     ) -> Self {
+        let stream = Arc::new(stream);
+        peer.socket = Arc::downgrade(&stream);
+
         let outbox = Outbox::new(rules.readers.clone());
         let window = (!broker.config().log_flush_before_ack).then(ProduceWindow::new);
         Self {
             activity,
-            stream: Arc::new(stream),
+            stream,
             peer: Arc::new(peer),
             unsent: broker.metrics.connections.track_unsent(),
             broker,

@@ -1,6 +1,6 @@
-//! ZooKeeper goes away while a broker serves. Every request that needs it gets a retriable error within its timeout, other
-//! requests continue, and everything works when ZooKeeper is back. Brokers end without it too. (Java's request threads wait
-//! for ZooKeeper until it is there, and so does its end.)
+//! ZooKeeper goes away while a broker serves. A request that needs it gets a retriable error within its timeout, or waits if it
+//! has none. Other requests continue, and everything works when ZooKeeper is back. Brokers end without it too. (Java's request
+//! threads wait for ZooKeeper until it is there, and so does its end.)
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::net::SocketAddr;
@@ -21,8 +21,8 @@ use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
 const TIMEOUT_MS: i32 = 3000;
-/// The longest that any of them takes, which is what requests without a timeout of their own have.
-const MAX_ANSWER_TIME: Duration = Duration::from_secs(25);
+/// The longest that any of them takes, which is the time of an automatic creation.
+const MAX_ANSWER_TIME: Duration = Duration::from_secs(5);
 
 fn create(name: &str) -> CreateTopicsRequest {
     CreateTopicsRequest {
@@ -95,8 +95,8 @@ fn coordinator() -> FindCoordinatorRequest {
 
 type Ask = fn(&mut RawKafka) -> ErrorCode;
 
-/// Each request that needs ZooKeeper, and its answer without it.
-const REQUESTS: [(&str, Ask, ErrorCode); 8] = [
+/// Each request that needs ZooKeeper and has a time limit, and its answer without it.
+const REQUESTS: [(&str, Ask, ErrorCode); 6] = [
     (
         "CreateTopics",
         |broker| broker.call(5, &create("new")).unwrap().topics[0].error_code,
@@ -110,16 +110,6 @@ const REQUESTS: [(&str, Ask, ErrorCode); 8] = [
     (
         "CreatePartitions",
         |broker| broker.call(1, &more_partitions("kept", 2)).unwrap().results[0].error_code,
-        ErrorCode::REQUEST_TIMED_OUT,
-    ),
-    (
-        "IncrementalAlterConfigs",
-        |broker| broker.call(1, &change("kept")).unwrap().responses[0].error_code,
-        ErrorCode::REQUEST_TIMED_OUT,
-    ),
-    (
-        "AlterConfigs",
-        |broker| broker.call(1, &replace("kept")).unwrap().responses[0].error_code,
         ErrorCode::REQUEST_TIMED_OUT,
     ),
     // from the block that the start has reserved
@@ -177,6 +167,10 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     drop(zookeeper);
     wait_until("the loss to be told", || process.log().contains("is lost"));
 
+    let [mut changer, mut replacer] =
+        [(); 2].map(|()| RawKafka::connect(broker_config.addr()).unwrap());
+    changer.send(1, &change("kept")).unwrap();
+    replacer.send(1, &replace("kept")).unwrap();
     let answers = ask_all(broker_config.addr());
     for ((name, _, wanted), (code, time)) in REQUESTS.iter().zip(answers) {
         assert_eq!(code, *wanted, "{name}, after {time:?}");
@@ -189,6 +183,11 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
 
     let zookeeper = config.start_ours();
     wait_until("ZooKeeper to be back", || process.log().contains("ZooKeeper is back"));
+    let changed = changer.receive::<steps::IncrementalAlterConfigsRequest>(1).unwrap();
+    assert_eq!(changed.responses[0].error_code, ErrorCode::NONE);
+    let replaced = replacer.receive::<whole::AlterConfigsRequest>(1).unwrap();
+    assert_eq!(replaced.responses[0].error_code, ErrorCode::NONE);
+
     // what was asked may have been done when it came back
     for (name, ask, _) in REQUESTS {
         let done = |code| match (name, code) {

@@ -30,6 +30,8 @@ fn send<R: Request + 'static>(
 ) -> Box<dyn FnOnce()> {
     let mut client = RawKafka::connect(addr).unwrap();
     client.send(version, request).unwrap();
+    // A request without a timeout has a deadline only after its client has left.
+    client.hang_up().unwrap();
     Box::new(move || {
         let codes = codes(client.receive::<R>(version).unwrap());
         assert_eq!(codes, [ErrorCode::REQUEST_TIMED_OUT; 2], "{:?}", R::KEY);

@@ -68,6 +68,7 @@ fn deletion_past_its_deadline_is_an_error() {
     let clients = [Some("wages"), None].map(|topic| {
         let mut client = RawKafka::connect(config.addr()).unwrap();
         client.send(3, &remove_leaver(topic)).unwrap();
+        client.hang_up().unwrap();
         client
     });
     for mut client in clients {

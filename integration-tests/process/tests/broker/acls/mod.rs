@@ -531,5 +531,8 @@ fn configuration_that_zookeeper_does_not_return_is_an_error() {
     zookeeper.process.signal(Signal::SIGSTOP);
     let mut stranger = RawKafka::connect_from(CLIENT, other.addr()).unwrap();
     assert_eq!(code(&mut stranger), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(code(&mut admin), ErrorCode::REQUEST_TIMED_OUT);
+    admin.send(4, &request).unwrap();
+    admin.hang_up().unwrap();
+    let answer = admin.receive::<DescribeConfigsRequest>(4).unwrap();
+    assert_eq!(answer.results[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
 }

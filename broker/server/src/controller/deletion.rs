@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
+use broker_common::zk::log_reports::Report;
 use proto::kafka::ErrorCode;
 use tracing::warn;
 
@@ -21,6 +22,9 @@ use super::machine::Controller;
 /// The pause before the coordinators are asked again doubles between these limits.
 const MIN_REPEAT_DELAY: Duration = Duration::from_millis(10);
 const MAX_REPEAT_DELAY: Duration = Duration::from_secs(1);
+
+/// About 15 s.
+const REPEATS_BEFORE_WARNING: u32 = 20;
 
 /// Partition and broker.
 type Replica = (i32, BrokerId);
@@ -231,9 +235,19 @@ impl Controller {
         awaited.filter_map(|tp| Some((tp.partition, self.leader_in_state(tp)?))).collect()
     }
 
-    /// Apache's sample file gives the offsets one replica. One absent broker must not then block each deletion in such a cluster.
     fn awaits_coordinator(&self, tp: &TopicPartition) -> bool {
         let Some(partition) = self.context.partition(tp) else { return false };
+
+        // Without any log, no coordinator appears until an operator acts. A broker refuses a missing log like a failed disk.
+        let has_lost_log = |id: &BrokerId| {
+            let report = partition.leadership.as_ref().and_then(|now| now.state.reports.of(*id));
+            partition.offline.contains(id) || matches!(report, Some(Report::Missing { .. }))
+        };
+        if partition.assignment.replicas.iter().all(has_lost_log) {
+            return false;
+        }
+
+        // Apache's sample file gives the offsets one replica. One absent broker must not then block each deletion.
         let [only] = partition.assignment.replicas[..] else { return true };
         self.rules.deletes_without_absent_brokers || self.context.brokers.contains_key(&only)
     }
@@ -275,6 +289,13 @@ impl Controller {
         for (name, deletion) in &mut self.deletions.topics {
             deletion.uncleared.retain(|index| coordinators.contains_key(index));
             deletion.repeats = deletion.repeats.saturating_add(1);
+            if deletion.repeats == REPEATS_BEFORE_WARNING && !deletion.uncleared.is_empty() {
+                warn!(
+                    "The deletion of topic {name} waits for the partitions {:?} of {OFFSETS_TOPIC}. Run kafka-doctor.sh",
+                    deletion.uncleared
+                );
+            }
+
             for broker in deletion.uncleared.iter().map(|index| coordinators[index]) {
                 if self.context.brokers.contains_key(&broker) && deletion.notified.insert(broker) {
                     due.push((broker, name.clone()));

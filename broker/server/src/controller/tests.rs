@@ -466,7 +466,6 @@ fn name_stays_taken_until_the_present_coordinator_has_cleared_its_offsets() {
     assert!(world.leader("t", 0).is_none());
 }
 
-/// One broker is away and still has its replica; the others have forgotten the topic.
 #[test]
 fn absent_broker_with_the_only_replica_of_offsets_blocks_no_other_topic() {
     let mut world = World::new(&[0, 1]);
@@ -480,6 +479,28 @@ fn absent_broker_with_the_only_replica_of_offsets_blocks_no_other_topic() {
     assert!(world.leader("t", 0).is_none());
 }
 
+#[test]
+fn deletion_waits_for_offsets_until_all_their_logs_are_lost() {
+    for replicas in [&[0][..], &[0, 1]] {
+        let mut world = World::new(replicas);
+        world.create("__consumer_offsets", &[replicas]);
+        world.create("t", &[&[0]]);
+        world.on(Event::Deletions(vec!["t".into()]));
+        let results = vec![(TopicPartition::new("t", 0), ErrorCode::NONE)];
+        world.on(Event::Stopped { broker: BrokerId(0), results });
+
+        for id in replicas {
+            assert!(world.leader("t", 0).is_some());
+            let offsets = TopicPartition::new("__consumer_offsets", 0);
+            let results = vec![(offsets, ErrorCode::KAFKA_STORAGE_ERROR)];
+            world.on(Event::Assigned { broker: BrokerId(*id), results });
+            world.on(Event::RepeatDeletions);
+        }
+        assert!(world.leader("t", 0).is_none());
+    }
+}
+
+/// One broker is away and still has its replica; the others have forgotten the topic.
 #[test]
 fn a_new_controller_does_not_announce_topics_in_deletion() {
     let mut world = World::new(&[0, 1]);

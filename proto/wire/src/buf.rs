@@ -140,7 +140,7 @@ impl Drop for RepairedText {
 
 /// Decodes bytes as Java's `new String(bytes, UTF_8)` does. It takes half of a surrogate pair for
 /// one wrong character, where `from_utf8_lossy` finds a wrong byte three times.
-fn repair_utf8(bytes: &[u8]) -> String {
+pub fn repair_utf8(bytes: &[u8]) -> String {
     let mut halves_marked = Vec::with_capacity(bytes.len());
     let mut rest = bytes;
     while let Some((&first, after)) = rest.split_first() {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::types::{Records, Str, TaggedField, Tags, ThrottleTime, Uuid};
 use super::wire::{Ver, Wire};
-use crate::buf::ReadError;
+use crate::buf::{ReadError, repair_utf8};
 
 /// Longest text that the protocol allows in either encoding.
 pub const MAX_STR: usize = i16::MAX as usize;
@@ -129,7 +129,21 @@ impl<'a> Decoder<'a> {
             return Err(ReadError::BadLength(n as i64));
         }
         let bytes = self.bytes(n)?;
-        Str::try_from(bytes).map(Some).map_err(|_| ReadError::BadUtf8)
+        Str::try_from(bytes).or_else(|_| self.repair_text(n)).map(Some)
+    }
+
+    /// Returns the last `n` bytes as text, with U+FFFD for the bytes that are not UTF-8, as in Java.
+    #[cold]
+    fn repair_text(&mut self, n: usize) -> Result<Str, ReadError> {
+        let text = repair_utf8(&self.frame[self.at - n..self.at]);
+
+        // A replacement has three bytes, and each text that was read must fit into an answer or a stored record.
+        if text.len() > MAX_STR {
+            return Err(ReadError::BadLength(text.len() as i64));
+        }
+
+        self.reserve_memory(text.capacity(), 1)?;
+        Ok(text.into())
     }
 
     pub(super) fn opt_bytes(&mut self, v: Ver) -> Result<Option<Bytes>, ReadError> {

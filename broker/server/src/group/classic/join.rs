@@ -539,8 +539,7 @@ fn read_subscribed_topics(metadata: &[u8], topics: &mut HashSet<String>) -> Resu
     for _ in 0..count {
         let len = r.i16()?;
         let len = usize::try_from(len).map_err(|_| ReadError::BadLength(len.into()))?;
-        let name = std::str::from_utf8(r.take(len)?).map_err(|_| ReadError::BadUtf8)?;
-        topics.insert(name.to_owned());
+        topics.insert(proto::buf::repair_utf8(r.take(len)?));
     }
     Ok(())
 }

@@ -177,6 +177,16 @@ fn text_over_the_limit_is_refused_both_ways() {
 }
 
 #[test]
+fn bytes_that_are_not_utf_8_are_replaced_within_the_limit() {
+    let group_of = |name: &[u8]| {
+        let frame = [&(name.len() as i16).to_be_bytes()[..], name, &[0; 6]].concat();
+        HeartbeatRequest::from_bytes(&frame.into(), 0).map(|request| request.group_id)
+    };
+    assert_eq!(group_of(b"geb\xfchren"), Ok("geb\u{fffd}hren".into()));
+    assert_eq!(group_of(&[0xff; 11_000]), Err(crate::buf::ReadError::BadLength(33_000)));
+}
+
+#[test]
 fn throttle_time_is_sent_where_the_version_has_it() {
     let told = |version: i16| {
         let (throttled, body) = (ThrottleTime(250), HeartbeatResponse::default());

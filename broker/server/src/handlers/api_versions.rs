@@ -92,13 +92,15 @@ pub(super) fn answer_unsupported_version(broker: &Broker, correlation_id: i32) -
 
 /// By rising number, as in Java.
 fn served_versions(broker: &Broker) -> Vec<ApiVersion> {
-    // Under a controller before 2.8 a topic has no id, and a client could not fetch its offsets by id.
-    let has_ids = broker.metadata.load().has_all_topic_ids();
+    // Kafka on ZooKeeper has no offsets by topic id. franz-go takes the highest version even if its caller knows only names.
+    let is_node = broker.config().node.is_some();
+    let offers_ids = is_node && broker.metadata.load().has_all_topic_ids();
+
     let served = served_apis(broker).map(|(key, versions)| ApiVersion {
         api_key: key as i16,
         min_version: versions.min,
         max_version: match key {
-            ApiKey::OffsetCommit | ApiKey::OffsetFetch if !has_ids => WITH_TOPIC_IDS - 1,
+            ApiKey::OffsetCommit | ApiKey::OffsetFetch if !offers_ids => WITH_TOPIC_IDS - 1,
             _ => versions.max,
         },
         ..ApiVersion::default()

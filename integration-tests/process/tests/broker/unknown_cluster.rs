@@ -1,6 +1,7 @@
 //! A broker without the metadata of its cluster never claims that there are no topics.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use harness::broker::node::NodeConfig;
 use harness::broker::{BrokerConfig, RawKafka, fetch, metadata};
 use harness::proc::wait_until;
 use harness::zk::{ZkClient, ZkConfig};
@@ -71,6 +72,24 @@ fn broker_answers_no_client_before_it_has_the_topics() {
     });
 }
 
+/// The highest offered versions of OffsetCommit and OffsetFetch.
+fn offset_versions(mut broker: RawKafka) -> [i16; 2] {
+    let offered = broker.call(0, &ApiVersionsRequest::default()).unwrap().api_keys;
+    [ApiKey::OffsetCommit, ApiKey::OffsetFetch]
+        .map(|key| offered.iter().find(|api| api.api_key == key as i16).unwrap().max_version)
+}
+
+#[test]
+fn node_offers_offsets_by_topic_id() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = NodeConfig::single(dir.path(), &[]);
+    config.format();
+    let _node = config.start();
+    wait_until("version 10", || {
+        offset_versions(RawKafka::connect(config.addr()).unwrap()) == [10, 10]
+    });
+}
+
 #[test]
 fn topic_without_an_id_makes_clients_fetch_offsets_by_name() {
     let dir = tempfile::tempdir().unwrap();
@@ -78,14 +97,9 @@ fn topic_without_an_id_makes_clients_fetch_offsets_by_name() {
     let config = BrokerConfig::new(&dir.path().join("b"), 1, &zookeeper.connect_string(), &[]);
     let _broker = config.start();
     let connect = || RawKafka::connect(config.addr()).unwrap();
-    let max_versions = || {
-        let served = connect().call(0, &ApiVersionsRequest::default()).unwrap().api_keys;
-        [ApiKey::OffsetCommit, ApiKey::OffsetFetch]
-            .map(|key| served.iter().find(|api| api.api_key == key as i16).unwrap().max_version)
-    };
     let mut early = connect();
     early.await_leaders("__consumer_offsets");
-    assert_eq!(max_versions(), [10, 10]);
+    assert_eq!(offset_versions(connect()), [9, 9]);
 
     let topic = UpdateMetadataTopicState {
         topic_name: "orders".into(),
@@ -98,7 +112,6 @@ fn topic_without_an_id_makes_clients_fetch_offsets_by_name() {
         ..brokers_alone(&config)
     };
     assert_eq!(connect().call(6, &update).unwrap().error_code, ErrorCode::NONE);
-    assert_eq!(max_versions(), [9, 9]);
 
     let partitions =
         vec![OffsetCommitRequestPartition { committed_offset: 50, ..Default::default() }];

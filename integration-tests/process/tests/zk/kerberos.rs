@@ -111,7 +111,8 @@ fn answer_to(server: &ZkServer, token: &[u8]) -> i32 {
 #[test]
 fn failed_kerberos_logins_name_their_cause() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(mut kdc) = Kdc::start_or_skip(dir.path(), &[SERVER, "other/localhost", "alice"])
+    let Some(mut kdc) =
+        Kdc::start_or_skip(dir.path(), &[SERVER, "other/localhost", "alice", "-maxlife 2s brief"])
     else {
         return;
     };
@@ -134,8 +135,21 @@ fn failed_kerberos_logins_name_their_cause() {
     );
     logs("failed to SASL authenticate: its ticket is refused");
     let cache = "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true;";
-    // This login asks no other program, so it may fail before or after the command has begun.
-    (0..20).for_each(|_| fails(&client(&kdc, "cache", cache), "run kinit"));
+    let continues = |options: &str, part: &str| {
+        let done = zkcli(&server, options, &["whoami"]);
+        assert!(
+            done.stderr.contains(part) && done.stderr.contains("without SASL"),
+            "{}",
+            done.stderr
+        );
+        assert!(!done.success().contains("sasl: "));
+    };
+    continues(&client(&kdc, "cache", cache), "run kinit");
+    let brief = client(&kdc, "brief", &kdc.kinit("brief").1);
+    wait_until("the ticket's end", || {
+        zkcli(&server, &brief, &["whoami"]).stderr.contains("run kinit")
+    });
+    continues(&brief, "run kinit");
     for token in [&b""[..], b"\x60\x03abc", &vec![0x60; 1_000_000]] {
         assert_eq!(answer_to(&server, token), ErrorCode::AuthFailed.code());
     }
@@ -173,7 +187,7 @@ fn failed_kerberos_logins_name_their_cause() {
     assert_eq!(id_of(&server, &cached), "alice@LAB.TEST");
     kdc.stop();
     assert_eq!(id_of(&server, &cached), "alice@LAB.TEST");
-    fails(&alice, "Cannot contact any KDC");
+    continues(&alice, "Cannot contact any KDC");
 }
 
 #[test]

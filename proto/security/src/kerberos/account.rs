@@ -97,6 +97,14 @@ impl Account {
         }
     }
 
+    /// Checks that a client has a valid ticket, or gets one with its keytab. Can wait for a KDC.
+    pub fn log_in(&self) -> Result<(), KerberosError> {
+        self.with_tickets(|credential| {
+            let checked = credential.check_lifetime();
+            checked.map_err(|error| KerberosError::EmptyCache { cause: error.into() })
+        })
+    }
+
     /// The keys with which a server checks tickets. Each call reads the keytab again.
     pub(super) fn acceptor_credential(&self) -> Result<Credential, KerberosError> {
         let keytab = self.keytab.as_deref().unwrap_or_default();

@@ -95,6 +95,7 @@ functions! {
     gss_acquire_cred_from(
         Status, Handle, u32, *const OidSet, c_int, *const Store, *mut Handle, *mut *const OidSet, *mut u32
     ) -> u32;
+    gss_inquire_cred(Status, Handle, *mut Handle, *mut u32, *mut c_int, *mut *const OidSet) -> u32;
     gss_release_cred(Status, *mut Handle) -> u32;
     gss_init_sec_context(
         Status, Handle, *mut Handle, Handle, *const Oid, u32, u32, Handle, *const Buffer, *mut *const Oid,
@@ -293,6 +294,18 @@ impl Credential {
             )
         };
         api.check(major, minor).map(|_| Self(credential))
+    }
+
+    /// Fails if a client's ticket has expired, which [`Self::acquire`] does not notice.
+    pub(super) fn check_lifetime(&self) -> Result<(), KerberosError> {
+        let api = api()?;
+        let mut minor = 0;
+
+        // SAFETY: the credential is live, and all results are optional.
+        let major = unsafe {
+            (api.gss_inquire_cred)(&mut minor, self.0.0, null_mut(), &mut 0, null_mut(), null_mut())
+        };
+        api.check(major, minor).map(drop)
     }
 }
 

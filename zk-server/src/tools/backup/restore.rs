@@ -81,7 +81,8 @@ fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
 
     args.extend_from_slice(&options.connection);
     let arguments = Arguments::parse(&args).map_err(Failure::new);
-    let mut config = arguments.and_then(|it| client_config(&it)).map_err(ToolError::Settings)?;
+    let mut config =
+        arguments.and_then(|it| client_config(&it, Err)).map_err(ToolError::Settings)?;
     server.reach_voter(&mut config)?;
 
     let parsed = ConnectString::parse(&config.connect);

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use proto::java::config_lint::Stray;
-use proto_client::zk_client::{ClientConfig, States, ZkClient, ZkEvent, ZkEvents};
+use proto_client::zk_client::{ClientConfig, JaasLoginError, States, ZkClient, ZkEvent, ZkEvents};
+use proto_security::kerberos::KerberosError;
 use tokio::runtime::Runtime;
 
 use super::arguments::{Arguments, HYPHENS, Settings};
@@ -99,8 +100,12 @@ pub fn run(args: &[String]) -> ! {
     std::process::exit(code)
 }
 
-/// Collects the settings of a connection: servers, timeout, TLS and login.
-pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failure> {
+/// Collects the settings of a connection: servers, timeout, TLS and login. `without_ticket` decides whether the
+/// client continues without SASL if Kerberos gives it no ticket.
+pub(crate) fn client_config(
+    arguments: &Arguments,
+    without_ticket: fn(KerberosError) -> Result<(), KerberosError>,
+) -> Result<ClientConfig, Failure> {
     let settings = Settings::load(arguments.client_configuration.as_deref())
         .map_err(|message| Failure::new(message).with_code(INVALID_INVOCATION))?;
     let tls = settings
@@ -117,13 +122,20 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
     config.read_only = arguments.read_only;
     config.expire_when_silent = true;
     config.tls = tls.map(Arc::new);
-    settings
-        .login
-        .apply(&mut config)
-        .map_err(|error| Failure::new(error.to_string()).with_code(INVALID_INVOCATION))?;
 
-    // Java's client continues without a login, too.
-    if let (false, Some(missing)) = (config.has_login(), settings.login.missing_section_warning()) {
+    let invalid = |message: String| Failure::new(message).with_code(INVALID_INVOCATION);
+    let ticket = match settings.login.apply(&mut config) {
+        Ok(()) => config.kerberos.as_ref().map_or(Ok(()), |login| login.account.log_in()),
+        Err(JaasLoginError::Kerberos(error @ KerberosError::NoKey { .. })) => Err(error),
+        Err(error) => return Err(invalid(error.to_string())),
+    };
+    if let Err(error) = ticket {
+        without_ticket(error).map_err(|error| invalid(error.to_string()))?;
+        config.kerberos = None;
+    } else if let (false, Some(missing)) =
+        (config.has_login(), settings.login.missing_section_warning())
+    {
+        // Java's client continues without a login, too.
         err!("{missing}");
     }
 
@@ -132,7 +144,10 @@ pub(crate) fn client_config(arguments: &Arguments) -> Result<ClientConfig, Failu
 }
 
 fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
-    let config = client_config(arguments)?;
+    let config = client_config(arguments, |error| {
+        err!("The login with Kerberos has failed, so this client continues without SASL: {error}");
+        Ok(())
+    })?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()

@@ -1,17 +1,12 @@
 //! Command lines of the broker and of the tools: mistakes are reported with the messages and exit codes of Java's. Mirrors
 //! CommandLineUtils and CommandDefaultOptions.
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "command line programs speak to their user"
-)]
 
 use std::sync::LazyLock;
 
 use clap::Command;
 use clap::error::ErrorKind;
 use proto::java::config_lint::Stray;
-use proto_runtime::version;
+use proto_runtime::{eprintln, println, version};
 use proto_security::secrets::{HIDDEN, mentions_secret};
 
 use crate::flags::{self, ParsedArgs, Table, UsageError, usage};

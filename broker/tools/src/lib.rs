@@ -1,11 +1,10 @@
 //! Kafka's command line tools, in one program: `kafka-tools NAME ARGUMENTS`; the scripts give each
 //! its own name. Flags are the union of those of 0.8.2, 2.7, 3.9 and 4.2.
 #![warn(clippy::match_bool)]
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "command line programs speak to their user"
-)]
+
+// These replace the standard macros in all tools, so that a closed pipe never ends a tool before its work is done.
+#[macro_use(eprintln, print, println)]
+extern crate proto_runtime;
 
 mod acls;
 mod api_versions;

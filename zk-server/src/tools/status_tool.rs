@@ -28,7 +28,7 @@ pub(super) fn run(
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(tool(program, console::arguments()));
-            ExitCode::from(u8::try_from(code).unwrap_or(NO_RESULT))
+            ExitCode::from(console::exit_status(u8::try_from(code).unwrap_or(NO_RESULT)))
         }
         Err(error) => {
             err!("{name}: {error}");

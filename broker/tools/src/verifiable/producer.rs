@@ -4,6 +4,7 @@ use broker_common::flags::{options, takes_value};
 use bytes::Bytes;
 use proto_client::kafka_client::producer::ProducerRecord;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::console::is_output_lost;
 use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
 
@@ -88,7 +89,9 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
     let mut records = {
         let options = options.clone();
         make_records(Pace::new(throughput as f64), move |number| {
-            (number < most).then(|| record(number, begun, &options))
+            // A run without a limit has no work to finish after its reader has ended.
+            let is_abandoned = most == u64::MAX && is_output_lost();
+            (number < most && !is_abandoned).then(|| record(number, begun, &options))
         })
     };
     let mut acked = 0;

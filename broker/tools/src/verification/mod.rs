@@ -18,6 +18,7 @@ use proto_client::kafka_client::offsets::{LATEST, group_by_topic};
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::process::console::is_output_lost;
 
 use self::compare::{Comparison, Fetched, Progress, compare};
 use crate::errors::Failure;
@@ -83,7 +84,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     println!("{}: verification process is started", now());
     let interval = Duration::from_millis(options.report_interval_ms.unwrap_or(30_000));
     let mut reported = Instant::now();
-    loop {
+    while !is_output_lost() {
         let fetched = fetch_all(&mut cluster, &replicas, options).await;
         let Comparison { progress, lines, have_parted } = compare(&mut replicas.offsets, &fetched);
         for line in lines {
@@ -105,6 +106,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             );
         }
     }
+    Ok(0)
 }
 
 fn now() -> LocalTime {

@@ -1,11 +1,13 @@
-//! Arguments, input and output of programs: arguments, variables, piped text in any encoding, and output without a reader. A
-//! command line tool ends when its reader is gone (Java's tools continue). `println!` would panic instead, which aborts a
-//! release build.
+//! Arguments, input and output of programs: arguments, variables, piped text in any encoding, and output without a reader.
+//! The standard `println!` panics if it cannot write. So a tool that changes something, or whose status has a meaning, prints
+//! with this crate's macros of the same names. A tool that only prints can use [`exit_on_broken_pipe`].
 #![allow(clippy::disallowed_methods, reason = "ends the process")]
 
 use std::any::Any;
 use std::ffi::OsString;
+use std::fmt::Arguments;
 use std::io::{self, Read, Write};
+use std::sync::OnceLock;
 
 use proto::java::text::Decoder;
 
@@ -63,6 +65,83 @@ impl<R: Read> Read for Piped<R> {
         self.read += size;
         Ok(size)
     }
+}
+
+/// The first error of [`LossyStdout`].
+static OUTPUT_ERROR: OnceLock<io::ErrorKind> = OnceLock::new();
+
+/// Standard output that never fails, like Java's `System.out`. It drops all output after the first error.
+#[derive(Debug)]
+pub struct LossyStdout;
+
+impl LossyStdout {
+    fn attempt(operation: impl FnOnce(io::Stdout) -> io::Result<()>) {
+        if is_output_lost() {
+            return;
+        }
+        let Err(error) = operation(io::stdout()) else {
+            return;
+        };
+
+        // A reader such as `head` ends on purpose.
+        let is_first = OUTPUT_ERROR.set(error.kind()).is_ok();
+        if is_first && error.kind() != io::ErrorKind::BrokenPipe {
+            print_error(format_args!("{NOT_PRINTED}stdout: {error}\n"));
+        }
+    }
+}
+
+impl Write for LossyStdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        Self::attempt(|mut out| out.write_all(bytes));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Self::attempt(|mut out| out.flush());
+        Ok(())
+    }
+}
+
+/// Whether [`LossyStdout`] drops its output. A tool that would run for ever ends then.
+pub fn is_output_lost() -> bool {
+    OUTPUT_ERROR.get().is_some()
+}
+
+/// Returns a tool's own status, or 1 instead of 0 if output was lost for another reason than a closed pipe.
+pub fn exit_status(own: u8) -> u8 {
+    match OUTPUT_ERROR.get() {
+        None | Some(io::ErrorKind::BrokenPipe) => own,
+        Some(_) => own.max(1),
+    }
+}
+
+pub fn print_output(text: Arguments<'_>) {
+    LossyStdout::attempt(|mut out| out.write_fmt(text));
+}
+
+pub fn print_error(text: Arguments<'_>) {
+    let _ = io::stderr().write_fmt(text);
+}
+
+/// Prints to standard output, and never fails.
+#[macro_export]
+macro_rules! print {
+    ($($arg:tt)*) => { $crate::process::console::print_output(format_args!($($arg)*)) };
+}
+
+/// Prints a line to standard output, and never fails.
+#[macro_export]
+macro_rules! println {
+    () => { $crate::print!("\n") };
+    ($($arg:tt)*) => { $crate::print!("{}\n", format_args!($($arg)*)) };
+}
+
+/// Prints a line to standard error, and never fails.
+#[macro_export]
+macro_rules! eprintln {
+    () => { $crate::eprintln!("") };
+    ($($arg:tt)*) => { $crate::process::console::print_error(format_args!("{}\n", format_args!($($arg)*))) };
 }
 
 /// The standard library's message when `println!` and its kin could not write.

@@ -6,6 +6,7 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use proto_runtime::process::console::env_var;
 use proto_runtime::process::runner::Service;
+use proto_runtime::{eprintln, println};
 
 use super::process::{RunningServer, is_same_file};
 use super::selection::{Selection, fits_roles};

@@ -26,6 +26,7 @@ use proto::escape;
 use proto::java::properties::Properties;
 use proto_client::zk_client::ClientConfig;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::{eprintln, println};
 
 use crate::findings::Level;
 use crate::tool::arguments::{self, Arguments, files, flag, option};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use proto::escape;
+use proto_runtime::println;
 use serde_json::{Value, json};
 
 use super::facts::{ConfigFile, Machine};

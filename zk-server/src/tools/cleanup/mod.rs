@@ -1,9 +1,11 @@
 //! `zkCleanup.sh`: removes old snapshots and logs (Java: `PurgeTxnLog`).
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool")]
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+
+use proto_runtime::process::console::exit_status;
+use proto_runtime::{eprintln, println};
 
 use crate::store::purge::LEAST_RETAINED;
 use crate::store::{RealDisk, Store, StoreConfig};
@@ -18,7 +20,6 @@ PurgeTxnLog dataLogDir [snapDir] -n count
 \tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3";
 
 pub fn main() -> ExitCode {
-    proto_runtime::process::console::exit_on_broken_pipe();
     let args = proto_runtime::process::console::arguments();
     if answer_version(&args) {
         return ExitCode::SUCCESS;
@@ -42,7 +43,7 @@ pub fn main() -> ExitCode {
         })
     });
     match purged {
-        Ok(_) => ExitCode::SUCCESS,
+        Ok(_) => ExitCode::from(exit_status(0)),
         Err(e) => {
             eprintln!("{e}");
             ExitCode::from(1)

@@ -1,11 +1,6 @@
 //! `zkTxnLogToolkit.sh`: dumps, repairs or chops a transaction log (Java: `TxnLogToolkit`), and cuts a
 //! damaged one at its first damaged record (`--cut`, ours).
-#![allow(
-    clippy::disallowed_methods,
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line tool"
-)]
+#![allow(clippy::disallowed_methods, reason = "a command line tool")]
 
 pub mod records;
 pub mod txn_text;
@@ -17,6 +12,8 @@ use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use proto::java::properties::decode_long;
+use proto_runtime::process::console::{LossyStdout, exit_status};
+use proto_runtime::{eprintln, println};
 
 use crate::store::{FolderLock, RealDisk, StoreError, cut};
 use crate::tools::options::{self, first_value, flag, format_help, value};
@@ -40,7 +37,6 @@ pub fn command(name: &'static str) -> Command {
 }
 
 pub fn main() -> ExitCode {
-    proto_runtime::process::console::exit_on_broken_pipe();
     let args = proto_runtime::process::console::arguments();
     if options::answer_version(&args) {
         return ExitCode::SUCCESS;
@@ -72,7 +68,7 @@ pub fn main() -> ExitCode {
         _ => run_dump(file, &parsed),
     };
     match result {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => ExitCode::from(exit_status(0)),
         // a reader such as head(1) has seen enough
         Err(ToolError::Io(e)) if e.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(ToolError::Io(e)) => {
@@ -99,13 +95,14 @@ fn name(file: &str) -> &str {
 
 fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
     let from = open(file)?;
-    let mut out = BufWriter::new(io::stdout().lock());
     if !parsed.get_flag("recover") {
+        let mut out = BufWriter::new(io::stdout().lock());
         let result = dump(name(file), from, None, &mut out);
         out.flush()?;
         return result.map(|_| ());
     }
 
+    let mut out = BufWriter::new(LossyStdout);
     let fixed_file = format!("{file}.fixed");
     let to = OpenOptions::new().write(true).create_new(true).open(&fixed_file).map_err(|_| {
         ToolError::Exit(1, format!("Recovery file {fixed_file} already exists or not writable"))
@@ -136,7 +133,7 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
     let from = open(file)?;
     let zxid = decode_long(zxid)
         .ok_or_else(|| ToolError::Exit(1, format!("For input string: \"{zxid}\"")))?;
-    let mut out = io::stdout().lock();
+    let mut out = LossyStdout;
     let target = format!("{file}.chopped{zxid}");
 
     // Premise: no file has the name of the result. An earlier result may be all that is left of another log, so it is kept.

@@ -110,7 +110,7 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
-    let mut cluster = client.connect().await?.with_retry_timeout(timeout);
+    let mut cluster = client.connect().await?;
     match action {
         Action::List => list(&mut cluster, options, filters).await,
         Action::Describe => describe(&mut cluster, options).await,

@@ -107,8 +107,7 @@ fn names(lists: &[String]) -> Vec<&str> {
 async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let servers = options.bootstrap_server.as_deref().unwrap_or("localhost:9092");
     let client = AdminClient::new(Some(servers), options.config_file.as_deref(), API_TIMEOUT)?;
-    let timeout = client.api_timeout;
-    let cluster = client.connect().await?.with_retry_timeout(timeout);
+    let cluster = client.connect().await?;
     let mut reset = Reset { id, options, cluster, topics: BTreeMap::new() };
     reset.remove_members().await?;
 

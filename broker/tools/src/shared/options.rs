@@ -136,7 +136,8 @@ impl AdminClient {
     /// connections that it has kept waiting.
     #[allow(clippy::disallowed_methods, reason = "measures the time that is left")]
     pub async fn connect(self) -> Result<Cluster, Failure> {
-        let mut cluster = Cluster::new(self.addresses, self.options);
+        let mut cluster =
+            Cluster::new(self.addresses, self.options).with_retry_timeout(self.api_timeout);
         let begun = Instant::now();
         let mut left = self.api_timeout;
         let mut refusals = 0;

@@ -48,7 +48,7 @@ async fn execute(options: &Options, action: Action) -> Result<i32, Failure> {
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
-    let cluster = &mut client.connect().await?.with_retry_timeout(timeout);
+    let cluster = &mut client.connect().await?;
     let group = options.group.first().map_or("", String::as_str);
     match action {
         Action::List => list(cluster, options).await,

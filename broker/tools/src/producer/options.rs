@@ -28,6 +28,7 @@ options! {
         request_timeout_ms: Option<u64> = takes_value("MS", "Time that a broker may take to answer"),
         max_block_ms: Option<u64> = takes_value("MS", "Time to wait for the topic's metadata")
             .or_named("metadata-fetch-timeout-ms"),
+        metadata_expiry_ms: Option<u64> = takes_value("MS", "Time after which the tool looks for new partitions"),
         max_memory_bytes: Option<u64> = takes_value("BYTES", "Memory for messages that wait to be sent"),
         property: Vec<String> = takes_value(
             "KEY=VALUE",
@@ -48,8 +49,6 @@ options! {
     }
     ignored {
         "timeout" = takes_value("MS", "Accepted for old scripts, and has no effect"),
-        // metadata is asked for again when it turns out to be old
-        "metadata-expiry-ms" = takes_value("ms", ""),
         "socket-buffer-size" = takes_value("size", ""),
         // of 0.8.2: there is one producer, whose queue --max-memory-bytes bounds, and a full one makes the reader wait
         "new-producer" = flag(""),
@@ -124,6 +123,7 @@ impl Options {
             ("retry.backoff.ms", "retry-backoff-ms", self.retry_backoff_ms),
             ("request.timeout.ms", "request-timeout-ms", self.request_timeout_ms),
             ("max.block.ms", "max-block-ms", self.max_block_ms),
+            ("metadata.max.age.ms", "metadata-expiry-ms", self.metadata_expiry_ms),
             ("batch.size", "batch-size", self.batch_size),
             ("batch.size", "max-partition-memory-bytes", self.max_partition_memory_bytes),
             ("buffer.memory", "max-memory-bytes", self.max_memory_bytes),

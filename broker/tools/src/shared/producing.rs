@@ -48,9 +48,9 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         }
     };
 
-    // A record never waits longer than those before it are under way, so there is no time to wait at least.
-    for key in ["linger.ms", "metadata.max.age.ms"] {
-        set.get(key);
+    let idempotence = set.parse_value("enable.idempotence")?;
+    if idempotence == Some(true) && acks != -1 {
+        tracing::warn!("The configuration 'enable.idempotence' has no effect without acks=all.");
     }
 
     let mut time = |key, unset| -> Result<Duration, Failure> {
@@ -60,13 +60,16 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         acks,
         compression,
         retry_backoff: time("retry.backoff.ms", base.retry_backoff)?,
+        retry_backoff_max: time("retry.backoff.max.ms", base.retry_backoff_max)?,
+        metadata_max_age: time("metadata.max.age.ms", base.metadata_max_age)?,
         request_timeout: time("request.timeout.ms", base.request_timeout)?,
         max_block: time("max.block.ms", base.max_block)?,
         delivery_timeout: time("delivery.timeout.ms", base.delivery_timeout)?,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
+        max_request_size: set.parse_value("max.request.size")?.unwrap_or(base.max_request_size),
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
-        idempotence: set.parse_value("enable.idempotence")?.unwrap_or(acks == -1),
+        idempotence: idempotence.unwrap_or(acks == -1),
         partitioner: read_partitioner(set)?,
         keep_acked: false,
     })

@@ -20,13 +20,23 @@ use proto_security::tls::Connector;
 
 use crate::errors::Failure;
 
-/// Keys that have no effect here: classes of Java, and what we always do.
-const WITHOUT_MEANING: [&str; 5] = [
+/// Keys of Java's clients that cannot matter to a tool. `client-keys.txt` in the tests lists the treatment of all keys.
+const WITHOUT_MEANING: [&str; 12] = [
+    // Java's tools replace these classes too.
     "key.serializer",
     "value.serializer",
     "key.deserializer",
     "value.deserializer",
+    // A tool publishes no metrics.
+    "auto.include.jmx.reporter",
+    "enable.metrics.push",
     "metric.reporters",
+    "metrics.num.samples",
+    "metrics.recording.level",
+    "metrics.sample.window.ms",
+    // These are upper limits. A record waits for no timer, and a producer has one request in flight.
+    "linger.ms",
+    "max.in.flight.requests.per.connection",
 ];
 
 const JAAS: &str = "sasl.jaas.config";

@@ -17,6 +17,7 @@
 //! | `partitioner` | which partition a key belongs to |
 //! | `reports` | messages for a user who waits |
 //! | `producer` | batches of one topic, sent and repeated |
+//! | `produce_call` | one Produce request, and its outcome for each batch |
 //! | `producer_record` | a record to produce, and its encoding |
 //! | `transactions` | what belongs to a producer's transaction, and its end |
 
@@ -43,6 +44,7 @@ mod login;
 pub mod membership;
 pub mod offsets;
 pub mod partitioner;
+mod produce_call;
 pub mod producer;
 mod producer_record;
 pub mod reports;

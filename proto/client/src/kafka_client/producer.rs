@@ -13,14 +13,15 @@ use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use proto::kafka::{ErrorCode, Records, Str};
-use proto::records::{BatchOptions, Compression};
+use proto::kafka::{ErrorCode, Records, Str, Uuid};
+use proto::records::{BatchOptions, Compression, V2_OVERHEAD};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, may_come};
 use super::connection::{CallError, Connection};
 use super::partitioner::{Partitioner, partition_for_key};
+use super::produce_call::{Outcome, partition_outcomes, send_request};
 pub use super::producer_record::ProducerRecord;
 use super::producer_record::{build_message_set, build_record_batch};
 pub use super::reports::DeliveryError;
@@ -36,6 +37,10 @@ pub struct ProducerOptions {
     pub buffer_memory: usize,
     pub retries: u32,
     pub retry_backoff: Duration,
+    pub retry_backoff_max: Duration,
+    pub metadata_max_age: Duration,
+    /// limits each record
+    pub max_request_size: usize,
     pub request_timeout: Duration,
     pub delivery_timeout: Duration,
     pub max_block: Duration,
@@ -54,6 +59,9 @@ impl Default for ProducerOptions {
             buffer_memory: 32 << 20,
             retries: u32::MAX,
             retry_backoff: Duration::from_millis(100),
+            retry_backoff_max: Duration::from_secs(1),
+            metadata_max_age: Duration::from_secs(300),
+            max_request_size: usize::MAX,
             request_timeout: Duration::from_secs(30),
             delivery_timeout: Duration::from_secs(120),
             max_block: Duration::from_secs(60),
@@ -112,22 +120,17 @@ struct Partition {
 /// The partitions of a request, and the answer.
 type Answer = (Vec<usize>, Result<Option<ProduceResponse>, CallError>);
 
-/// Result of one attempt to send one batch.
-enum Outcome {
-    /// with the offset of the first record
-    Done(i64),
-    Again(String),
-    /// fewer records at once may do
-    TooLarge(DeliveryError),
-    Failed(DeliveryError),
-}
-
 #[derive(Debug)]
 pub struct Producer {
     cluster: Cluster,
     topic: Str,
     options: ProducerOptions,
+    /// never shrinks, so that no sequence number is used twice
     partitions: Vec<Partition>,
+    /// the number of partitions that the topic has now
+    partition_count: usize,
+    topic_id: Uuid,
+    metadata_asked: Instant,
     /// where records without a key go until its batch is full
     sticky: usize,
     /// the partition whose turn is next in a round robin
@@ -156,6 +159,9 @@ impl Producer {
             topic: topic.into(),
             options,
             partitions: Vec::new(),
+            partition_count: 0,
+            topic_id: Uuid::ZERO,
+            metadata_asked: Instant::now(),
             sticky: 0,
             turn: 0,
             random: seed | 1,
@@ -219,19 +225,44 @@ impl Producer {
 
     /// Takes a record; `true` when enough is gathered that [`Self::flush`] should follow.
     pub async fn send(&mut self, record: ProducerRecord) -> Result<bool, Undelivered> {
-        if self.partitions.is_empty() {
-            if let Err(reason) = self.wait_for_topic().await {
-                self.fail_transaction(&reason.to_string());
-                let records = vec![record];
-                return Err(Undelivered { records, reason });
-            }
+        if let Err(reason) = self.prepare_for(&record).await {
+            self.fail_transaction(&reason.to_string());
+            return Err(Undelivered { records: vec![record], reason });
         }
 
+        self.buffered += record.size();
+        self.enqueue(record);
+        Ok(self.buffered >= self.options.buffer_memory.min(1 << 20))
+    }
+
+    /// Checks the size of a record, and gets the metadata to choose its partition.
+    async fn prepare_for(&mut self, record: &ProducerRecord) -> Result<(), DeliveryError> {
+        let size = record.size() + V2_OVERHEAD;
+        let limit = self.options.max_request_size;
+        if size > limit {
+            let reason =
+                format!("The message takes {size} bytes, and max.request.size is {limit}.");
+            return Err(DeliveryError::Explained(reason));
+        }
+
+        if self.partitions.is_empty() {
+            return self.wait_for_topic().await;
+        }
+
+        let is_first = self.buffered == 0;
+        if is_first && self.metadata_asked.elapsed() >= self.options.metadata_max_age {
+            // After a failure the flush asks again, and reports it.
+            self.is_metadata_stale = self.refresh_metadata().await.is_err();
+        }
+        Ok(())
+    }
+
+    fn enqueue(&mut self, record: ProducerRecord) {
         let size = record.size();
         let (at, is_sticky) = match (self.options.partitioner, &record.key) {
             (Partitioner::RoundRobin, _) => (self.take_turn(), false),
             (Partitioner::ByKey, Some(key)) => {
-                (partition_for_key(key, self.partitions.len()), false)
+                (partition_for_key(key, self.partition_count), false)
             }
             _ => (self.sticky, true),
         };
@@ -252,13 +283,10 @@ impl Producer {
                 }
             }
         }
-
-        self.buffered += size;
-        Ok(self.buffered >= self.options.buffer_memory.min(1 << 20))
     }
 
     fn take_turn(&mut self) -> usize {
-        let count = self.partitions.len();
+        let count = self.partition_count;
         let mut order = (self.turn..self.turn + count).map(|at| at % count);
         let at = order.find(|at| self.partitions[*at].leader >= 0).unwrap_or(self.turn % count);
         self.turn = at + 1;
@@ -313,19 +341,30 @@ impl Producer {
     /// Asks for the current leaders of the partitions.
     async fn refresh_metadata(&mut self) -> Result<ErrorCode, CallError> {
         let topic = self.topic.clone();
+        self.metadata_asked = Instant::now();
         let response = self.cluster.fetch_metadata_or_create(&[&topic]).await?;
         self.is_metadata_stale = false;
         let found = response.topics.into_iter().next();
         let Some(topic) = found else {
             return Ok(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         };
-        if topic.error_code.is_none() {
+        if topic.error_code.is_none() && !topic.partitions.is_empty() {
             self.update_leaders(&topic);
+        } else if may_come(topic.error_code) {
+            // Records wait for a deleted topic, and do not use up their retries at its former leaders.
+            self.partitions.iter_mut().for_each(|partition| partition.leader = -1);
         }
         Ok(topic.error_code)
     }
 
     fn update_leaders(&mut self, topic: &MetadataResponseTopic) {
+        // Only a topic that was created again can have fewer partitions. With the same id the answer is outdated.
+        let is_same = topic.topic_id == self.topic_id && topic.topic_id != Uuid::ZERO;
+        if !is_same || topic.partitions.len() > self.partition_count {
+            self.partition_count = topic.partitions.len();
+        }
+        self.topic_id = topic.topic_id;
+
         let count = topic.partitions.len().max(self.partitions.len());
         self.partitions.resize_with(count, Partition::default);
         for partition in &topic.partitions {
@@ -334,6 +373,31 @@ impl Producer {
                 known.leader = partition.leader_id;
             }
         }
+        self.reroute_orphans();
+    }
+
+    /// Chooses new partitions for the records of partitions that no longer exist.
+    fn reroute_orphans(&mut self) {
+        let mut orphans = Vec::new();
+        for gone in &mut self.partitions[self.partition_count..] {
+            gone.leader = -1;
+            orphans.extend(gone.queue.drain(..).flat_map(|batch| batch.records));
+        }
+
+        if self.sticky >= self.partition_count {
+            self.next_sticky();
+        }
+        for record in orphans {
+            self.enqueue(record);
+        }
+    }
+
+    /// Returns the pause before a retry, which doubles with each attempt of a batch.
+    fn backoff(&self) -> Duration {
+        let waiting = self.partitions.iter().filter_map(|partition| partition.queue.front());
+        let attempts = waiting.map(|batch| batch.attempts).max().unwrap_or(0);
+        let factor = 2_u32.saturating_pow(attempts.saturating_sub(1));
+        self.options.retry_backoff.saturating_mul(factor).min(self.options.retry_backoff_max)
     }
 
     /// Sends all that is gathered; what could not be delivered comes back. The future may be dropped at any moment: the next
@@ -351,7 +415,7 @@ impl Producer {
             if !self.send_round(&mut reported).await {
                 continue;
             }
-            sleep(self.options.retry_backoff).await;
+            sleep(self.backoff()).await;
             if let Err(error) = self.refresh_metadata().await {
                 warn_once!(&mut reported, error.to_string());
             }
@@ -445,10 +509,12 @@ impl Producer {
         self.is_metadata_stale |= matches!(outcome, Outcome::Again(_));
         let options = &self.options;
         let partition = &mut self.partitions[at];
-        let Some(batch) = partition.queue.front() else {
+        let Some(batch) = partition.queue.front_mut() else {
             return false;
         };
 
+        let may_retry =
+            batch.attempts <= options.retries && batch.created.elapsed() < options.delivery_timeout;
         let reason = match outcome {
             Outcome::Done(base_offset) => {
                 partition.next_sequence = sequence_after(partition.next_sequence, batch);
@@ -465,16 +531,19 @@ impl Producer {
                 }
                 return false;
             }
-            Outcome::Again(reason)
-                if batch.attempts <= options.retries
-                    && batch.created.elapsed() < options.delivery_timeout =>
-            {
+            Outcome::Again(reason) if may_retry => {
                 let topic = &self.topic;
                 let line = format!(
                     "Got error produce response on topic-partition {topic}-{at}, retrying. \
                      Error: {reason}"
                 );
                 warn_once!(reported, line);
+                return true;
+            }
+            // The leader has not stored the batch, so a new producer id cannot double it.
+            Outcome::OutOfSequence(_) if may_retry && self.transactions.is_none() => {
+                batch.encoded = None;
+                self.is_identity_over = true;
                 return true;
             }
             Outcome::TooLarge(_) if batch.records.len() > 1 => {
@@ -486,7 +555,9 @@ impl Producer {
                 }
                 return false;
             }
-            Outcome::Again(reason) => DeliveryError::Explained(reason),
+            Outcome::Again(reason) | Outcome::OutOfSequence(reason) => {
+                DeliveryError::Explained(reason)
+            }
             Outcome::Failed(reason) | Outcome::TooLarge(reason) => reason,
         };
 
@@ -625,49 +696,4 @@ impl Producer {
 fn sequence_after(first: i32, batch: &Batch) -> i32 {
     let next = first.unsigned_abs() + batch.records.len() as u32;
     (next & i32::MAX.unsigned_abs()) as i32
-}
-
-async fn send_request(
-    connection: &Connection,
-    version: i16,
-    request: ProduceRequest,
-) -> Result<Option<ProduceResponse>, CallError> {
-    if request.acks == 0 {
-        return connection.send(version, &request).await.map(|()| None);
-    }
-    connection.call_with_version(version, &request).await.map(Some)
-}
-
-fn partition_outcomes(
-    partitions: &[usize],
-    answer: Result<Option<ProduceResponse>, CallError>,
-) -> Vec<(usize, Outcome)> {
-    let response = match answer {
-        Ok(Some(response)) => response,
-        Ok(None) => return partitions.iter().map(|p| (*p, Outcome::Done(-1))).collect(),
-        Err(error) => {
-            let again = |p: &usize| (*p, Outcome::Again(error.to_string()));
-            return partitions.iter().map(again).collect();
-        }
-    };
-
-    let mut results: BTreeMap<usize, Outcome> = BTreeMap::new();
-    for p in response.responses.iter().flat_map(|t| &t.partition_responses) {
-        let why = match &p.error_message {
-            Some(message) => DeliveryError::Explained(format!("{}: {message}", p.error_code)),
-            None => DeliveryError::Code(p.error_code),
-        };
-        let outcome = match p.error_code {
-            // The broker has it from an earlier try whose answer was lost.
-            ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Outcome::Done(p.base_offset),
-            error if error.is_retriable() => Outcome::Again(why.to_string()),
-            ErrorCode::MESSAGE_TOO_LARGE => Outcome::TooLarge(why),
-            _ => Outcome::Failed(why),
-        };
-        results.insert(usize::try_from(p.index).unwrap_or(usize::MAX), outcome);
-    }
-
-    let why = "the broker's answer leaves the partition out";
-    let missing = || Outcome::Failed(DeliveryError::Explained(why.to_owned()));
-    partitions.iter().map(|p| (*p, results.remove(p).unwrap_or_else(missing))).collect()
 }

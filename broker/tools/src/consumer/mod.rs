@@ -10,14 +10,14 @@ mod zookeeper;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::io::Write;
 use std::ops::ControlFlow;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto_client::kafka_client::consumer::{
     Consumer, ConsumerError, ConsumerOptions, Reset, Subscription,
 };
 use proto_client::kafka_client::fetcher::Delivered;
+use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
@@ -26,6 +26,7 @@ use self::options::Options;
 use crate::errors::Failure;
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{Tool, TopicFilter, on_standard_error, parse};
+use crate::shared::output::{Output, while_read};
 use crate::shared::settings::Settings;
 
 const TOOL: Tool =
@@ -71,6 +72,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         Err(signal) => code = *signal,
     }
 
+    shown.rewind_unwritten(|partition, offset| consumer.rewind(partition, offset));
     Interrupt::close(ended.err(), consumer.close()).await;
     eprintln!("Processed a total of {} messages", shown.count);
     if code != 0 && options.enable_systest_events {
@@ -79,9 +81,21 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     Ok(code)
 }
 
+/// Size of the output after which no further message is taken before a write.
+const MAX_BUFFERED_BYTES: usize = 1 << 16;
+
+/// A message in the buffer of the output.
+struct Buffered {
+    partition: TopicPartition,
+    offset: i64,
+    /// the place behind its last byte
+    end: usize,
+}
+
 struct Shown {
     formatter: Formatter,
-    out: Vec<u8>,
+    out: Output,
+    buffered: Vec<Buffered>,
     count: i64,
     most: i64,
     skip_errors: bool,
@@ -93,7 +107,8 @@ impl Shown {
     fn new(formatter: Formatter, options: &Options) -> Self {
         Self {
             formatter,
-            out: Vec::new(),
+            out: Output::default(),
+            buffered: Vec::new(),
             count: 0,
             most: options.max_messages.unwrap_or(-1),
             skip_errors: options.skip_message_on_error,
@@ -105,12 +120,12 @@ impl Shown {
         self.most < 0 || self.count < self.most
     }
 
-    /// Takes a message; breaks after the last one, and when one can't be shown.
+    /// Takes a message; breaks after the last one, when the buffer is full, and when one can't be shown.
     fn print_message(&mut self, message: &Delivered<'_>) -> ControlFlow<()> {
         self.count += 1;
-        let begin = self.out.len();
-        if let Err(failure) = self.formatter.write(message, &mut self.out) {
-            self.out.truncate(begin);
+        let begin = self.out.buffer.len();
+        if let Err(failure) = self.formatter.write(message, &mut self.out.buffer) {
+            self.out.buffer.truncate(begin);
             if !self.skip_errors {
                 self.failure = Some(failure);
                 return ControlFlow::Break(());
@@ -118,10 +133,34 @@ impl Shown {
             tracing::error!("Error processing message, skipping this message: {failure}");
         }
 
-        if self.out.len() > 1 << 16 && !write_stdout(&mut self.out) || !self.wants_more() {
+        let partition = (message.topic.clone(), message.partition);
+        let end = self.out.buffer.len();
+        self.buffered.push(Buffered { partition, offset: message.record.offset, end });
+
+        // A formatter may print nothing for a message.
+        let bytes = end.max(self.buffered.len() * size_of::<Buffered>());
+        if bytes > MAX_BUFFERED_BYTES || !self.wants_more() {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
+    }
+
+    /// Writes the messages. Returns whether that has succeeded.
+    async fn flush(&mut self) -> bool {
+        let is_written = self.out.flush().await;
+        if is_written {
+            self.buffered.clear();
+        }
+        is_written
+    }
+
+    /// Gives back the messages that an error or a signal has left unwritten. The last `seek` in a partition has the lowest offset.
+    fn rewind_unwritten(&mut self, mut seek: impl FnMut(TopicPartition, i64)) {
+        let written = self.out.written();
+        for message in self.buffered.drain(..).rev().take_while(|message| message.end > written) {
+            self.count -= 1;
+            seek(message.partition, message.offset);
+        }
     }
 }
 
@@ -132,36 +171,32 @@ async fn print_messages(
     timeout_ms: Option<i64>,
 ) -> Result<Option<Failure>, Failure> {
     let wait = timeout_ms.and_then(|ms| u64::try_from(ms).ok());
+    let wait = wait.map_or(Duration::MAX, Duration::from_millis);
     let failed = |e: ConsumerError| Failure::new(e.to_string());
+    let mut last_message = Instant::now();
     while shown.wants_more() {
-        match wait.map(Duration::from_millis) {
-            None => consumer.poll(None).await.map_err(failed)?,
-            Some(wait) => timeout(wait, consumer.poll(None))
-                .await
-                .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
-                .map_err(failed)?,
+        let left = wait.saturating_sub(last_message.elapsed());
+        let Some(polled) = while_read(timeout(left, consumer.poll(None))).await else {
+            break;
         };
+        polled
+            .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
+            .map_err(failed)?;
+
+        let before = shown.count;
         let drained = consumer.drain_records(|message| shown.print_message(&message));
-        let written = write_stdout(&mut shown.out);
-        if shown.failure.is_some() {
+        let is_written = consumer.keep_alive(shown.flush()).await.map_err(failed)?;
+        if shown.failure.is_some() || !is_written {
             return Ok(shown.failure.take());
         }
-        if drained.map_err(failed)?.is_break() || !written {
-            break;
+        drained.map(drop).map_err(failed)?;
+
+        // A fetch may have only markers and aborted records.
+        if shown.count > before {
+            last_message = Instant::now();
         }
     }
     Ok(None)
-}
-
-/// Writes the output. Returns whether it still has a reader.
-fn write_stdout(out: &mut Vec<u8>) -> bool {
-    let mut stdout = std::io::stdout().lock();
-    let result = stdout.write_all(out).and_then(|()| stdout.flush());
-    out.clear();
-    if result.is_err() {
-        eprintln!("Unable to write to standard out, closing consumer.");
-    }
-    result.is_ok()
 }
 
 fn build_formatter(options: &Options) -> Result<Formatter, Failure> {

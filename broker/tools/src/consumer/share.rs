@@ -12,10 +12,11 @@ use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
 use super::formatter::Formatter;
-use super::{formatter_properties, write_stdout};
+use super::formatter_properties;
 use crate::errors::Failure;
 use crate::shared::consuming::connect_to_share_group;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
+use crate::shared::output::{Output, while_read};
 use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.";
@@ -82,7 +83,8 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     let mut consumer = build_consumer(&options, topic).await?;
     let mut interrupt = Interrupt::listen()?;
     let mut count = 0;
-    let work = print_messages(&mut consumer, &options, &formatter, outcome, &mut count);
+    let mut out = Output::default();
+    let work = print_messages(&mut consumer, &options, &formatter, outcome, &mut count, &mut out);
     let ended = interrupt.run_until_signal(work).await;
 
     let code = match &ended {
@@ -93,6 +95,11 @@ async fn consume(options: Options) -> Result<i32, Failure> {
         }
         Err(signal) => *signal,
     };
+
+    // An error or a signal has interrupted the write.
+    if !out.buffer.is_empty() {
+        consumer.discard_acknowledgements();
+    }
 
     Interrupt::close(ended.err(), consumer.close()).await;
     eprintln!("Processed a total of {count} messages");
@@ -136,14 +143,17 @@ async fn print_messages(
     formatter: &Formatter,
     outcome: Acknowledgement,
     count: &mut i64,
+    out: &mut Output,
 ) -> Result<(), Failure> {
     let wait = options.timeout_ms.and_then(|ms| u64::try_from(ms).ok());
     let wait = wait.map_or(Duration::MAX, Duration::from_millis);
     let mut left = options.max_messages.filter(|most| *most >= 0);
     let failed = |e: ConsumerError| Failure::new(e.to_string());
-    let mut out = Vec::new();
     while left != Some(0) {
-        let Ok(polled) = timeout(wait, consumer.poll(left)).await else {
+        let Some(polled) = while_read(timeout(wait, consumer.poll(left))).await else {
+            break;
+        };
+        let Ok(polled) = polled else {
             // As in Java, this is no failure of the program.
             tracing::error!(
                 "Error processing message, terminating consumer process: org.apache.kafka.common.errors.TimeoutException"
@@ -158,12 +168,12 @@ async fn print_messages(
             left = left.map(|left| left - 1);
             let flow =
                 if left == Some(0) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
-            let begin = out.len();
-            let Err(failure) = formatter.write(&message, &mut out) else {
+            let begin = out.buffer.len();
+            let Err(failure) = formatter.write(&message, &mut out.buffer) else {
                 return (Some(outcome), flow);
             };
 
-            out.truncate(begin);
+            out.buffer.truncate(begin);
             if options.reject_message_on_error {
                 tracing::error!("Error processing message, rejecting this message: {failure}");
                 return (Some(Acknowledgement::Reject), flow);
@@ -173,8 +183,7 @@ async fn print_messages(
             (None, ControlFlow::Break(()))
         });
 
-        if !write_stdout(&mut out) {
-            consumer.discard_acknowledgements();
+        if !consumer.keep_alive(out.flush()).await.map_err(failed)? {
             return Err(Failure::new("the last records were not printed, and return to the group"));
         }
 

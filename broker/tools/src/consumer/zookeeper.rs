@@ -21,9 +21,10 @@ use tokio::time::timeout;
 
 use super::old_group::{OldGroup, Wanted};
 use super::options::Options;
-use super::{Shown, build_formatter, write_stdout};
+use super::{Shown, build_formatter};
 use crate::errors::Failure;
 use crate::shared::options::TopicFilter;
+use crate::shared::output::while_read;
 use crate::shared::settings::Settings;
 use crate::shared::znodes;
 
@@ -147,6 +148,7 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         Err(signal) => Some(signal),
     };
 
+    shown.rewind_unwritten(|partition, offset| consumer.fetcher.seek(partition, offset));
     eprintln!("Consumed {} messages", shown.count);
     Interrupt::close(ended, consumer.close(plan.own_group)).await;
     Ok(ended.unwrap_or(0))
@@ -172,19 +174,22 @@ impl OldConsumer {
         let mut last_commit = Instant::now();
         while shown.wants_more() {
             let before = shown.count;
-            self.poll_once().await?;
-            let flow = self
-                .fetcher
-                .drain_records(&mut |message| shown.print_message(&message))
-                .map_err(|e| Failure::new(e.to_string()))?;
+            if !self.fetcher.has_records() {
+                let Some(polled) = while_read(self.poll_once()).await else {
+                    break;
+                };
+                polled?;
+            }
 
-            let written = write_stdout(&mut shown.out);
+            let drained = self.fetcher.drain_records(&mut |message| shown.print_message(&message));
+            let is_written = shown.flush().await;
             if let Some(failure) = shown.failure.take() {
                 return Err(failure);
             }
-            if flow.is_break() || !written {
-                return Ok(());
+            if !is_written {
+                break;
             }
+            drained.map(drop).map_err(|e| Failure::new(e.to_string()))?;
 
             if shown.count > before {
                 last_message = Instant::now();

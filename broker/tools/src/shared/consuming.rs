@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use proto::java::text::is_word;
 use proto::kafka::Str;
+use proto_client::kafka_client::assignor::Assignor;
 use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
 use proto_client::kafka_client::fetcher::FetchOptions;
@@ -12,6 +13,7 @@ use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::share_consumer::{ShareConsumer, ShareOptions};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 
+use super::options::split_list;
 use super::settings::Settings;
 use crate::errors::Failure;
 
@@ -78,7 +80,34 @@ pub(crate) fn consumer_options(
         auto_commit: commits.then(|| interval.unwrap_or(Duration::from_secs(5))),
         metadata_max_age: max_age.unwrap_or(Duration::from_secs(300)),
         retry_backoff: backoff.unwrap_or(Duration::from_millis(100)),
+        max_poll_records: max_poll_records(set)? as usize,
+        excludes_internal_topics: set.parse_value("exclude.internal.topics")?.unwrap_or(true),
     })
+}
+
+fn max_poll_records(set: &mut Settings) -> Result<i32, Failure> {
+    Ok(set.parse_value("max.poll.records")?.unwrap_or(500).max(1))
+}
+
+fn read_assignors(set: &mut Settings) -> Vec<Assignor> {
+    let mut assignors = Vec::new();
+    for class in split_list(set.get("partition.assignment.strategy").unwrap_or_default()) {
+        match class.strip_prefix("org.apache.kafka.clients.consumer.") {
+            Some("RangeAssignor") => assignors.push(Assignor::Range),
+            Some("RoundRobinAssignor") => assignors.push(Assignor::RoundRobin),
+            Some("StickyAssignor") => assignors.push(Assignor::Sticky),
+            Some("CooperativeStickyAssignor") => assignors.push(Assignor::CooperativeSticky),
+            _ => tracing::warn!(
+                "The configuration 'partition.assignment.strategy' names a class that this tool does not have. It has the \
+                 four assignors in org.apache.kafka.clients.consumer."
+            ),
+        }
+    }
+
+    if assignors.is_empty() {
+        return vec![Assignor::Range, Assignor::CooperativeSticky];
+    }
+    assignors
 }
 
 fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Failure> {
@@ -103,6 +132,7 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
         }
     }
 
+    let assignors = if is_incremental { Vec::new() } else { read_assignors(set) };
     let mut time = |key, unset| -> Result<Duration, Failure> {
         let set = set.flag_or_key_duration(key, None)?;
         Ok(set.unwrap_or(Duration::from_millis(unset)))
@@ -114,9 +144,30 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
         max_poll_interval: time("max.poll.interval.ms", 300_000)?,
         heartbeat_interval: time("heartbeat.interval.ms", 3000)?,
         retry_backoff: time("retry.backoff.ms", 100)?,
+        assignors,
         is_incremental,
         remote_assignor: remote_assignor.flatten(),
     })
+}
+
+/// Reads the last settings. Returns separate connections for fetches and for the group's coordinator.
+async fn connect_twice(
+    mut set: Settings,
+    servers: &str,
+    client_id: &str,
+) -> Result<(Cluster, Cluster), Failure> {
+    let mut client = client_options(&mut set, client_id)?;
+    let may_create = set.parse_value("allow.auto.create.topics")?.unwrap_or(true);
+    for given_by_flags in ["bootstrap.servers", "group.id"] {
+        set.get(given_by_flags);
+    }
+    client.security = set.finish()?;
+
+    let addresses = parse_addresses(servers)?;
+    let mut cluster =
+        Cluster::new(addresses.clone(), client.clone()).with_topic_creation(may_create);
+    cluster.check().await?;
+    Ok((cluster, Cluster::new(addresses, client)))
 }
 
 /// A consumer, a member of `group` if there is one. Nothing of the settings may be left.
@@ -128,16 +179,9 @@ pub(crate) async fn connect(
     subscription: Subscription,
     options: ConsumerOptions,
 ) -> Result<Consumer, Failure> {
-    let mut client = client_options(&mut set, client_id)?;
     let group = group.map(|group| group_options(&mut set, group)).transpose()?;
-    for given_by_flags in ["bootstrap.servers", "group.id"] {
-        set.get(given_by_flags);
-    }
-    client.security = set.finish()?;
-    let addresses = parse_addresses(servers)?;
-    let mut cluster = Cluster::new(addresses.clone(), client.clone());
-    cluster.check().await?;
-    let membership = group.map(|group| Membership::new(Cluster::new(addresses, client), group));
+    let (cluster, coordinators) = connect_twice(set, servers, client_id).await?;
+    let membership = group.map(|group| Membership::new(coordinators, group));
     Ok(Consumer::new(cluster, membership, subscription, options))
 }
 
@@ -157,18 +201,13 @@ pub(crate) async fn connect_to_share_group(
         }
     }
 
-    let mut client = client_options(&mut set, client_id)?;
     let options = ShareOptions {
         group: group.into(),
         topic: topic.into(),
         fetch: fetch_options(&mut set)?,
-        max_records: set.parse_value("max.poll.records")?.unwrap_or(500).max(1),
+        max_records: max_poll_records(&mut set)?,
     };
 
-    set.get("bootstrap.servers");
-    client.security = set.finish()?;
-    let addresses = parse_addresses(servers)?;
-    let mut cluster = Cluster::new(addresses.clone(), client.clone());
-    cluster.check().await?;
-    Ok(ShareConsumer::new(cluster, Cluster::new(addresses, client), options))
+    let (cluster, coordinators) = connect_twice(set, servers, client_id).await?;
+    Ok(ShareConsumer::new(cluster, coordinators, options))
 }

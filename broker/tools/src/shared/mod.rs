@@ -9,6 +9,7 @@ pub(crate) mod date_format;
 pub(crate) mod json_file;
 pub(crate) mod listing;
 pub mod options;
+pub(crate) mod output;
 pub(crate) mod producing;
 pub mod settings;
 pub mod znodes;

@@ -10,10 +10,11 @@ use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
 
-use super::{json_string, print_event};
+use super::{format_event, json_string, print_event};
 use crate::errors::Failure;
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{ALWAYS, Parser, run_tool};
+use crate::shared::output::{Output, while_read};
 use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received \
@@ -41,7 +42,7 @@ options! {
         ),
         assignment_strategy: Option<String> = takes_value(
             "CLASS",
-            "Assignor of the partitions. Only RangeAssignor is supported",
+            "Assignor of the partitions. The default is RangeAssignor",
         ),
         group_protocol: Option<String> = takes_value("PROTOCOL", "Protocol of the group. Only classic is supported"),
         consumer_config: Option<String> = takes_value("FILE", "Property file for the consumer. Also named --command-config")
@@ -64,12 +65,7 @@ fn check(options: &Options) -> Result<(), Failure> {
     if !protocol.eq_ignore_ascii_case("classic") {
         return Err(Failure(format!("--group-protocol {protocol}: this tool has only classic")));
     }
-    match options.assignment_strategy.as_deref() {
-        None | Some(RANGE) => Ok(()),
-        Some(other) => {
-            Err(Failure(format!("--assignment-strategy {other}: this tool has only {RANGE}")))
-        }
-    }
+    Ok(())
 }
 
 async fn consume(options: &Options) -> Result<i32, Failure> {
@@ -81,6 +77,9 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let mut set = Settings::load(options.consumer_config.as_deref(), "consumer.config", &[])?;
     let session = options.session_timeout.unwrap_or(30_000);
     set.override_with_flag("session.timeout.ms", "session-timeout", Some(session));
+
+    let assignor = options.assignment_strategy.as_deref().unwrap_or(RANGE);
+    set.override_with_flag("partition.assignment.strategy", "assignment-strategy", Some(assignor));
 
     let instance = options.group_instance_id.as_ref();
     set.override_with_flag("group.instance.id", "group-instance-id", instance);
@@ -103,6 +102,8 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         options,
         left: options.max_messages.and_then(|most| u64::try_from(most).ok()),
         assigned: Vec::new(),
+        out: Output::default(),
+        unreported: BTreeMap::new(),
     };
     let ended = match interrupt.run_until_signal(reader.run()).await {
         Ok(done) => {
@@ -114,22 +115,25 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         Err(signal) => Some(signal),
     };
 
-    if !reader.assigned.is_empty() {
-        print_partitions("partitions_revoked", &reader.assigned);
+    for (partition, summary) in reader.unreported {
+        reader.consumer.rewind(partition, summary.least);
     }
 
     Interrupt::close(ended, reader.consumer.close()).await;
+    if !reader.assigned.is_empty() {
+        print!("{}", format_partitions("partitions_revoked", &reader.assigned));
+    }
     print_event("shutdown_complete", &[]);
     Ok(ended.unwrap_or(0))
 }
 
-fn print_partitions(event: &str, partitions: &[TopicPartition]) {
+fn format_partitions(event: &str, partitions: &[TopicPartition]) -> String {
     let partition = |(topic, partition): &TopicPartition| {
         let topic = json!(topic.as_str());
         format!("{{\"topic\":{topic},\"partition\":{partition}}}")
     };
     let partitions: Vec<String> = partitions.iter().map(partition).collect();
-    print_event(event, &[("partitions", format!("[{}]", partitions.join(",")))]);
+    format_event(event, &[("partitions", format!("[{}]", partitions.join(",")))])
 }
 
 /// Records of one partition in one answer.
@@ -146,6 +150,9 @@ struct Reader<'a> {
     /// `None`: no limit
     left: Option<u64>,
     assigned: Vec<TopicPartition>,
+    out: Output,
+    /// the records whose events are not written yet
+    unreported: BTreeMap<TopicPartition, Summary>,
 }
 
 impl Reader<'_> {
@@ -153,30 +160,46 @@ impl Reader<'_> {
         let failed = |error: &dyn std::fmt::Display| Failure(error.to_string());
         while self.left != Some(0) {
             // a short poll, so that a rebalance is reported before a record arrives
-            let polled = self.consumer.poll(Some(Duration::from_millis(100))).await;
+            let poll = self.consumer.poll(Some(Duration::from_millis(100)));
+            let Some(polled) = while_read(poll).await else {
+                break;
+            };
             let has_records = polled.map_err(|e| failed(&e))?;
             if let Some(assigned) = self.consumer.take_assigned() {
                 if !self.assigned.is_empty() {
-                    print_partitions("partitions_revoked", &self.assigned);
+                    let line = format_partitions("partitions_revoked", &self.assigned);
+                    self.out.buffer.extend(line.bytes());
                 }
-                print_partitions("partitions_assigned", &assigned);
+                let line = format_partitions("partitions_assigned", &assigned);
+                self.out.buffer.extend(line.bytes());
                 self.assigned = assigned;
             }
 
-            if !has_records {
-                continue;
+            if has_records {
+                self.read().map_err(|e| failed(&e))?;
             }
+            self.flush().await?;
 
-            self.read().map_err(|e| failed(&e))?;
-            if !self.options.enable_autocommit {
+            if has_records && !self.options.enable_autocommit {
                 self.commit().await;
+                self.flush().await?;
             }
         }
         Ok(())
     }
 
+    async fn flush(&mut self) -> Result<(), Failure> {
+        let flushed = self.consumer.keep_alive(self.out.flush()).await;
+        if !flushed.map_err(|error| Failure(error.to_string()))? {
+            return Err(Failure::new("the last events were not printed"));
+        }
+
+        self.unreported.clear();
+        Ok(())
+    }
+
     fn read(&mut self) -> Result<(), proto_client::kafka_client::consumer::ConsumerError> {
-        let mut read: BTreeMap<TopicPartition, Summary> = BTreeMap::new();
+        let read = &mut self.unreported;
         let left = &mut self.left;
         let verbose = self.options.verbose;
         let _ = self.consumer.drain_records(|message| {
@@ -197,7 +220,8 @@ impl Reader<'_> {
                     ("partition", partition.to_string()),
                     ("offset", offset.to_string()),
                 ];
-                print_event("record_data", &fields);
+                let line = format_event("record_data", &fields);
+                self.out.buffer.extend(line.bytes());
             }
 
             match left {
@@ -208,6 +232,10 @@ impl Reader<'_> {
                 None => ControlFlow::Continue(()),
             }
         })?;
+
+        if read.is_empty() {
+            return Ok(());
+        }
 
         let count: u64 = read.values().map(|summary| summary.count).sum();
         let partitions = read.iter().map(|((topic, partition), summary)| {
@@ -220,10 +248,11 @@ impl Reader<'_> {
 
         let partitions: Vec<String> = partitions.collect();
         let partitions = format!("[{}]", partitions.join(","));
-        print_event(
+        let line = format_event(
             "records_consumed",
             &[("count", count.to_string()), ("partitions", partitions)],
         );
+        self.out.buffer.extend(line.bytes());
         Ok(())
     }
 
@@ -240,6 +269,7 @@ impl Reader<'_> {
         let mut fields = vec![("offsets", format!("[{}]", offsets.join(",")))];
         fields.extend(error.as_ref().map(|error| ("error", json!(error).to_string())));
         fields.push(("success", error.is_none().to_string()));
-        print_event("offsets_committed", &fields);
+        let line = format_event("offsets_committed", &fields);
+        self.out.buffer.extend(line.bytes());
     }
 }

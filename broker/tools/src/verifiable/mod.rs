@@ -6,11 +6,15 @@ pub(super) mod producer;
 
 use proto_runtime::process::clock::now_ms;
 
-/// Prints an event. `fields`, which are JSON already, follow time and name in their order.
 fn print_event(name: &str, fields: &[(&str, String)]) {
+    print!("{}", format_event(name, fields));
+}
+
+/// Returns the line of an event. `fields`, which are JSON already, follow time and name in their order.
+fn format_event(name: &str, fields: &[(&str, String)]) -> String {
     let fields = fields.iter().map(|(key, value)| format!(",\"{key}\":{value}"));
     let fields: String = fields.collect();
-    println!("{{\"timestamp\":{},\"name\":\"{name}\"{fields}}}", now_ms());
+    format!("{{\"timestamp\":{},\"name\":\"{name}\"{fields}}}\n", now_ms())
 }
 
 fn json_string(bytes: Option<&[u8]>) -> String {

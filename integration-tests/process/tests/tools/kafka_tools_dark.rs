@@ -2,6 +2,7 @@
 //! continues, and Ctrl-C ends it in every state.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use harness::broker::{BrokerConfig, Cluster};
 use harness::netns::unavailable;
 use harness::proc::{Dark, Finished, Process, binary, run, skipped, wait_until};
 use harness::zk::{Kind, ZkConfig, ZkServer};
+use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -97,12 +99,11 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
     let mut paged = tool(&format!(
         "kafka-console-consumer --from-beginning --topic t --bootstrap-server {server}"
     ));
-    let mut paged = paged.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let state = format!("/proc/{}/wchan", paged.id());
-    let blocked = || std::fs::read_to_string(&state).unwrap_or_default().contains("pipe");
-    // not every system shows it
-    let begun = Instant::now();
-    wait_until("the pipe to be full", || blocked() || begun.elapsed() > Duration::from_secs(3));
+    let (_reader, writer) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).unwrap();
+    paged.stdout(writer.try_clone().unwrap()).stderr(Stdio::null());
+    let mut paged = paged.spawn().unwrap();
+    let mut room = [PollFd::new(writer.as_fd(), PollFlags::POLLOUT)];
+    wait_until("the pipe to be full", || poll(&mut room, 0_u8) == Ok(0));
     interrupt(paged.id(), || paged.wait().unwrap().code());
 
     let through_zookeeper = format!("--zookeeper {}", zookeeper.connect_string());

@@ -29,6 +29,8 @@ pub struct Cluster {
     /// addresses that have given no metadata, and are therefore tried last
     passed_over: usize,
     pub(super) retry_timeout: Duration,
+    /// `allow.auto.create.topics`
+    may_create_topics: bool,
 }
 
 const BOOTSTRAP: i32 = -1;
@@ -123,12 +125,18 @@ impl Cluster {
             controller_id: -1,
             passed_over: 0,
             retry_timeout: DEFAULT_RETRY_TIMEOUT,
+            may_create_topics: true,
         }
     }
 
     /// Sets the time for which an admin request about groups or offsets is retried.
     pub fn with_retry_timeout(self, retry_timeout: Duration) -> Self {
         Self { retry_timeout, ..self }
+    }
+
+    /// Sets whether [`Self::fetch_metadata_or_create`] lets a broker create topics.
+    pub fn with_topic_creation(self, may_create_topics: bool) -> Self {
+        Self { may_create_topics, ..self }
     }
 
     /// Any broker: the first that answers of the bootstrap addresses, and of those that are known by now.
@@ -375,7 +383,7 @@ impl Cluster {
         &mut self,
         topics: &[&str],
     ) -> Result<MetadataResponse, CallError> {
-        self.ask_metadata(Some(topics), true).await
+        self.ask_metadata(Some(topics), self.may_create_topics).await
     }
 
     async fn ask_metadata(

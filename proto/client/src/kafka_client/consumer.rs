@@ -1,10 +1,12 @@
 //! A consumer: which partitions are its own, where it begins to read, what it has handed out and
 //! committed (Java: `KafkaConsumer`).
+//! Long because each step of a poll reads and changes the same positions and deadlines.
 #![allow(clippy::disallowed_methods, reason = "a driver: heartbeats and commits go by the clock")]
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use proto::kafka::messages::metadata::MetadataResponse;
@@ -52,6 +54,9 @@ pub struct ConsumerOptions {
     pub auto_commit: Option<Duration>,
     pub metadata_max_age: Duration,
     pub retry_backoff: Duration,
+    pub max_poll_records: usize,
+    /// `exclude.internal.topics`, for a pattern
+    pub excludes_internal_topics: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -144,6 +149,9 @@ impl Consumer {
     /// Fetches until [`Self::drain_records`] has records, or `wait` has passed. Returns whether it has any.
     pub async fn poll(&mut self, wait: Option<Duration>) -> Result<bool, ConsumerError> {
         let end = wait.and_then(|wait| Instant::now().checked_add(wait));
+
+        // One fetch serves many polls without a wait, and requests in flight need their turn.
+        tokio::task::yield_now().await;
         loop {
             self.poll_background().await?;
             if self.fetcher.has_records() {
@@ -156,6 +164,13 @@ impl Consumer {
             });
             if let Some(error) = self.fetcher.take_unreachable() {
                 warn_once!(&mut self.reported, error.to_string());
+            }
+
+            // A lookup of leaders is the first to show that a topic was deleted, or created again.
+            for (topic, count) in self.fetcher.take_partition_counts() {
+                if self.known.get(&topic).is_some_and(|known| *known != count) {
+                    self.next_metadata = Instant::now();
+                }
             }
 
             let now = Instant::now();
@@ -189,19 +204,66 @@ impl Consumer {
         }
     }
 
-    /// Hands out what [`Self::poll`] brought, until `each` breaks.
+    /// Hands out up to `max.poll.records` of the fetched records, until `each` breaks.
     pub fn drain_records(
         &mut self,
         mut each: impl FnMut(Delivered<'_>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, ConsumerError> {
-        Ok(self.fetcher.drain_records(&mut each)?)
+        let mut left = self.options.max_poll_records;
+        let mut flow = ControlFlow::Continue(());
+        let _ = self.fetcher.drain_records(&mut |record| {
+            flow = each(record);
+            left = left.saturating_sub(1);
+            if left == 0 { ControlFlow::Break(()) } else { flow }
+        })?;
+        Ok(flow)
+    }
+
+    /// Runs the caller's `work` on the records of one poll. Heartbeats continue meanwhile, and no commit begins. After
+    /// `max.poll.interval.ms` the consumer leaves its group, and the next poll joins again.
+    pub async fn keep_alive<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ConsumerError> {
+        let begun = Instant::now();
+        let mut work = pin!(work);
+        while let Some(membership) = self.membership.as_mut().filter(|member| member.is_known()) {
+            let left = membership.options().max_poll_interval.saturating_sub(begun.elapsed());
+            if left.is_zero() {
+                tracing::warn!(
+                    "consumer poll timeout has expired: the records of one poll were not read within max.poll.interval.ms. \
+                     This consumer leaves its group, which gets them again. Raise that time, or lower max.poll.records."
+                );
+                self.errands = JoinSet::new();
+                self.joined = false;
+                membership.leave("consumer poll timeout has expired.").await;
+                break;
+            }
+
+            self.begin_due_heartbeat();
+            let pause = self.next_heartbeat.saturating_duration_since(Instant::now());
+            let is_free = self.errands.len() < ERRANDS;
+            tokio::select! {
+                done = &mut work => return Ok(done),
+                Some(Ok((cluster, call))) = self.errands.join_next() => self.apply_coordinator_reply(cluster, call)?,
+                () = sleep(if is_free { pause.min(left) } else { left }) => {}
+            }
+        }
+        Ok(work.await)
+    }
+
+    /// Takes back the records of the last poll from this offset on, so that no commit passes them.
+    pub fn rewind(&mut self, partition: TopicPartition, offset: i64) {
+        self.fetcher.seek(partition, offset);
     }
 
     /// Commits what was handed out, where commits go by themselves, and leaves the group.
     pub async fn close(mut self) {
+        // An earlier commit that is not sent yet must not overwrite the last one.
+        self.errands.abort_all();
         self.commit().await;
         if let Some(membership) = &mut self.membership {
-            membership.leave().await;
+            membership.leave("the consumer is being closed").await;
         }
     }
 
@@ -217,6 +279,14 @@ impl Consumer {
             return self.look_up_positions().await;
         }
 
+        while let Some(Ok((cluster, call))) = self.errands.try_join_next() {
+            self.apply_coordinator_reply(cluster, call)?;
+        }
+
+        if self.joined {
+            self.begin_due_heartbeat();
+        }
+
         let is_free = self.errands.len() < ERRANDS;
         if self.joined && is_free && now >= self.next_commit {
             if let Some(commit) = self.begin_commit() {
@@ -224,17 +294,24 @@ impl Consumer {
             }
         }
 
-        if self.joined && is_free && now >= self.next_heartbeat {
-            if let Some(membership) = &self.membership {
-                self.errands.spawn(membership.heartbeat());
-                self.next_heartbeat = now + membership.heartbeat_interval();
-            }
-        }
-
-        if !self.joined && !self.known.is_empty() {
+        // A member whose topics were deleted joins too, because its group would wait for it.
+        let is_member = self.membership.as_ref().is_some_and(Membership::is_known);
+        if !self.joined && (is_member || !self.known.is_empty()) {
             self.join().await?;
         }
         self.look_up_positions().await
+    }
+
+    fn begin_due_heartbeat(&mut self) {
+        let Some(membership) = &self.membership else {
+            return;
+        };
+
+        let now = Instant::now();
+        if now >= self.next_heartbeat && self.errands.len() < ERRANDS {
+            self.errands.spawn(membership.heartbeat());
+            self.next_heartbeat = now + membership.heartbeat_interval();
+        }
     }
 
     async fn refresh_topics(&mut self) -> Result<(), ConsumerError> {
@@ -289,7 +366,8 @@ impl Consumer {
         for topic in &metadata.topics {
             let Some(name) = &topic.name else { continue };
             if let Subscription::Pattern(wanted) = &self.subscription {
-                if topic.is_internal || !wanted(name) {
+                let is_excluded = topic.is_internal && self.options.excludes_internal_topics;
+                if is_excluded || !wanted(name) {
                     continue;
                 }
             }
@@ -337,6 +415,11 @@ impl Consumer {
             _ => Instant::now(),
         };
         self.errands = JoinSet::new();
+
+        // A position in a deleted topic must not reach a new topic of the same name.
+        let mut positions = self.fetcher.positions().clone();
+        positions.retain(|(topic, _), _| self.known.contains_key(topic));
+        self.fetcher.assign(positions);
         self.commit().await;
 
         let topics: Vec<Str> = match &self.subscription {
@@ -355,8 +438,9 @@ impl Consumer {
         let must_confirm = membership.must_confirm();
         kept.retain(|partition, _| membership.has_kept(partition));
 
-        // In the new protocol the partitions arrive later, when other members have given them up.
-        if assigned.is_empty() && !membership.options().is_incremental {
+        // In these protocols the partitions arrive later, when other members have given them up.
+        let may_arrive = membership.options().is_incremental || membership.is_cooperative();
+        if assigned.is_empty() && !may_arrive && !self.known.is_empty() {
             let topics: Vec<&str> = self.known.keys().map(Str::as_str).collect();
             let line = format!(
                 "this consumer gets no records: other members of its group have all partitions of {}. It gets some \
@@ -652,6 +736,8 @@ mod tests {
             auto_commit: None,
             metadata_max_age: Duration::ZERO,
             retry_backoff: Duration::ZERO,
+            max_poll_records: 1,
+            excludes_internal_topics: true,
         };
         let cluster = Cluster::new(Vec::new(), Options::default());
         let subscription = Subscription::Topics(vec!["t".into()]);

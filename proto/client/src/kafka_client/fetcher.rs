@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use proto::kafka::{ErrorCode, Str};
-use proto::records::{Batch, Batches, ControlType, Record, TimestampType};
+use proto::records::{Batch, Batches, Bookmark, ControlType, Record, TimestampType};
 use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
@@ -76,12 +76,20 @@ pub enum FetchError {
     Unreadable { topic: Str, partition: i32, reason: String },
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Fetched {
     partition: TopicPartition,
+    /// the batches that are not yet handed out completely
     records: Bytes,
     /// transactions that were aborted: first offset, producer
     aborted: BTreeSet<(i64, i64)>,
+    /// the producers whose aborted transaction has begun
+    aborting: BTreeSet<i64>,
+    /// whether a record was handed out
+    has_begun: bool,
+    /// the place in the first batch and its decompressed records, so that a large batch is decoded once for many polls
+    bookmark: Option<Bookmark>,
+    scratch: Vec<u8>,
 }
 
 /// Answer of a leader, with its connection.
@@ -102,6 +110,8 @@ pub struct Fetcher {
     /// why a leader could not be asked
     unreachable: Option<CallError>,
     next_search: Instant,
+    /// the number of partitions of each topic in the last lookup of leaders
+    partition_counts: BTreeMap<Str, usize>,
 }
 
 impl Fetcher {
@@ -116,12 +126,18 @@ impl Fetcher {
             buffered: VecDeque::new(),
             unreachable: None,
             next_search: Instant::now(),
+            partition_counts: BTreeMap::new(),
         }
     }
 
     /// Why a leader could not be asked since this was last looked at.
     pub fn take_unreachable(&mut self) -> Option<CallError> {
         self.unreachable.take()
+    }
+
+    /// Returns the sizes of the topics whose leaders were looked up since the last call. A deleted topic has no partitions.
+    pub(super) fn take_partition_counts(&mut self) -> BTreeMap<Str, usize> {
+        std::mem::take(&mut self.partition_counts)
     }
 
     pub fn cluster(&mut self) -> &mut Cluster {
@@ -211,6 +227,7 @@ impl Fetcher {
         let metadata = self.cluster.fetch_metadata(Some(&names)).await?;
         for topic in metadata.topics {
             let Some(name) = topic.name else { continue };
+            self.partition_counts.insert(name.clone(), topic.partitions.len());
             for partition in topic.partitions {
                 let id = (name.clone(), partition.partition_index);
                 if partition.leader_id >= 0 {
@@ -301,6 +318,7 @@ impl Fetcher {
                         partition,
                         records: records.clone(),
                         aborted: aborted.iter().map(|a| (a.first_offset, a.producer_id)).collect(),
+                        ..Fetched::default()
                     });
                 }
             }
@@ -308,23 +326,25 @@ impl Fetcher {
         failures
     }
 
-    /// Hands out what was fetched, record by record, until `each` breaks; the position follows.
+    /// Hands out what was fetched, record by record, until `each` breaks; the position follows. The next call continues there.
     pub fn drain_records(
         &mut self,
         each: &mut impl FnMut(Delivered<'_>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, FetchError> {
-        while let Some(fetched) = self.buffered.pop_front() {
+        while let Some(mut fetched) = self.buffered.pop_front() {
             let Some(position) = self.positions.get_mut(&fetched.partition) else {
                 continue;
             };
 
             let before = *position;
-            let flow = deliver_records(&fetched, position, self.options, each)?;
+            let flow = deliver_records(&mut fetched, position, self.options, each)?;
             if flow.is_break() {
+                fetched.has_begun = true;
+                self.buffered.push_front(fetched);
                 return Ok(flow);
             }
 
-            if *position == before {
+            if *position == before && !fetched.has_begun {
                 return Err(decode_error(
                     &fetched.partition,
                     "it is larger than fetch.max.bytes and max.partition.fetch.bytes".to_owned(),
@@ -373,18 +393,18 @@ async fn fetch(
 }
 
 fn deliver_records(
-    fetched: &Fetched,
+    fetched: &mut Fetched,
     position: &mut i64,
     options: FetchOptions,
     each: &mut impl FnMut(Delivered<'_>) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, FetchError> {
     let failed = |e: proto::records::RecordsError| decode_error(&fetched.partition, e.to_string());
-    let mut starting = fetched.aborted.clone();
-    let mut aborting = BTreeSet::new();
-    let mut scratch = Vec::new();
-    for batch in Batches::new(&fetched.records) {
+    let Fetched { records: unread, aborted: starting, aborting, scratch, .. } = fetched;
+    let batches = unread.clone();
+    for batch in Batches::new(&batches) {
         let batch = batch.map_err(failed)?;
-        if options.check_crcs {
+        let bookmark = fetched.bookmark.take();
+        if options.check_crcs && bookmark.is_none() {
             batch.check_crc().map_err(failed)?;
         }
 
@@ -399,12 +419,17 @@ fn deliver_records(
         }
 
         if batch.header.is_control() {
-            if is_abort(&batch, &mut scratch).map_err(failed)? {
+            if is_abort(&batch, scratch).map_err(failed)? {
                 aborting.remove(&producer);
             }
         } else if !(batch.header.is_transactional() && aborting.contains(&producer)) {
             let stamp = (batch.header.magic > 0).then_some(batch.header.timestamp_type());
-            for record in batch.records(&mut scratch, MAX_BATCH).map_err(failed)? {
+            let records = match bookmark {
+                Some(bookmark) => batch.records_from(scratch, bookmark),
+                None => batch.records(scratch, MAX_BATCH),
+            };
+            let mut records = records.map_err(failed)?;
+            while let Some(record) = records.next() {
                 let record = record.map_err(failed)?;
                 if record.offset < *position {
                     continue;
@@ -419,11 +444,13 @@ fn deliver_records(
                     record,
                 });
                 if flow.is_break() {
+                    fetched.bookmark = records.bookmark();
                     return Ok(flow);
                 }
             }
         }
         *position = (*position).max(batch.header.next_offset());
+        unread.advance(batch.bytes.len());
     }
     Ok(ControlFlow::Continue(()))
 }

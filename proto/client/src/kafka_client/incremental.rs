@@ -100,14 +100,17 @@ impl IncrementalMember {
                     self.assigned = all.collect();
                 }
             }
-            ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID => {
-                self.epoch = JOIN;
-                self.assigned.clear();
-                self.owned.clear();
-            }
+            ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID => self.forget_group(),
             error => return Err(error),
         }
         Ok(())
+    }
+
+    /// Gives up all partitions, so that the next heartbeat joins again.
+    pub(super) fn forget_group(&mut self) {
+        self.epoch = JOIN;
+        self.assigned.clear();
+        self.owned.clear();
     }
 
     /// Whether the member is in its group, and reads exactly its assignment.

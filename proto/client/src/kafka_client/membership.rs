@@ -1,16 +1,13 @@
 //! Membership of a consumer in a group: join, share out when it leads, heartbeat, leave (Java:
 //! `AbstractCoordinator`, `ConsumerCoordinator`). `incremental` has the state of the new protocol. Never fetches records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
-use proto::kafka::internal::consumer_protocol::{
-    ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE,
-    TopicPartition as Share,
-};
+use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROTOCOL_TYPE};
 use proto::kafka::internal::{from_versioned_or_later, to_versioned};
 use proto::kafka::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -25,14 +22,13 @@ use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssig
 use proto::kafka::{ErrorCode, Request, Str};
 use tokio::time::sleep;
 
-use super::assignor::{Subscriber, assign_range};
+use super::assignor::{Assignor, Claim, Subscriber, from_shares, to_shares};
 use super::cluster::Cluster;
 use super::connection::{CallError, Connection};
 use super::incremental::{IncrementalMember, JOIN, LEAVE, LEAVE_STATIC};
 use super::offsets::{Committer, TopicPartition, commit};
 use super::reports::Reported;
 
-const RANGE: &str = "range";
 /// Time to look for a coordinator, for a caller without other work, before the search restarts.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -45,6 +41,8 @@ pub struct GroupOptions {
     pub max_poll_interval: Duration,
     pub heartbeat_interval: Duration,
     pub retry_backoff: Duration,
+    /// `partition.assignment.strategy`, by preference
+    pub assignors: Vec<Assignor>,
     /// `group.protocol=consumer`: the coordinator assigns the partitions, and sets the session timeout and the heartbeat interval
     pub is_incremental: bool,
     /// `group.remote.assignor`
@@ -120,6 +118,10 @@ pub struct Membership {
     options: GroupOptions,
     member_id: Str,
     generation: i32,
+    /// the last assignment in the classic protocol
+    claim: Claim,
+    /// the partitions that a cooperative member has owned throughout the last [`Self::join`]
+    kept: BTreeSet<TopicPartition>,
     /// as the group's leader: how many partitions each topic had when they were shared out
     shared: BTreeMap<Str, i32>,
     /// `None` in the classic protocol
@@ -148,6 +150,8 @@ impl Membership {
             options,
             member_id: Str::EMPTY,
             generation: -1,
+            claim: Claim::NONE,
+            kept: BTreeSet::new(),
             shared: BTreeMap::new(),
         }
     }
@@ -172,7 +176,12 @@ impl Membership {
 
     /// Whether the last [`Self::join`] has left a partition with this member without an interruption.
     pub fn has_kept(&self, partition: &TopicPartition) -> bool {
-        self.incremental.as_ref().is_some_and(|member| member.kept.contains(partition))
+        self.incremental.as_ref().map_or(&self.kept, |member| &member.kept).contains(partition)
+    }
+
+    /// Whether a classic member keeps its partitions during a rebalance. As in Java, each of its assignors must allow that.
+    pub(super) fn is_cooperative(&self) -> bool {
+        self.options.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
 
     /// As the group's leader: whether topics have other partitions than were shared out. Members that do not lead rely on
@@ -219,6 +228,10 @@ impl Membership {
             return self.join_incrementally(topics).await;
         }
 
+        if self.is_cooperative() {
+            self.kept.clone_from(&self.claim.partitions);
+        }
+
         let mut reported = Reported::default();
         loop {
             let coordinator = match self.find_coordinator().await {
@@ -232,7 +245,18 @@ impl Membership {
             };
 
             let error = match self.try_join(&coordinator, topics).await {
-                Ok(Ok(assigned)) => return Ok(assigned),
+                Ok(Ok(assigned)) => {
+                    let partitions: BTreeSet<_> = assigned.iter().cloned().collect();
+                    let has_lost_some = !self.claim.partitions.is_subset(&partitions);
+                    self.kept.retain(|partition| partitions.contains(partition));
+                    self.claim = Claim { partitions, generation: self.generation };
+
+                    // The next owner gets these partitions only after this member has joined without them.
+                    if has_lost_some && self.is_cooperative() {
+                        continue;
+                    }
+                    return Ok(assigned);
+                }
                 Ok(Err(error)) => error,
                 Err(GroupError::Call(error)) => {
                     warn_once!(&mut reported, error.to_string());
@@ -323,10 +347,12 @@ impl Membership {
     /// Whether joining again helps; forgets an identity that the group no longer knows.
     fn recover(&mut self, error: ErrorCode) -> bool {
         match error {
-            ErrorCode::UNKNOWN_MEMBER_ID => self.member_id = Str::EMPTY,
-            ErrorCode::ILLEGAL_GENERATION
-            | ErrorCode::REBALANCE_IN_PROGRESS
-            | ErrorCode::MEMBER_ID_REQUIRED => {}
+            ErrorCode::UNKNOWN_MEMBER_ID => {
+                self.member_id = Str::EMPTY;
+                self.forget_generation();
+            }
+            ErrorCode::ILLEGAL_GENERATION => self.forget_generation(),
+            ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::MEMBER_ID_REQUIRED => {}
             error if error.is_retriable() => {}
             _ => return false,
         }
@@ -334,15 +360,31 @@ impl Membership {
         true
     }
 
+    /// Gives up the partitions, which other members may have read meanwhile.
+    fn forget_generation(&mut self) {
+        self.generation = -1;
+        self.claim = Claim::NONE;
+        self.kept.clear();
+    }
+
     async fn try_join(
         &mut self,
         coordinator: &Connection,
         topics: &[Str],
     ) -> Result<Result<Vec<TopicPartition>, ErrorCode>, GroupError> {
-        let subscription = ConsumerProtocolSubscription {
-            topics: topics.to_vec(),
-            ..ConsumerProtocolSubscription::default()
-        };
+        let mut protocols = Vec::new();
+        for assignor in &self.options.assignors {
+            protocols.push(JoinGroupRequestProtocol {
+                name: Str::from_static(assignor.name()),
+                metadata: assignor.write_subscription(
+                    topics,
+                    &self.claim,
+                    self.is_cooperative(),
+                )?,
+                ..JoinGroupRequestProtocol::default()
+            });
+        }
+
         let request = JoinGroupRequest {
             group_id: self.options.group.clone(),
             session_timeout_ms: millis(self.options.session_timeout),
@@ -350,11 +392,7 @@ impl Membership {
             member_id: self.member_id.clone(),
             group_instance_id: self.options.instance_id.clone(),
             protocol_type: Str::from_static(PROTOCOL_TYPE),
-            protocols: vec![JoinGroupRequestProtocol {
-                name: Str::from_static(RANGE),
-                metadata: to_versioned(&subscription, 0)?,
-                ..JoinGroupRequestProtocol::default()
-            }],
+            protocols,
             ..JoinGroupRequest::default()
         };
 
@@ -372,10 +410,17 @@ impl Membership {
             return Ok(Err(joined.error_code));
         }
 
+        let mut offered = self.options.assignors.iter().copied();
+        let Some(assignor) =
+            offered.find(|one| joined.protocol_name.as_deref() == Some(one.name()))
+        else {
+            return Ok(Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        };
+
         self.generation = joined.generation_id;
         self.shared.clear();
         let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
-            self.assign_partitions(&joined).await?
+            self.assign_partitions(assignor, &joined).await?
         } else {
             Vec::new()
         };
@@ -386,7 +431,7 @@ impl Membership {
             member_id: self.member_id.clone(),
             group_instance_id: self.options.instance_id.clone(),
             protocol_type: Some(Str::from_static(PROTOCOL_TYPE)),
-            protocol_name: Some(Str::from_static(RANGE)),
+            protocol_name: Some(Str::from_static(assignor.name())),
             assignments,
             ..SyncGroupRequest::default()
         };
@@ -402,21 +447,11 @@ impl Membership {
 
     async fn assign_partitions(
         &mut self,
+        assignor: Assignor,
         joined: &JoinGroupResponse,
     ) -> Result<Vec<SyncGroupRequestAssignment>, GroupError> {
-        let members: Vec<Subscriber> = joined
-            .members
-            .iter()
-            .map(|m| {
-                let read = from_versioned_or_later::<ConsumerProtocolSubscription>(&m.metadata);
-                Subscriber {
-                    member_id: m.member_id.clone(),
-                    instance_id: m.group_instance_id.clone(),
-                    // A member whose wishes can't be read gets nothing.
-                    topics: read.map(|s| s.topics).unwrap_or_default(),
-                }
-            })
-            .collect();
+        let members: Vec<Subscriber> =
+            joined.members.iter().map(|member| assignor.read_subscription(member)).collect();
 
         let mut topics: Vec<&str> =
             members.iter().flat_map(|m| m.topics.iter().map(Str::as_str)).collect();
@@ -426,13 +461,9 @@ impl Membership {
         let metadata = self.cluster.fetch_metadata(Some(&topics)).await?;
         let counts = partition_counts(&metadata);
         let mut assignments = Vec::with_capacity(members.len());
-        for (member_id, shares) in assign_range(members, &counts) {
-            let assigned_partitions = shares
-                .into_iter()
-                .map(|(topic, partitions)| Share { topic, partitions, ..Share::default() })
-                .collect();
+        for (member_id, partitions) in assignor.assign(members, &counts) {
             let assignment = ConsumerProtocolAssignment {
-                assigned_partitions,
+                assigned_partitions: to_shares(partitions),
                 ..ConsumerProtocolAssignment::default()
             };
             assignments.push(SyncGroupRequestAssignment {
@@ -519,7 +550,17 @@ impl Membership {
     }
 
     /// Leaves, so that the others need not wait for the session to end. A static member stays.
-    pub async fn leave(&mut self) {
+    pub async fn leave(&mut self, reason: &'static str) {
+        self.send_leave(reason).await;
+
+        self.member_id = Str::EMPTY;
+        self.forget_generation();
+        if let Some(member) = &mut self.incremental {
+            member.forget_group();
+        }
+    }
+
+    async fn send_leave(&mut self, reason: &'static str) {
         let last_heartbeat = if self.is_known() { self.incremental_heartbeat() } else { None };
         if let Some(mut request) = last_heartbeat {
             request.member_epoch = if request.instance_id.is_some() { LEAVE_STATIC } else { LEAVE };
@@ -545,7 +586,7 @@ impl Membership {
         if version >= 3 {
             request.members = vec![MemberIdentity {
                 member_id: self.member_id.clone(),
-                reason: Some(Str::from_static("the consumer is being closed")),
+                reason: Some(Str::from_static(reason)),
                 ..MemberIdentity::default()
             }];
         } else {
@@ -554,8 +595,6 @@ impl Membership {
 
         // When it does not arrive, the session ends by itself.
         let _ = coordinator.call_with_version(version, &request).await;
-        self.member_id = Str::EMPTY;
-        self.generation = -1;
     }
 }
 
@@ -566,10 +605,5 @@ pub fn partitions_of(assignment: &Bytes) -> Vec<TopicPartition> {
     }
     let read = from_versioned_or_later::<ConsumerProtocolAssignment>(assignment);
     let shares = read.map(|a| a.assigned_partitions).unwrap_or_default();
-    let each = |share: Share| {
-        let topic = share.topic.detach();
-        let named = move |p| (topic.clone(), p);
-        share.partitions.into_iter().map(named)
-    };
-    shares.into_iter().flat_map(each).collect()
+    from_shares(shares).collect()
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use proto::kafka::messages::share_acknowledge::{
@@ -154,6 +155,20 @@ impl ShareConsumer {
             }
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Runs the caller's `work` on the records of one poll, and sends heartbeats meanwhile.
+    pub async fn keep_alive<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ConsumerError> {
+        let mut work = pin!(work);
+        loop {
+            tokio::select! {
+                done = &mut work => return Ok(done),
+                () = sleep(self.next_heartbeat.saturating_duration_since(Instant::now())) => self.heartbeat().await?,
+            }
+        }
     }
 
     /// Forgets the outcomes of the last [`Self::drain_records`], so the group gets those records again.

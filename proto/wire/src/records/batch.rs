@@ -332,6 +332,20 @@ impl<'a> Batch<'a> {
         };
         Ok(RecordIter::v2(&self.header, payload))
     }
+
+    /// Continues an iteration of [`Self::records`], with the `scratch` that it has filled.
+    pub fn records_from<'s>(
+        &self,
+        scratch: &'s [u8],
+        bookmark: super::Bookmark,
+    ) -> Result<RecordIter<'s>, RecordsError>
+    where
+        'a: 's,
+    {
+        let is_compressed = self.header.compression()? != Compression::None;
+        let payload = if is_compressed { scratch } else { self.payload() };
+        Ok(RecordIter::resume(&self.header, payload, bookmark))
+    }
 }
 
 /// The batches in `bytes`, one after another. A batch cut off at the end ends the iteration; a

@@ -156,6 +156,13 @@ enum Inner<'a> {
     Done,
 }
 
+/// The place of the next record in a batch of format v2.
+#[derive(Debug, Clone, Copy)]
+pub struct Bookmark {
+    at: usize,
+    left: i32,
+}
+
 /// The records of one batch in order. After an error nothing follows.
 #[derive(Debug)]
 pub struct RecordIter<'a>(Inner<'a>);
@@ -163,6 +170,18 @@ pub struct RecordIter<'a>(Inner<'a>);
 impl<'a> RecordIter<'a> {
     pub(super) fn v2(header: &BatchHeader, bytes: &'a [u8]) -> Self {
         Self(Inner::V2 { bytes, at: 0, left: header.count, base: *header })
+    }
+
+    pub(super) fn resume(header: &BatchHeader, bytes: &'a [u8], from: Bookmark) -> Self {
+        Self(Inner::V2 { bytes, at: from.at, left: from.left, base: *header })
+    }
+
+    /// Returns the place for [`super::Batch::records_from`]. The old formats have none.
+    pub fn bookmark(&self) -> Option<Bookmark> {
+        match self.0 {
+            Inner::V2 { at, left, .. } => Some(Bookmark { at, left }),
+            _ => None,
+        }
     }
 
     pub(super) fn legacy(messages: InnerMessages<'a>) -> Self {

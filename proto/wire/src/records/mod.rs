@@ -28,7 +28,7 @@ pub use control::{ControlType, EndTxnMarker, control_batch};
 pub use convert::{down_convert, up_convert};
 pub use error::{Fault, RecordError, RecordsError};
 pub use filter::{Counts, Filter, Filtered};
-pub use iter::{Header, HeaderIter, Headers, Record, RecordIter};
+pub use iter::{Bookmark, Header, HeaderIter, Headers, Record, RecordIter};
 pub use legacy::MessageSetBuilder;
 pub use validate::{Origin, Validated, Validator};
 

@@ -26,6 +26,11 @@ messages! {
         assigned_partitions: Vec<TopicPartition>,
         user_data: Option<Bytes>,
     }
+    /// The user data in a subscription of Java's `StickyAssignor`. It has no version in front.
+    struct StickyUserData (0..=1) {
+        previous_assignment: Vec<TopicPartition>,
+        generation: i32 [1.., ignorable] = -1,
+    }
     struct TopicPartition {
         topic: Str,
         partitions: Vec<i32>,

@@ -1,0 +1,85 @@
+//! Standard output of the consumers. A slow reader does not block the thread, which also sends the heartbeats. The number of
+//! written bytes is exact at each moment, so that a commit passes no record that the reader cannot get.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::libc::PIPE_BUF;
+use nix::poll::{PollFd, PollFlags, poll};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+/// Limit of one wait for room. A tool that ends waits for the thread with that wait.
+const ROOM_WAIT_MS: u8 = 200;
+const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(crate) struct Output {
+    pub(crate) buffer: Vec<u8>,
+    written: usize,
+}
+
+impl Output {
+    /// The number of bytes of the buffer that an unfinished [`Self::flush`] has written.
+    pub(crate) fn written(&self) -> usize {
+        self.written
+    }
+
+    /// Writes the buffer, and empties it. Returns whether that has succeeded. The future may be dropped while it waits.
+    pub(crate) async fn flush(&mut self) -> bool {
+        while self.written < self.buffer.len() {
+            if !has_event(PollFlags::POLLOUT, 0) {
+                let _ = spawn_blocking(|| has_event(PollFlags::POLLOUT, ROOM_WAIT_MS)).await;
+                continue;
+            }
+
+            match nix::unistd::write(io::stdout(), next_piece(&self.buffer[self.written..])) {
+                Ok(size @ 1..) => self.written += size,
+                Err(Errno::EINTR | Errno::EAGAIN) => {}
+                _ => {
+                    report_failure();
+                    return false;
+                }
+            }
+        }
+
+        self.buffer.clear();
+        self.written = 0;
+        true
+    }
+}
+
+/// Returns as many bytes as a pipe with room takes without a wait. They end with a line if possible, so that a signal tears none.
+fn next_piece(rest: &[u8]) -> &[u8] {
+    let Some(piece) = rest.get(..PIPE_BUF) else {
+        return rest;
+    };
+    let line_end = piece.iter().rposition(|byte| *byte == b'\n');
+    line_end.map_or(piece, |at| &piece[..=at])
+}
+
+/// Waits for `work`. Returns `None` if the reader ends first, as `head` does on a quiet topic.
+pub(crate) async fn while_read<T>(work: impl Future<Output = T>) -> Option<T> {
+    let reader_end = async {
+        while !has_event(PollFlags::empty(), 0) {
+            sleep(READER_CHECK_INTERVAL).await;
+        }
+        report_failure();
+    };
+    tokio::select! {
+        done = work => Some(done),
+        () = reader_end => None,
+    }
+}
+
+/// Whether standard output has one of these events, an error, or no reader.
+fn has_event(events: PollFlags, wait_ms: u8) -> bool {
+    let stdout = io::stdout();
+    poll(&mut [PollFd::new(stdout.as_fd(), events)], wait_ms) == Ok(1)
+}
+
+fn report_failure() {
+    eprintln!("Unable to write to standard out, closing consumer.");
+}

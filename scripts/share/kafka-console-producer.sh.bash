@@ -23,7 +23,7 @@ _kafka__console__producer.sh() {
 
     case "${cmd}" in
         kafka__console__producer.sh)
-            opts="--topic --bootstrap-server --broker-list --sync --compression-codec --batch-size --max-partition-memory-bytes --message-send-max-retries --retry-backoff-ms --request-required-acks --request-timeout-ms --max-block-ms --max-memory-bytes --property --reader-config --line-reader --producer-property --producer.config --timeout --help --version"
+            opts="--topic --bootstrap-server --broker-list --sync --compression-codec --batch-size --max-partition-memory-bytes --message-send-max-retries --retry-backoff-ms --request-required-acks --request-timeout-ms --max-block-ms --metadata-expiry-ms --max-memory-bytes --property --reader-config --line-reader --producer-property --producer.config --timeout --help --version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -100,6 +100,13 @@ _kafka__console__producer.sh() {
                     return 0
                     ;;
                 --max-block-ms)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --metadata-expiry-ms)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

@@ -26,6 +26,7 @@ _kafka-console-producer.sh() {
 '*--request-required-acks=[Acknowledgements to wait for\: 0, 1, -1 or all]:ACKS:' \
 '*--request-timeout-ms=[Time that a broker may take to answer]:MS:' \
 '*--max-block-ms=[Time to wait for the topic'\''s metadata]:MS:' \
+'*--metadata-expiry-ms=[Time after which the tool looks for new partitions]:MS:' \
 '*--max-memory-bytes=[Memory for messages that wait to be sent]:BYTES:' \
 '*--property=[Property of the line reader\: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, headers.key.separator, ignore.error or null.marker. Also named --reader-property]:KEY=VALUE:' \
 '*--reader-config=[Property file for the line reader]:FILE:_files' \

@@ -23,7 +23,7 @@ _kafka-verifiable-consumer.sh() {
 '*--max-messages=[Number of messages to read. The default of -1 reads until a signal arrives]:COUNT:' \
 '*--session-timeout=[Session timeout (default\: 30000)]:MS:' \
 '*--reset-policy=[Start of a group without an offset\: earliest (the default), latest or none]:POLICY:' \
-'*--assignment-strategy=[Assignor of the partitions. Only RangeAssignor is supported]:CLASS:' \
+'*--assignment-strategy=[Assignor of the partitions. The default is RangeAssignor]:CLASS:' \
 '*--group-protocol=[Protocol of the group. Only classic is supported]:PROTOCOL:' \
 '*--consumer.config=[Property file for the consumer. Also named --command-config]:FILE:_files' \
 '*--verbose[Print each record]' \

@@ -53,6 +53,7 @@ const FILES: &[&str] = &[
 /// logs.
 const NO_KEYS: &[&str] = &[
     "acks",
+    "allow.auto.create.topics",
     "allow.everyone.if.no.acl.found",
     "authority.key",
     "authorizer.zookeeper.",
@@ -65,6 +66,10 @@ const NO_KEYS: &[&str] = &[
     "group.remote.assignor",
     "heartbeat.interval.ms",
     "kraft.version",
+    "linger.ms",
+    "max.poll.",
+    "max.request.size",
+    "metadata.max.age.ms",
     "metadata.version",
     "partition.assignment.strategy",
     "partitioner.class",

@@ -3,6 +3,7 @@
 mod apaches_group_tools;
 mod backup;
 mod check_json;
+mod client_keys;
 mod concurrent_changes;
 mod default_trust;
 mod doctor;
@@ -15,6 +16,7 @@ mod kafka_tools_load;
 mod kafka_tools_moves;
 mod kafka_tools_reset;
 mod later_days;
+mod long_runs;
 mod new_groups;
 mod partitioners;
 mod placement;

@@ -1,0 +1,265 @@
+//! Tools that meet slow readers, lost output, other members, and topics that change.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
+
+use harness::broker::{BrokerConfig, RawKafka, create_on};
+use harness::proc::{Process, binary, let_time_pass, run, wait_until};
+use harness::zk::{ZkConfig, ZkServer};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tempfile::TempDir;
+
+/// More than a pipe takes.
+const RECORDS: usize = 2000;
+const CONSUMER: &str = "kafka-console-consumer --topic t --from-beginning --consumer-property heartbeat.interval.ms=100";
+
+/// A broker with the topic `t`.
+struct Scene {
+    config: BrokerConfig,
+    _broker: Process,
+    _zookeeper: ZkServer,
+    dir: TempDir,
+}
+
+/// A tool that ends with its test.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+impl Running {
+    fn lines(&mut self) -> Lines<BufReader<ChildStdout>> {
+        BufReader::new(self.0.stdout.take().unwrap()).lines()
+    }
+
+    fn wait_for_status(&mut self) -> Option<i32> {
+        wait_until("the tool's end", || self.0.try_wait().unwrap().is_some());
+        self.0.wait().unwrap().code()
+    }
+}
+
+impl Scene {
+    fn new(partitions: usize) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let lines = [
+            "offsets.topic.num.partitions=1",
+            "group.initial.rebalance.delay.ms=0",
+            "group.min.session.timeout.ms=100",
+        ];
+        let config =
+            BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
+        let scene = Self { _broker: config.start(), config, _zookeeper: zookeeper, dir };
+        scene.create_topic(partitions);
+        scene
+    }
+
+    /// Each batch is compressed, and has the records of two polls.
+    fn with_records() -> Self {
+        let scene = Self::new(1);
+        let lines: String = (0..RECORDS).map(|number| format!("{number:0100}\n")).collect();
+        let producer =
+            "kafka-console-producer --topic t --compression-codec gzip --batch-size 124000";
+        run(scene.command(producer), lines.as_bytes()).success();
+        scene
+    }
+
+    fn create_topic(&self, partitions: usize) {
+        let mut client = RawKafka::connect(self.config.addr()).unwrap();
+        let request = create_on("t", vec![vec![0]; partitions]);
+        wait_until("the topic", || {
+            client.call(5, &request).unwrap().topics[0].error_code.is_none()
+        });
+        client.await_leaders("t");
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(binary("kafka-tools"));
+        command
+            .args(line.split_whitespace())
+            .args(["--bootstrap-server", &self.config.bootstrap()]);
+        command
+    }
+
+    fn ask(&self, line: &str) -> String {
+        run(self.command(line), b"").stdout
+    }
+
+    fn spawn(&self, line: &str, output: impl Into<Stdio>) -> Running {
+        Running(
+            self.command(line)
+                .stdin(Stdio::piped())
+                .stdout(output)
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap(),
+        )
+    }
+
+    /// Returns the numbers in a column of a group's description.
+    fn describe(&self, group: &str, option: &str, column: usize) -> Vec<usize> {
+        let table = self.ask(&format!("kafka-consumer-groups --describe --group {group} {option}"));
+        table.lines().filter_map(|row| row.split_whitespace().nth(column)?.parse().ok()).collect()
+    }
+
+    fn committed(&self, group: &str) -> usize {
+        self.describe(group, "--offsets", 3).iter().sum()
+    }
+
+    /// Returns the number of partitions of each member.
+    fn shares(&self, group: &str) -> Vec<usize> {
+        self.describe(group, "--members", 4)
+    }
+
+    fn ends(&self) -> Vec<usize> {
+        let ends = self.ask("kafka-get-offsets --topic t");
+        ends.lines().filter_map(|line| line.rsplit(':').next()?.parse().ok()).collect()
+    }
+}
+
+fn full_disk() -> Stdio {
+    File::options().write(true).open("/dev/full").unwrap().into()
+}
+
+fn closed_pipe() -> Stdio {
+    nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).unwrap().1.into()
+}
+
+#[test]
+fn consumer_stays_in_its_group_behind_a_slow_reader() {
+    let scene = Scene::with_records();
+    let line = format!(
+        "{CONSUMER} --group g --max-messages {RECORDS} --consumer-property session.timeout.ms=4000"
+    );
+    let mut consumer = scene.spawn(&line, Stdio::piped());
+    wait_until("the member", || scene.shares("g") == [1]);
+
+    let_time_pass(Duration::from_secs(5));
+    assert_eq!(scene.shares("g"), [1]);
+
+    assert!(consumer.lines().map(|line| line.unwrap().parse::<usize>().unwrap()).eq(0..RECORDS));
+    assert_eq!(scene.committed("g"), RECORDS);
+}
+
+#[test]
+fn consumer_leaves_after_the_poll_interval_and_returns() {
+    let scene = Scene::with_records();
+    let line = format!("{CONSUMER} --group g --consumer-property max.poll.interval.ms=1000");
+    let mut consumer = scene.spawn(&line, Stdio::piped());
+    let mut lines = consumer.lines();
+    lines.next().unwrap().unwrap();
+
+    wait_until("an empty group", || {
+        scene.ask("kafka-consumer-groups --describe --group g --state").contains("Empty")
+    });
+    assert!(lines.any(|line| line.unwrap().parse() == Ok(RECORDS - 1)));
+}
+
+#[test]
+fn consumer_commits_only_the_records_that_it_has_written() {
+    let scene = Scene::with_records();
+    for line in [
+        &format!("{CONSUMER} --group g")[..],
+        "kafka-verifiable-consumer --topic t --group-id g --enable-autocommit",
+    ] {
+        scene.spawn(line, full_disk()).wait_for_status();
+        assert_eq!(scene.committed("g"), 0, "{line}");
+    }
+
+    let mut consumer = scene.spawn(&format!("{CONSUMER} --group g"), Stdio::piped());
+    let mut lines = consumer.lines().peekable();
+    assert!(lines.peek().is_some());
+    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
+    consumer.wait_for_status();
+    assert!(scene.committed("g") <= lines.count());
+}
+
+#[test]
+fn consumer_of_a_quiet_topic_ends_with_its_reader() {
+    let scene = Scene::with_records();
+    let mut consumer = scene.spawn(CONSUMER, Stdio::piped());
+    assert_eq!(consumer.lines().take(RECORDS).count(), RECORDS);
+    assert_eq!(consumer.wait_for_status(), Some(0));
+}
+
+#[test]
+fn tool_without_output_finishes_its_work_and_keeps_its_status() {
+    let scene = Scene::new(1);
+    let status = |line: &str, output: Stdio| scene.spawn(line, output).wait_for_status();
+
+    let producer = "kafka-verifiable-producer --topic t --max-messages 3";
+    assert_eq!(status(producer, closed_pipe()), Some(0));
+    assert_eq!(status(producer, full_disk()), Some(1));
+    assert_eq!(scene.ends(), [6]);
+
+    assert_eq!(status("kafka-topics --create --topic t", closed_pipe()), Some(1));
+}
+
+#[test]
+fn producer_follows_added_partitions_and_a_smaller_new_topic() {
+    let scene = Scene::new(1);
+    let start = |option: &str| {
+        scene.spawn(&format!("kafka-console-producer --topic t --property parse.key=true --request-timeout-ms 30000 {option}"), Stdio::null())
+    };
+    let feed = |producer: &mut Running, total: usize| {
+        let lines: String = (0..20).map(|key| format!("{key}\tv\n")).collect();
+        producer.0.stdin.as_mut().unwrap().write_all(lines.as_bytes()).unwrap();
+        wait_until("the records", || scene.ends().iter().sum::<usize>() == total);
+    };
+
+    let mut watchful = start("--metadata-expiry-ms 0");
+    feed(&mut watchful, 20);
+    scene.ask("kafka-topics --alter --topic t --partitions 3");
+    wait_until("the partitions", || scene.ends().len() == 3);
+    feed(&mut watchful, 40);
+    assert!(!scene.ends().contains(&0));
+
+    let mut unaware = start("");
+    feed(&mut unaware, 60);
+    scene.ask("kafka-topics --delete --topic t");
+    scene.create_topic(1);
+    feed(&mut unaware, 20);
+}
+
+#[test]
+fn consumer_follows_a_larger_new_topic() {
+    let scene = Scene::new(1);
+    let line = format!("{CONSUMER} --group g --consumer-property allow.auto.create.topics=false");
+    let consumer = Process::spawn("consumer", scene.command(&line), &scene.dir.path().join("log"));
+    wait_until("the member", || scene.shares("g") == [1]);
+
+    scene.ask("kafka-topics --delete --topic t");
+    wait_until("the warning", || consumer.log().contains("t=UNKNOWN_TOPIC_OR_PARTITION"));
+    scene.create_topic(3);
+    wait_until("all partitions", || scene.shares("g") == [3]);
+}
+
+#[test]
+fn consumer_with_the_default_assignors_joins_a_cooperative_group() {
+    let scene = Scene::new(4);
+    let line = format!("{CONSUMER} --group g");
+    let setting =
+        "partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
+    let _first = scene.spawn(&format!("{line} --consumer-property {setting}"), Stdio::null());
+    wait_until("the first member", || scene.shares("g") == [4]);
+
+    let _second = scene.spawn(&line, Stdio::null());
+    wait_until("the second member", || scene.shares("g") == [2, 2]);
+    assert!(
+        scene
+            .ask("kafka-consumer-groups --describe --group g --state")
+            .contains("cooperative-sticky")
+    );
+
+    let internal = "kafka-console-consumer --include __.* --from-beginning --max-messages 1 --property print.offset=true \
+                    --property print.value=false --consumer-property exclude.internal.topics=false";
+    assert!(scene.ask(internal).starts_with("Offset:0"));
+}

@@ -405,7 +405,7 @@ impl Shared {
         partition: &TopicPartition,
         to: &Path,
     ) -> Result<Box<Log>, MoveError> {
-        // Compaction pauses until this is dropped.
+        // Compaction purges no deletion until this is dropped.
         let target = Arc::new(to.to_owned());
         let (copy, mut original) = self.begin_copy(id, partition, &target)?;
         let mut copy = Box::new(copy);

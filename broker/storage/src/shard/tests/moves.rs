@@ -194,25 +194,26 @@ async fn with_ten_records(manager: &LogManager) {
 
 /// The copy may have a value whose tombstone it has not reached yet.
 #[test]
-fn log_is_not_compacted_while_it_moves() {
+fn log_purges_no_deletion_while_it_moves() {
     let pair = Pair::new();
     let manager = pair.start();
-    let may_compact = async || {
+    let may_purge = async || {
         let asked = manager.shards().run_on(tp(0), |hosted| {
             hosted.set_config(LogConfig { compact: true, ..LogConfig::default() });
-            Ok(hosted.may_compact())
+            assert!(hosted.may_compact());
+            Ok(hosted.purgeable_end() > 0)
         });
         asked.await.unwrap().unwrap()
     };
 
     run(async {
         with_ten_records(&manager).await;
-        assert!(may_compact().await);
+        assert!(may_purge().await);
         let to = begin_slowly(&manager, &pair).await;
-        until("compaction to pause", async || !may_compact().await).await;
+        until("the hold", async || !may_purge().await).await;
 
         manager.shards().throttles().log_dirs.set_limit(None);
-        until("compaction to continue", async || may_compact().await).await;
+        until("the end of the hold", async || may_purge().await).await;
         assert!(has_moved(&manager, &to).await);
     });
     manager.close(BrokerEpoch(1));

@@ -123,6 +123,7 @@ struct Described {
     summary: LogSummary,
     producers: HashMap<i64, LastOf>,
     purgeable_end: i64,
+    is_moving: bool,
     has_damage: bool,
 }
 
@@ -393,11 +394,14 @@ impl Thread {
                 summary: hosted.log.summary(),
                 producers: hosted.log.last_of_producers(),
                 purgeable_end: hosted.purgeable_end(),
+                is_moving: hosted.is_being_copied(),
                 has_damage: hosted.log.stops_compaction(),
             }))
         });
         // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
-        let Ok(Some(Described { summary, producers, purgeable_end, has_damage })) = asked else {
+        let Ok(Some(Described { summary, producers, purgeable_end, is_moving, has_damage })) =
+            asked
+        else {
             return true;
         };
         if has_damage {
@@ -417,8 +421,9 @@ impl Thread {
                 return Ok(None);
             }
 
-            let gives_up_hold =
-                purgeable_end < dirty.first && self.gives_up_hold(partition, &summary, dirty);
+            // A move would start over after each purge, and might never end.
+            let may_give_up = purgeable_end < dirty.first && !is_moving;
+            let gives_up_hold = may_give_up && self.gives_up_hold(partition, &summary, dirty);
             let job = Job {
                 summary: summary.clone(),
                 dirty,

@@ -9,10 +9,17 @@ impl Partition {
     pub(in crate::shard) fn purgeable_end(&self) -> i64 {
         match self.role() {
             _ if mutants::is_active(Mutant::PurgeDuringAbsence) => self.log.high_watermark(),
+            _ if self.is_being_copied() => 0,
             Role::Leader(leader) if leader.is_isr_complete() => self.log.high_watermark(),
             Role::Follower { .. } => self.leaders_purgeable_end,
             Role::Leader(_) | Role::Unknown => 0,
         }
+    }
+
+    /// Whether a move copies the log. Its copy would keep the values of purged tombstones. But a move that waits for room must
+    /// not fill this disk too, so it starts over after a purge.
+    pub(in crate::shard) fn is_being_copied(&self) -> bool {
+        self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir))
     }
 
     /// Takes the notes and the high watermark of a leader's answer, before its batches are appended.

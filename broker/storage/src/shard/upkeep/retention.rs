@@ -57,13 +57,7 @@ impl Partition {
 
     pub(in crate::shard) fn may_compact(&self) -> bool {
         let is_ready = || !self.log.is_poisoned() && !self.log.waits_for_check();
-        self.log.config().compact && is_ready() && !self.is_being_copied() && !self.is_paused()
-    }
-
-    /// Whether a move copies the log. Its copy would keep the values of purged tombstones. But a move that waits for room must
-    /// not fill this disk too, so it starts over after a purge.
-    fn is_being_copied(&self) -> bool {
-        self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir))
+        self.log.config().compact && is_ready() && !self.is_paused()
     }
 
     /// Deletes the segments that are beyond the log's limits.
@@ -74,7 +68,9 @@ impl Partition {
         report: &RetentionReport,
         clock: &AgeClock,
     ) -> Result<(), LogError> {
-        if self.why_paused().is_some() {
+        // A move holds tombstones, which must not push live keys beyond `retention.bytes`. Apache's broker pauses here too.
+        let holds_for_move = self.log.config().compact && self.is_being_copied();
+        if self.is_paused() || holds_for_move {
             return Ok(());
         }
         if self.context.full.contains_log(self.log.dir()) {

@@ -42,6 +42,9 @@ use broker_common::ids::BrokerId;
 use super::file;
 use super::markers::{self, Marker};
 
+/// The extended attribute of a log's folder with the size of its deletions.
+const KEPT_NOTE: &str = "user.kept";
+
 /// A log holds this many bytes of deletions even on a nearly full disk, where a copy would find no room.
 pub(super) const ALWAYS_HELD_BYTES: u64 = 64 << 10;
 
@@ -109,17 +112,25 @@ pub(super) struct Purged {
     end: i64,
     /// Set while a new replica has all its records from one leader's log.
     sole_source: Option<Source>,
-    /// The size of the deletions that the last compaction has kept. It is 0 until the first one after a start.
+    /// The size of the deletions that the last compaction has kept.
     pub(super) kept_bytes: u64,
 }
 
 impl Purged {
-    pub(super) fn new(markers: &[Marker]) -> Self {
+    pub(super) fn new(markers: &[Marker], dir: &Path) -> Self {
         let ends = markers.iter().filter_map(|marker| match marker {
             Marker::PurgedBelow(offset) => Some(*offset),
             _ => None,
         });
-        Self { end: ends.max().unwrap_or(0), sole_source: None, kept_bytes: 0 }
+        let kept_bytes = file::attribute(dir, KEPT_NOTE).map_or(0, u64::from_be_bytes);
+        Self { end: ends.max().unwrap_or(0), sole_source: None, kept_bytes }
+    }
+
+    /// Notes the size for the next start too, because a broker that is off at night may compact only once in each run.
+    pub(super) fn note_kept(&mut self, bytes: u64, dir: &Path) {
+        if std::mem::replace(&mut self.kept_bytes, bytes) != bytes {
+            let _ = file::set_attribute(dir, KEPT_NOTE, &bytes.to_be_bytes());
+        }
     }
 
     pub(super) fn end(&self) -> i64 {

@@ -117,7 +117,7 @@ impl Log {
             has_rebuilt_epochs: false,
             dir_sync_end: 0,
             cleaned_to,
-            purged: Purged::new(&markers),
+            purged: Purged::new(&markers, dir),
             sole_isr: SoleIsr::default(),
             start: LogStart::new(log_start, &markers),
             damage: LogDamage::new(&markers),

@@ -605,6 +605,7 @@ impl Log {
             }
         }
 
+        self.purged.note_kept(other.purged.kept_bytes, &self.dir);
         self.purged.raise(other.purged.end(), &self.dir);
         if let Some(missed) = other.damage.missed.offsets() {
             self.damage.missed.add(&missed, &self.dir)?;

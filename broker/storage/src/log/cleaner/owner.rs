@@ -92,7 +92,7 @@ impl Log {
     /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
     pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, stats: Stats) {
         if self.continues(summary) {
-            self.purged.kept_bytes = stats.deletion_bytes;
+            self.purged.note_kept(stats.deletion_bytes, &self.dir);
             self.cleaned_to = Some(offset);
         }
     }

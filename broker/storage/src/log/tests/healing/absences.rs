@@ -75,6 +75,7 @@ fn held_segment_is_written_again_only_if_it_changes() {
         replica.log.roll(history.end, NOW).unwrap();
         let stats = compact_held(&mut replica.log, NOW);
         assert!(stats.deletion_bytes > 300_000);
+        replica.restart(|_| {});
         stats.written > 1000
     });
     assert_eq!(rewritten, [true, true, false, true, false]);

@@ -236,7 +236,9 @@ impl Log {
 
         // The new start is recorded first. After a crash, the deleted segments would otherwise count as lost.
         let start = next.base_offset.min(self.high_watermark);
-        self.record_start(start)?;
+        // A request may have recorded a later start, within the next segment.
+        let confirmed = self.start.recorded().unwrap_or(0).min(self.log_start());
+        self.record_start(start.max(confirmed))?;
         self.start.give_up_lost();
         self.raise_own_start(start);
 

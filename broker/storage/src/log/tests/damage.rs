@@ -195,6 +195,18 @@ fn power_cut_that_takes_only_deleted_records_is_no_damage() {
 }
 
 #[test]
+fn retention_keeps_the_marker_of_a_requested_start() {
+    let (dir, mut log) = fresh(config());
+    while log.segment_count() < 2 {
+        append(&mut log, &[vec![0; 200], vec![0]], NOW);
+    }
+    let start = log.log_end() - 1;
+    log.delete_on_request(start).unwrap();
+    assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+    assert!(dir.path().join(format!("log-start-{start}")).exists());
+}
+
+#[test]
 fn wrong_index_misplaces_no_truncation() {
     let (dir, size) = twenty(LogConfig { segment_bytes: 1 << 20, ..config() });
     let mut log = load(dir.path(), true, 20);

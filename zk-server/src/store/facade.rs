@@ -176,6 +176,10 @@ impl Store {
 
     /// Records in both folders how far the files reach. All that was appended is synced.
     pub fn update_pairing(&mut self) {
+        // The folders may be a restored backup by now, which does not reach that far.
+        if self.log.is_detached() {
+            return;
+        }
         let Some(end) = self.log.last_zxid() else {
             return;
         };
@@ -421,8 +425,11 @@ impl Store {
 
     /// Syncs, and gives back the space reserved for records that never came.
     pub fn close(&mut self) -> Result<Synced, StoreError> {
+        let is_detached = self.log.is_detached();
         let synced = self.log.close()?;
-        self.update_pairing();
+        if !is_detached {
+            self.update_pairing();
+        }
         Ok(synced)
     }
 }

@@ -303,3 +303,23 @@ fn removed_files_are_stored_again_only_on_request() {
     scrub(&data).success();
     assert!(!names(&data, "snapshot.").is_empty() && !doctor_reports_loss(&file));
 }
+
+#[test]
+fn backup_that_is_restored_before_the_stop_starts_without_a_finding() {
+    let dir = tempfile::tempdir().unwrap();
+    let config =
+        ZkConfig::new(dir.path()).line(&format!("dataLogDir={}/usb", dir.path().display()));
+    let file = config.write();
+    create(&config.start_ours(), "/saved");
+    run_in(dir.path(), "mkdir backup && cp -a data usb backup");
+    let mut server = config.start_ours();
+    create(&server, "/later");
+
+    run_in(dir.path(), "mkdir former && mv data usb former && mv backup/* .");
+    wait_until("the finding", || doctor_reports_loss(&file));
+    server.process.stop();
+
+    let server = config.start_ours();
+    assert!(has(&server, "/saved") && !has(&server, "/later"));
+    wait_until("the end of the finding", || !doctor_reports_loss(&file));
+}

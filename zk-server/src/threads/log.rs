@@ -594,9 +594,15 @@ pub(super) fn millis(elapsed: Duration) -> u64 {
 
 /// Ends the process at once: what was not synced was not acknowledged.
 fn exit_on_log_error(error: &StoreError) -> ! {
+    let is_missing = match error {
+        StoreError::Io { source, .. } => source.kind() == std::io::ErrorKind::NotFound,
+        other => matches!(other, StoreError::LostFiles),
+    };
+    let remedy =
+        if is_missing { "Check dataDir and dataLogDir" } else { "Free the disk or replace it" };
     tracing::error!(
         target: proto_runtime::logging::STARTUP,
-        "The transaction log cannot be written, stopping: {error}. Free the disk or replace it, then \
+        "The transaction log cannot be written, stopping: {error}. {remedy}, then \
          start again; if its files are still there, nothing that was acknowledged is lost"
     );
     // The lines may go to the disk that has failed.

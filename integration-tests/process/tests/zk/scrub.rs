@@ -163,8 +163,18 @@ fn members_restore_their_folders_and_only_report_their_epochs() {
     }
 
     let data = ensemble.member_dir(1).join("data");
-    run_in(&data, "echo 0 > version-2/acceptedEpoch");
-    assert!(scrub(&data).stderr.contains("acceptedEpoch is damaged"));
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        run_in(&data, &format!("echo 0 > version-2/{name}"));
+        assert!(scrub(&data).stderr.contains(&format!("{name} is damaged")));
+
+        ensemble.kill(1);
+        run_in(&data, &format!("rm version-2/{name}"));
+        ensemble.start(1, Kind::Ours);
+        ensemble.through(1, |client| client.create(&format!("/{name}"), 0));
+        wait_until("the end of the finding", || {
+            !fs::read_to_string(data.join("scrub.json")).unwrap().contains("another epoch")
+        });
+    }
 }
 
 #[test]

@@ -25,9 +25,8 @@ const MANY_TRIES: u32 = 5;
 /// and again each time this number of tries has passed.
 const TRIES_BETWEEN_LINES: u32 = 60;
 
-/// Binds the own addresses, with `electionPortBindRetry`.
-pub(super) async fn bind(net: &Arc<ElectionNet>) -> Result<Vec<Listener>, String> {
-    let max_tries = net.settings.bind_retry;
+/// Binds the own addresses, with no limit if `max_tries` is 0.
+pub(super) async fn bind(net: &Arc<ElectionNet>, max_tries: u32) -> Result<Vec<Listener>, String> {
     let mut tries = 0;
     loop {
         let own = net.own_addresses(&net.lock().active);
@@ -127,12 +126,8 @@ async fn try_probe(net: &ElectionNet, limit: Duration) -> bool {
 
 /// After a change of this server's own address: the old one is free when this begins.
 pub(super) async fn rebind(net: Arc<ElectionNet>) {
-    loop {
-        match bind(&net).await {
-            Ok(listeners) => return run(net, listeners).await,
-            Err(error) => tracing::error!("{error}"),
-        }
-        tokio::time::sleep(RETRY_AFTER).await;
+    if let Ok(listeners) = bind(&net, 0).await {
+        run(net, listeners).await;
     }
 }
 

@@ -195,7 +195,7 @@ impl ElectionNet {
         let net = self.clone();
         let (done, bound) = oneshot::channel();
         self.accept(async move {
-            let (result, listeners) = match accept::bind(&net).await {
+            let (result, listeners) = match accept::bind(&net, net.settings.bind_retry).await {
                 Ok(listeners) => (Ok(()), listeners),
                 Err(error) => (Err(error), Vec::new()),
             };

@@ -36,6 +36,8 @@ use pace::Pace;
 /// Name of the file in `dataDir` that requests a pass.
 pub const REQUEST_FILE: &str = "scrub.request";
 
+const WRONG_EPOCH: &str = "it is missing or has another epoch";
+
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after a start, or after a pass that has failed, in which no pass begins by itself.
 const START_DELAY: Duration = Duration::from_secs(600);
@@ -60,10 +62,15 @@ pub struct ScrubState {
 
 impl ScrubState {
     pub(super) fn read(data_dir: &Path) -> Self {
+        // This start has read the epochs, and has no other znodes than those of its files.
+        let mut report = Report::read(data_dir).unwrap_or_default();
+        let loss = Damage::of_lost_files("", 0);
+        report.damage.retain(|one| one.reason != loss.reason && one.reason != WRONG_EPOCH);
+
         Self {
             data_dir: data_dir.to_owned(),
             request_file: data_dir.join(REQUEST_FILE),
-            report: Mutex::new(Report::read(data_dir).unwrap_or_default()),
+            report: Mutex::new(report),
             open_requests: AtomicU64::new(0),
         }
     }
@@ -262,12 +269,11 @@ impl Scrubber {
     }
 
     fn report_wrong_epochs(&mut self) {
-        const REMEDY: &str =
-            "when the snapshots and logs are intact, restart this member while all others serve";
+        const REMEDY: &str = "when the snapshots and logs are intact and all other members serve, stop this one, remove that file, and start it";
         for path in self.wrong_epochs.drain(..) {
             let damage = Damage {
                 subject: path.display().to_string(),
-                reason: "it is missing or has another epoch".to_owned(),
+                reason: WRONG_EPOCH.to_owned(),
                 found_ms: now_ms(),
                 remedy: REMEDY.to_owned(),
             };

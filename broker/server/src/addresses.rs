@@ -237,7 +237,16 @@ pub fn own_hosts(config: &KafkaConfig) -> Vec<OwnHosts> {
         place: config.settings.location_of("listeners"),
         hosts: vec![point.host.clone()],
     };
-    config.listeners.iter().chain(controller).map(of_listener).collect()
+    let mut hosts = Vec::from_iter(config.listeners.iter().chain(controller).map(of_listener));
+
+    // Without a configured name, only the name service knows the one that clients have to get.
+    let unnamed = config.advertised_listeners.iter().find(|point| point.host.is_empty());
+    if let Some(point) = unnamed {
+        if names::canonical_host_name().is_err() {
+            hosts.push(OwnHosts { hosts: vec![names::host_name()], ..of_listener(point) });
+        }
+    }
+    hosts
 }
 
 pub(crate) async fn wait_for_own_hosts(config: &KafkaConfig) -> Result<(), StartError> {

@@ -400,6 +400,7 @@ impl Log {
         }
 
         let note = self.commit_note();
+        self.segments.active_mut().close_handles();
         self.segments.push(next);
         self.renew_commit_note(note);
         self.producers.set_map_end_offset(base);

@@ -142,7 +142,7 @@ struct Alert {
     /// The findings that follow from an outage.
     #[serde(default)]
     details: Vec<String>,
-    /// It is about this machine, so its end can be seen while other machines are down.
+    /// The finding is about this machine, so its end can be seen while other machines are down.
     #[serde(default)]
     is_local: bool,
     brokers: BTreeSet<i64>,

@@ -1,12 +1,15 @@
 //! Standard output of the consumers. A slow reader does not block the thread, which also sends the heartbeats. The number of
 //! written bytes is exact at each moment, so that a commit passes no record that the reader cannot get.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::libc::PIPE_BUF;
+use nix::libc::{O_NOCTTY, O_NONBLOCK, PIPE_BUF};
 use nix::poll::{PollFd, PollFlags, poll};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -14,6 +17,17 @@ use tokio::time::sleep;
 /// Limit of one wait for room. A tool that ends waits for the thread with that wait.
 const ROOM_WAIT_MS: u8 = 200;
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const STDOUT_LINK: &str = "/proc/self/fd/1";
+
+/// A terminal with room may take less than a piece. It is opened again, because the shell shares the flags of standard output.
+static TERMINAL: LazyLock<Option<File>> = LazyLock::new(|| {
+    let open = || File::options().write(true).custom_flags(O_NONBLOCK | O_NOCTTY).open(STDOUT_LINK);
+    io::stdout().is_terminal().then(open)?.ok()
+});
+
+/// A pipe with a name can get another reader before the next record.
+static HAS_NAME: LazyLock<bool> =
+    LazyLock::new(|| std::fs::read_link(STDOUT_LINK).is_ok_and(|target| target.is_absolute()));
 
 #[derive(Debug, Default)]
 pub(crate) struct Output {
@@ -29,15 +43,17 @@ impl Output {
 
     /// Writes the buffer, and empties it. Returns whether that has succeeded. The future may be dropped while it waits.
     pub(crate) async fn flush(&mut self) -> bool {
+        let stdout = io::stdout();
+        let target = TERMINAL.as_ref().map_or(stdout.as_fd(), AsFd::as_fd);
         while self.written < self.buffer.len() {
             if !has_event(PollFlags::POLLOUT, 0) {
                 let _ = spawn_blocking(|| has_event(PollFlags::POLLOUT, ROOM_WAIT_MS)).await;
                 continue;
             }
 
-            match nix::unistd::write(io::stdout(), next_piece(&self.buffer[self.written..])) {
+            match nix::unistd::write(target, next_piece(&self.buffer[self.written..])) {
                 Ok(size @ 1..) => self.written += size,
-                Err(Errno::EINTR | Errno::EAGAIN) => {}
+                Err(Errno::EINTR | Errno::EAGAIN) => sleep(Duration::from_millis(1)).await,
                 _ => {
                     report_failure();
                     return false;
@@ -63,7 +79,7 @@ fn next_piece(rest: &[u8]) -> &[u8] {
 /// Waits for `work`. Returns `None` if the reader ends first, as `head` does on a quiet topic.
 pub(crate) async fn while_read<T>(work: impl Future<Output = T>) -> Option<T> {
     let reader_end = async {
-        while !has_event(PollFlags::empty(), 0) {
+        while *HAS_NAME || !has_event(PollFlags::empty(), 0) {
             sleep(READER_CHECK_INTERVAL).await;
         }
         report_failure();

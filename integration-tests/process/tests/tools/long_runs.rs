@@ -140,10 +140,13 @@ fn consumer_stays_in_its_group_behind_a_slow_reader() {
         "{CONSUMER} --group g --max-messages {RECORDS} --consumer-property session.timeout.ms=4000"
     );
     let mut consumer = scene.spawn(&line, Stdio::piped());
-    wait_until("the member", || scene.shares("g") == [1]);
+    let terminal = nix::pty::openpty(None, None).unwrap();
+    let _on_terminal = scene.spawn(&line.replace("--group g", "--group h"), terminal.slave);
+    let are_members = || scene.shares("g") == [1] && scene.shares("h") == [1];
+    wait_until("the members", are_members);
 
     let_time_pass(Duration::from_secs(5));
-    assert_eq!(scene.shares("g"), [1]);
+    assert!(are_members());
 
     assert!(consumer.lines().map(|line| line.unwrap().parse::<usize>().unwrap()).eq(0..RECORDS));
     assert_eq!(scene.committed("g"), RECORDS);
@@ -188,6 +191,23 @@ fn consumer_of_a_quiet_topic_ends_with_its_reader() {
     let mut consumer = scene.spawn(CONSUMER, Stdio::piped());
     assert_eq!(consumer.lines().take(RECORDS).count(), RECORDS);
     assert_eq!(consumer.wait_for_status(), Some(0));
+}
+
+#[test]
+fn consumer_outlasts_a_reader_of_its_named_pipe() {
+    let scene = Scene::new(1);
+    let path = scene.dir.path().join("pipe");
+    nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    let open_reader = || File::options().read(true).write(true).open(&path).unwrap();
+    let first_reader = open_reader();
+    let output = File::create(&path).unwrap();
+    drop(first_reader);
+
+    let _consumer = scene.spawn(&format!("{CONSUMER} --group g"), output);
+    wait_until("the member", || scene.shares("g") == [1]);
+    let mut lines = BufReader::new(open_reader()).lines();
+    run(scene.command("kafka-console-producer --topic t"), b"late\n").success();
+    assert_eq!(lines.next().unwrap().unwrap(), "late");
 }
 
 #[test]

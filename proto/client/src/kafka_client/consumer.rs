@@ -14,6 +14,7 @@ use proto::kafka::{ErrorCode, Str};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::assignor::Assignor;
 use super::cluster::{Cluster, may_come};
 use super::connection::CallError;
 use super::fetcher::{
@@ -232,7 +233,7 @@ impl Consumer {
             if left.is_zero() {
                 tracing::warn!(
                     "consumer poll timeout has expired: the records of one poll were not read within max.poll.interval.ms. \
-                     This consumer leaves its group, which gets them again. Raise that time, or lower max.poll.records."
+                     This consumer leaves its group, and continues at the last commit, or by auto.offset.reset. Raise that time."
                 );
                 self.errands = JoinSet::new();
                 self.joined = false;
@@ -439,7 +440,8 @@ impl Consumer {
         kept.retain(|partition, _| membership.has_kept(partition));
 
         // In these protocols the partitions arrive later, when other members have given them up.
-        let may_arrive = membership.options().is_incremental || membership.is_cooperative();
+        let may_arrive = membership.options().is_incremental
+            || membership.chosen == Some(Assignor::CooperativeSticky);
         if assigned.is_empty() && !may_arrive && !self.known.is_empty() {
             let topics: Vec<&str> = self.known.keys().map(Str::as_str).collect();
             let line = format!(

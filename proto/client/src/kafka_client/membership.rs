@@ -120,6 +120,8 @@ pub struct Membership {
     generation: i32,
     /// the last assignment in the classic protocol
     claim: Claim,
+    /// the assignor that the group has chosen
+    pub(super) chosen: Option<Assignor>,
     /// the partitions that a cooperative member has owned throughout the last [`Self::join`]
     kept: BTreeSet<TopicPartition>,
     /// as the group's leader: how many partitions each topic had when they were shared out
@@ -151,6 +153,7 @@ impl Membership {
             member_id: Str::EMPTY,
             generation: -1,
             claim: Claim::NONE,
+            chosen: None,
             kept: BTreeSet::new(),
             shared: BTreeMap::new(),
         }
@@ -180,7 +183,7 @@ impl Membership {
     }
 
     /// Whether a classic member keeps its partitions during a rebalance. As in Java, each of its assignors must allow that.
-    pub(super) fn is_cooperative(&self) -> bool {
+    fn is_cooperative(&self) -> bool {
         self.options.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
 
@@ -418,6 +421,7 @@ impl Membership {
         };
 
         self.generation = joined.generation_id;
+        self.chosen = Some(assignor);
         self.shared.clear();
         let assignments = if joined.leader == joined.member_id && !joined.skip_assignment {
             self.assign_partitions(assignor, &joined).await?

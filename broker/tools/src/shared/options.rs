@@ -121,7 +121,7 @@ impl AdminClient {
         let mut options = ClientOptions {
             client_id: Str::from(set.get("client.id").unwrap_or("adminclient-1")),
             connect_timeout: timeout.min(ClientOptions::default().connect_timeout),
-            request_timeout: request.unwrap_or(timeout),
+            request_timeout: request.unwrap_or(timeout).min(api_timeout.unwrap_or(Duration::MAX)),
             ..ClientOptions::default()
         };
         options.security = set.finish()?;

@@ -248,8 +248,8 @@ let key = why.key();
 
     /// Reads the key stores that the `ssl.` keys name.
     fn tls_connector(&mut self) -> Result<Arc<Connector>, Failure> {
-        // the type of a store is seen in its bytes, and both versions of TLS are spoken
-        for key in ["ssl.keystore.type", "ssl.truststore.type", "ssl.protocol"] {
+        // the type of a store is seen in its bytes
+        for key in ["ssl.keystore.type", "ssl.truststore.type"] {
             self.get(key);
         }
 

@@ -55,7 +55,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 /// Returns the entry of each broker by its id. `state` follows the rack.
 pub(crate) async fn describe_brokers(cluster: &mut Cluster, state: &str) -> BTreeMap<i32, String> {
     let mut entries = BTreeMap::new();
-    for broker in cluster.brokers().to_vec() {
+    let brokers = cluster.brokers().to_vec();
+    for broker in brokers {
         let served = cluster.connect_broker(broker.node_id).await;
         let served = served.map_or_else(
             |error| format!("ERROR: {error}"),

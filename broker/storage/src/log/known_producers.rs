@@ -73,7 +73,8 @@ impl Share {
     pub(super) fn set(&mut self, own: usize) {
         if own > self.own {
             self.all.count.fetch_add(own - self.own, Ordering::AcqRel);
-        } else if own < self.own {
+        }
+        if own < self.own {
             self.all.count.fetch_sub(self.own - own, Ordering::AcqRel);
         }
         self.own = own;

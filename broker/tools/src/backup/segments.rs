@@ -51,7 +51,8 @@ pub(super) fn counted_segments(dir: &Path, partition: &Partition) -> io::Result<
             let size = fs::metadata(segment_path(dir, base))?.len();
             if base < tail.segment {
                 segments.push((base, size));
-            } else if base == tail.segment {
+            }
+            if base == tail.segment {
                 segments.push((base, size.min(tail.segment_bytes)));
             }
         }

@@ -47,7 +47,9 @@ impl PassedOver {
         first_us << self.refusals.saturating_sub(1).min(MAX_DOUBLINGS)
     }
 
+    /// Forgets the past election. A server that was unreachable then may be the only one that can lead next.
     pub(super) fn on_serving(&mut self) {
+        self.unreached.clear();
         self.refusals = 0;
     }
 

@@ -157,7 +157,9 @@ impl Log {
         let first = self.segments.index_of(offsets.start).unwrap_or(0);
         for segment in self.segments.range_mut(first..) {
             let base_offset = segment.base_offset;
-            let mut scanner = segment.scan_from(offsets.start.max(base_offset), Disk::Wait)?;
+            // The index only shortens the search, so its damage must not stop the log.
+            let indexed = segment.lookup(offsets.start.max(base_offset), Disk::Wait);
+            let mut scanner = segment.scan(indexed.unwrap_or(0));
             while let Some((_, header)) = scanner.next_header_past_damage(base_offset)? {
                 if header.offset >= offsets.end || *headers_left == 0 {
                     return Ok(None);

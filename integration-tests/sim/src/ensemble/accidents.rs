@@ -351,7 +351,8 @@ impl World {
         let server = &mut self.servers[index];
         server.disk.power_cycle();
         server.owed.clear();
-        let is_single = disks != Disks::Both;
+        // A member that waits for a refill may have lost its other folder already.
+        let is_single = disks != Disks::Both && !server.refills;
         let aftermath = &mut server.aftermath;
         (aftermath.is_struck, aftermath.must_be_whole) = (true, is_single);
         // An older copy may be of a moment at which the machine had a wrong disk.

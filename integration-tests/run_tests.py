@@ -78,6 +78,11 @@ def list_tests(program, *options):
     return [line.removesuffix(": test") for line in listed.stdout.splitlines() if line.endswith(": test")]
 
 
+def read_names(path: str) -> set[str]:
+    """Returns the lines of a file, without its comments."""
+    return {line for line in pathlib.Path(path).read_text().splitlines() if line and not line.startswith("#")}
+
+
 def find_jobs(options):
     jobs = []
     for suite, further in SUITES.items():
@@ -97,6 +102,7 @@ def find_jobs(options):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
         left_out = [] if options.all else list_tests(program, "--ignored")
+        left_out += [test for test in tests if f"{name}::{test}" in options.skip]
         if stage == "unit" or name == "sim":
             command = [program, "--test-threads=2", "--include-ignored", "--exact", *(f"--skip={test}" for test in left_out)]
             if len(tests) > len(left_out):
@@ -291,6 +297,7 @@ def main():
     parser.add_argument("--part", choices=["basic", "extended"], help="run only this part of the jobs")
     parser.add_argument("--all", action="store_true", help="also run the ignored tests")
     parser.add_argument("--match", default="", help="run only the jobs whose name has this pattern")
+    parser.add_argument("--skip", type=read_names, default=set(), help="a file that names tests to leave out, as PROGRAM::TEST")
     parser.add_argument("--jobs", type=int, help="run this many jobs at a time, whatever the load")
     options = parser.parse_args()
     sys.stdout.reconfigure(line_buffering=True)

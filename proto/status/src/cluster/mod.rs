@@ -84,6 +84,8 @@ pub struct Broker {
     pub rack: Option<String>,
     /// beginning of the state, in milliseconds since 1970
     pub since_ms: Option<i64>,
+    /// the last time that it left the cluster
+    pub left_ms: Option<i64>,
     pub log_dirs: Vec<LogDir>,
     /// the reason why the handshake or the login with a silent broker has failed
     pub refusal: Option<String>,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proto_runtime::format::text::format_first_names;
+use proto_runtime::process::clock::now_ms;
 use proto_status::cluster::Cluster;
 use proto_status::page::chart::{Chart, MAX_LINES, Unit};
 use proto_status::page::curves::{self, Curve, Measure};
@@ -61,11 +62,44 @@ impl Charts {
             all
         };
         let all = self.0.get_keyed(subject.href(), fetch).await;
-        add_charts(page, &all);
+        add_charts(page, &all, find_lost_past(&all, subject, cluster, now_ms()));
     }
 }
 
-fn add_charts(page: &mut Page, all: &ByBroker) {
+/// A broker whose curves from before it left are missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LostPast {
+    steps_ago: usize,
+    broker: i32,
+}
+
+/// Returns the latest loss that concerns the traffic of a subject.
+fn find_lost_past(
+    all: &ByBroker,
+    subject: &Subject,
+    cluster: &Cluster,
+    now_ms: i64,
+) -> Option<LostPast> {
+    let has_traffic = |id: &i32| match subject {
+        Subject::Overview => true,
+        Subject::Topic(name) => {
+            let topic = cluster.topics.get(name);
+            topic.is_some_and(|topic| topic.partitions.iter().any(|one| one.replicas.contains(id)))
+        }
+        _ => false,
+    };
+
+    let losses = all.iter().filter(|(id, _)| has_traffic(id)).filter_map(|(id, curves)| {
+        let left_ms = cluster.brokers.get(id)?.left_ms?;
+        let steps_ago = (now_ms.abs_diff(left_ms) / curves::STEP_MS) as usize + 1;
+        // A broker that has only lost its session still has its curves.
+        let has_past = curves.iter().flatten().any(|curve| curve.values.len() > steps_ago + 2);
+        (!has_past).then_some(LostPast { steps_ago, broker: *id })
+    });
+    losses.min()
+}
+
+fn add_charts(page: &mut Page, all: &ByBroker, lost: Option<LostPast>) {
     let of = |measure: Measure| {
         let each =
             all.iter().flat_map(|(id, curves)| curves.iter().flatten().map(move |one| (*id, one)));
@@ -74,7 +108,10 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
     let merged = |measure, join| curves::merge(of(measure).map(|(_, curve)| curve.clone()), join);
     let traffic = |measures: [Measure; 2]| {
         let line = |(name, measure): (&str, Measure)| {
-            let sum = merged(measure, |a, b| a + b).pop()?;
+            let mut sum = merged(measure, |a, b| a + b).pop()?;
+            // The others take over a broker's traffic. Next to a past without it, that would look like a rise.
+            let unknown = lost.map_or(0, |lost| sum.values.len().saturating_sub(lost.steps_ago));
+            sum.values[..unknown].fill(None);
             Some((name.to_owned(), sum.values))
         };
         ["in", "out"].into_iter().zip(measures).filter_map(line).collect()
@@ -110,7 +147,46 @@ fn add_charts(page: &mut Page, all: &ByBroker) {
 
     let missing = all.iter().filter(|(_, curves)| curves.is_none());
     let names = format_first_names(missing.map(|(id, _)| format!("broker {id}")));
-    if !names.is_empty() && !page.charts.is_empty() {
-        page.chart_note = Some(format!("The curves do not include {names}."));
+    let mut notes = Vec::new();
+    if !names.is_empty() {
+        notes.push(format!("The curves do not include {names}."));
+    }
+    let is_visible =
+        |lost: &LostPast| of(Measure::BytesIn).any(|(_, one)| one.values.len() > lost.steps_ago);
+    if let Some(lost) = lost.filter(is_visible) {
+        notes.push(format!("The traffic before broker {} left is unknown.", lost.broker));
+    }
+    if !notes.is_empty() && !page.charts.is_empty() {
+        page.chart_note = Some(notes.join(" "));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto_status::cluster::Broker;
+
+    use super::*;
+
+    #[test]
+    fn loss_of_a_broker_is_no_rise_in_traffic() {
+        let curves = |values: &[f32]| {
+            let values = values.iter().copied().map(Some).collect();
+            Some(vec![Curve { measure: Measure::BytesIn, subject: String::new(), values }])
+        };
+        let left = Broker { left_ms: Some(0), ..Broker::default() };
+        let cluster = Cluster { brokers: [(2, left)].into(), ..Cluster::default() };
+        let draw = |second| {
+            let all = vec![(1, curves(&[1.0, 1.0, 1.0, 2.0, 2.0])), (2, second)];
+            let mut page = Page::default();
+            add_charts(&mut page, &all, find_lost_past(&all, &Subject::Overview, &cluster, 15_000));
+            (page.charts[0].lines[0].1.clone(), page.chart_note)
+        };
+
+        for dead_or_restarted in [None, curves(&[0.0])] {
+            let (sum, note) = draw(dead_or_restarted);
+            assert_eq!(sum, [None, None, None, Some(2.0), Some(2.0)]);
+            assert!(note.unwrap().ends_with("before broker 2 left is unknown."));
+        }
+        assert_eq!(draw(curves(&[1.0, 1.0, 1.0, 0.0, 0.0])), (vec![Some(2.0); 5], None));
     }
 }

@@ -106,6 +106,7 @@ impl Memberships {
             if one.state == BrokerState::Up && !image.nodes.contains_key(id) {
                 one.state = BrokerState::Unregistered;
                 one.since_ms = now_ms;
+                one.left_ms = now_ms;
             }
         }
 

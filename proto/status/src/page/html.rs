@@ -285,7 +285,7 @@ fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
     html! {
         section.card id=(table.id) {
             table {
-                caption { (table.title) " " span.count { (number(table.total)) } }
+                caption { (table.title) " " span.count { (number(table.total + table.folded)) } }
                 thead { tr {
                     @for (column, class) in &columns {
                         (render_heading(query, table, table.columns[*column], *class))

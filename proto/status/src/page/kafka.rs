@@ -105,7 +105,7 @@ impl Cluster {
             }
             BrokerState::Silent => Cell::State(Level::Warning, "no answer"),
             BrokerState::Up if self.controller == Some(id) => Cell::State(Level::Ok, "controller"),
-            BrokerState::Up => Cell::State(Level::Neutral, "up"),
+            BrokerState::Up => Cell::State(Level::Ok, "up"),
         }
     }
 
@@ -320,6 +320,20 @@ mod tests {
 
     use super::*;
     use crate::cluster::State;
+
+    #[test]
+    fn folded_row_counts_as_all_its_partitions() {
+        let leaderless = |count| Topic {
+            partitions: vec![Partition { leader: -1, ..Partition::default() }; count],
+            ..Topic::default()
+        };
+        let topics = [("__consumer_offsets", 50), ("orders", 4)];
+        let topics = topics.map(|(name, count)| (name.to_owned(), leaderless(count)));
+        let cluster = Cluster { topics: topics.into(), ..Cluster::default() };
+
+        let table = cluster.unhealthy_table(&Query::parse(&[], false));
+        assert_eq!((table.rows.len(), table.total + table.folded), (5, 54));
+    }
 
     #[test]
     fn commands_fit_the_machine_and_silent_brokers_are_not_up() {

@@ -8,6 +8,8 @@ use crate::findings::Level;
 const PAGE_ROWS: usize = 100;
 /// Rows of a table on the overview.
 const OVERVIEW_ROWS: usize = 10;
+/// The label of a number of offsets, of which some may have no record.
+pub(super) const ESTIMATED_RECORDS: &str = "Estimated records";
 
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -19,12 +21,17 @@ pub struct Table {
     pub(super) skipped: usize,
     /// rows of the list that the search has found
     pub(super) total: usize,
+    /// items that have no row of their own, because one row stands for several
+    pub(super) folded: usize,
     /// text and target of the links to further rows
     pub(super) links: Vec<(&'static str, String)>,
 }
 
 /// The name of a column or a fact in JSON and in URLs: `In sync` is `in_sync`.
 pub(super) fn field_name(name: &str) -> String {
+    if name == ESTIMATED_RECORDS {
+        return "records_at_most".to_owned();
+    }
     name.to_lowercase().replace(' ', "_")
 }
 
@@ -59,7 +66,8 @@ impl Table {
         let skipped = (page - 1) * rows;
         let shown = skipped..total.min(skipped + rows);
         let shown = shown.map(|at| order.as_ref().map_or(at, |order| order[at]));
-        Self { id, title, columns, rows: shown.map(row).collect(), skipped, total, links }
+        let rows = shown.map(row).collect();
+        Self { id, title, columns, rows, skipped, total, folded: 0, links }
     }
 }
 

@@ -7,6 +7,7 @@ use proto_runtime::format::text::format_count;
 
 use super::{Cluster, Partition, Rated, Topic, is_internal};
 use crate::findings::rules::Health;
+use crate::page::table::ESTIMATED_RECORDS;
 use crate::page::{Cell, Query, Table};
 
 /// The number of records and the retention, by topic. Only a broker knows them.
@@ -54,7 +55,7 @@ impl Cluster {
             "State",
             "Partitions",
             "Replicas",
-            "Records at most",
+            ESTIMATED_RECORDS,
             "Retention",
             "Size",
             "With replicas",
@@ -67,7 +68,8 @@ impl Cluster {
             }
         };
         let total = topics.len() + folded.len().min(1);
-        Table::new(query, "topics", "Topics", columns, total, &row)
+        let table = Table::new(query, "topics", "Topics", columns, total, &row);
+        Table { folded: folded.len().saturating_sub(1), ..table }
     }
 }
 
@@ -111,5 +113,6 @@ pub(super) fn partition_table(
             ]
         }
     };
-    Table::new(query, id, title, columns, rated.len() + folded.len().min(1), &row)
+    let table = Table::new(query, id, title, columns, rated.len() + folded.len().min(1), &row);
+    Table { folded: folded.len().saturating_sub(1), ..table }
 }

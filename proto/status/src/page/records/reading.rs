@@ -39,7 +39,7 @@ pub(in crate::page) fn max_count_fact(
         let log = log.filter(|log| log.start >= 0 && log.end >= log.start)?;
         Some(sum.saturating_add(log.end - log.start))
     });
-    ("Records at most", Cell::number(sum))
+    (crate::page::table::ESTIMATED_RECORDS, Cell::number(sum))
 }
 
 /// The brokers that lead the partitions of one topic.

@@ -8,6 +8,8 @@ use proto_runtime::format::text;
 use proto_runtime::logging::without_hidden;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::is_internal;
+
 /// Bytes of the partitions that one event lists. An event with more concerns every partition, as far as is known.
 const MAX_LISTED_BYTES: usize = 256 << 10;
 /// Partitions or topics that a sentence names.
@@ -104,7 +106,10 @@ impl Partitions {
     }
 
     fn first_names(&self) -> Vec<String> {
-        let names = self.0.iter().flat_map(|(topic, partitions)| {
+        // Internal topics sort first, and would hide those that the owner knows.
+        let own = self.0.iter().filter(|(topic, _)| !is_internal(topic));
+        let internal = self.0.iter().filter(|(topic, _)| is_internal(topic));
+        let names = own.chain(internal).flat_map(|(topic, partitions)| {
             let whole = partitions.is_empty().then(|| topic.clone());
             let each = partitions.iter().map(move |p| format!("{topic}-{p}"));
             whole.into_iter().chain(each)

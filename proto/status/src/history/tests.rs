@@ -100,6 +100,14 @@ fn unwritable_events_stay_in_bounded_memory_until_the_disk_works() {
 }
 
 #[test]
+fn own_topics_are_named_before_internal_ones() {
+    let mut moved = Partitions::default();
+    (0..50).for_each(|n| moved.add("__consumer_offsets", n));
+    (0..2).for_each(|n| moved.add("orders", n));
+    assert_eq!(moved.to_string(), "orders-0, orders-1, __consumer_offsets-0 and 49 more");
+}
+
+#[test]
 fn ten_thousand_partitions_are_one_event() {
     let dir = tempfile::tempdir().unwrap();
     let recorder = Recorder::open(dir.path(), "broker 1");

@@ -98,10 +98,15 @@ def find_jobs(options):
         jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
     jobs.append(Job("unit", "plateau::units", [sys.executable, HERE / "plateau/tests/run.py"], HERE.parent))
+    # Only the tests of Rust can be marked as ignored.
+    if options.ignored:
+        jobs.clear()
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
         left_out = [] if options.all else list_tests(program, "--ignored")
+        if options.ignored:
+            left_out = [test for test in tests if test not in left_out]
         left_out += [test for test in tests if f"{name}::{test}" in options.skip]
         if stage == "unit" or name == "sim":
             command = [program, "--test-threads=2", "--include-ignored", "--exact", *(f"--skip={test}" for test in left_out)]
@@ -225,7 +230,7 @@ def count_results(text):
 
 def finish(job, progress, options):
     """Reports a job if it has ended, and returns whether it has."""
-    limit = LIMIT_OF_ALL_S if options.all else LIMIT_S
+    limit = LIMIT_OF_ALL_S if options.all or options.ignored else LIMIT_S
     if job.name.endswith(ONE_PROCESS):
         limit = max(limit, 2 * LIMIT_S)
     is_late = time.monotonic() - job.started > limit
@@ -296,6 +301,7 @@ def main():
     parser.add_argument("stages", nargs="+", choices=["unit", "simulation", "clients", "integration"])
     parser.add_argument("--part", choices=["basic", "extended"], help="run only this part of the jobs")
     parser.add_argument("--all", action="store_true", help="also run the ignored tests")
+    parser.add_argument("--ignored", action="store_true", help="run only the ignored tests")
     parser.add_argument("--match", default="", help="run only the jobs whose name has this pattern")
     parser.add_argument("--skip", type=read_names, default=set(), help="a file that names tests to leave out, as PROGRAM::TEST")
     parser.add_argument("--jobs", type=int, help="run this many jobs at a time, whatever the load")

@@ -3,6 +3,7 @@
 #
 #   scripts/test.sh                 the basic tests: all that are quick and need only Rust and Python
 #   scripts/test.sh extended        all others: Apache's servers, the clients' suites, machines with systemd, Docker, a browser
+#   scripts/test.sh ignored         only the tests that are marked as ignored, which each release needs: hours
 #   scripts/test.sh all             both, with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
 #   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel in an emulator: an hour
@@ -261,6 +262,10 @@ case ${1:-} in
     part=basic
     options+=(--match '^(?!(zk|broker|tools|scripts|repository)::\w+::)|^scripts::released::|^broker::start::')
     set -- unit integration
+    ;;
+  ignored)
+    options+=(--ignored)
+    set -- unit simulation integration
     ;;
   all)
     options+=(--all)

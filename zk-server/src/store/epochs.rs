@@ -118,20 +118,18 @@ pub fn load(disk: &dyn Disk, dir: &Path, last: Zxid) -> Result<Epochs, StoreErro
 
     // The log is ahead of the epoch. Only an interrupted synchronisation explains that, and it leaves a file behind.
     if of_last > current {
-        let unfinished = read_unfinished(disk, dir, EpochFile::Current);
-        let value = match unfinished {
-            Ok(Some(epoch)) => epoch.max(of_last),
-            // cut off while it was being written
-            Err(StoreError::BadEpoch { .. }) => of_last,
-            Ok(None) if was_updating(disk, dir)? => of_last,
+        match read_unfinished(disk, dir, EpochFile::Current) {
+            // Java takes the file's number, but the history of that epoch may not have arrived. The file may also be torn.
+            Ok(Some(_)) | Err(StoreError::BadEpoch { .. }) => {}
+            Ok(None) if was_updating(disk, dir)? => {}
             Ok(None) => {
                 return Err(StoreError::OldEpoch { dir: dir.to_owned(), current, last });
             }
             Err(error) => return Err(error),
-        };
-        write(disk, dir, EpochFile::Current, value)?;
-        notes.push(interrupted_sync_message(value));
-        current = value;
+        }
+        write(disk, dir, EpochFile::Current, of_last)?;
+        notes.push(interrupted_sync_message(of_last));
+        current = of_last;
     }
 
     let accepted = match read(disk, dir, EpochFile::Accepted)? {

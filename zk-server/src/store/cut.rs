@@ -150,8 +150,7 @@ pub fn truncate(
         });
     }
 
-    drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
-    cut_logs(disk, log_dir, zxid)
+    cut_history(disk, log_dir, snap_dir, zxid)
 }
 
 /// Whether log files or snapshots begin after `zxid`.
@@ -179,9 +178,7 @@ pub(super) fn finish_install(
         return set_aside_file(disk, installing).map(|_| ());
     };
 
-    let snapshots = list(disk, snap_dir, SNAPSHOT)?;
-    drop_newest_first(disk, snapshots.iter().filter(|f| f.zxid > zxid))?;
-    cut_logs(disk, log_dir, zxid)?;
+    cut_history(disk, log_dir, snap_dir, zxid)?;
     let path = snap_dir.join(name);
     disk.rename(installing, &path).map_err(StoreError::io("rename", installing))?;
     disk.sync_dir(snap_dir).map_err(StoreError::io("sync", snap_dir))
@@ -192,10 +189,23 @@ fn list(disk: &dyn Disk, dir: &Path, prefix: &str) -> Result<Vec<Named>, StoreEr
     Ok(names::sorted_by_zxid(dir, &entries, prefix))
 }
 
-/// Takes away the log records after `zxid`.
-fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreError> {
+/// Takes away the snapshots and the log records after `zxid`.
+fn cut_history(
+    disk: &dyn Disk,
+    log_dir: &Path,
+    snap_dir: &Path,
+    zxid: Zxid,
+) -> Result<(), StoreError> {
     let logs = list(disk, log_dir, LOG)?;
-    drop_newest_first(disk, logs.iter().filter(|f| f.zxid > zxid))?;
+    let snapshots = list(disk, snap_dir, SNAPSHOT)?;
+
+    // The newest file of either kind goes first, because a leader's snapshot may bridge a gap between two logs.
+    let mut newer: Vec<&Named> = logs.iter().chain(&snapshots).filter(|f| f.zxid > zxid).collect();
+    newer.sort_by_key(|file| file.zxid);
+    for file in newer.iter().rev() {
+        rename_with_prefix(disk, &file.path, DROPPED)?;
+    }
+
     let Some(file) = logs.iter().rev().find(|f| f.zxid <= zxid) else {
         return Ok(());
     };
@@ -229,16 +239,6 @@ fn cut_logs(disk: &dyn Disk, log_dir: &Path, zxid: Zxid) -> Result<(), StoreErro
             drop(rename_with_prefix(disk, &file.path, DROPPED)?)
         }
         Some(cut) => drop(cut_and_save_tail(disk, &file.path, cut, end, DROPPED)?),
-    }
-    Ok(())
-}
-
-fn drop_newest_first<'a>(
-    disk: &dyn Disk,
-    files: impl DoubleEndedIterator<Item = &'a Named>,
-) -> Result<(), StoreError> {
-    for file in files.rev() {
-        rename_with_prefix(disk, &file.path, DROPPED)?;
     }
     Ok(())
 }

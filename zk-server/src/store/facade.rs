@@ -151,6 +151,11 @@ impl Store {
 
     /// Fills `replay` from the files. Called once, before anything is appended.
     pub fn recover(&mut self, replay: &mut dyn Replay) -> Result<Recovered, StoreError> {
+        // A killed process may have left unsynced names. A power cut must not undo one on which this start has acted.
+        for dir in [&self.log_dir, &self.snap_dir] {
+            self.disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
+        }
+
         self.pairing.check_files()?;
         let recovery = Recovery {
             disk: &*self.disk,

@@ -153,6 +153,10 @@ impl Recovery<'_> {
         }
 
         reserve::trim_preallocation(self.disk, self.log_dir, torn)?;
+        self.sync_files()
+    }
+
+    fn sync_files(&self) -> Result<(), StoreError> {
         if let Some(newest) = self.list_logs()?.last() {
             let path = &newest.path;
             let open = self.disk.open(path, Access::ReadWrite);
@@ -199,7 +203,11 @@ impl Recovery<'_> {
         let dir = self.snap_dir;
         for entry in self.disk.list(dir).map_err(StoreError::io("list", dir))? {
             let finish = match &entry.name {
-                name if name.starts_with(INSTALLING) => cut::finish_install,
+                name if name.starts_with(INSTALLING) => {
+                    // A killed process may have cut the log without a sync.
+                    self.sync_files()?;
+                    cut::finish_install
+                }
                 name if name.starts_with(REFILLING) || name.starts_with(REPLACING) => {
                     refill::finish
                 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use super::disk::{DirEntry, Disk, read_small, remove_durably, replace_small};
 use super::error::{Mismatch, StoreError};
-use super::names::{self, DAMAGED, LOG, REFILLING, SNAPSHOT};
+use super::names::{self, DAMAGED, LOG, REFILLING, REPLACING, SNAPSHOT};
 use crate::ids::Zxid;
 use crate::mutants::{self, Mutant};
 
@@ -135,7 +135,9 @@ impl Pairing {
         }
 
         let logs = self.list(&self.log_dir)?;
-        let snapshot = newest(&self.list(&self.snap_dir)?, SNAPSHOT);
+        let snapshots = self.list(&self.snap_dir)?;
+        let has_unfinished = |prefix| snapshots.iter().any(|entry| entry.name.starts_with(prefix));
+        let snapshot = newest(&snapshots, SNAPSHOT);
         let log = newest(&logs, LOG);
         let Some(file) = of_data else {
             // Only the log folder is paired, so the disk of `dataDir` may be missing.
@@ -149,7 +151,7 @@ impl Pairing {
         self.refuse_if(is_foreign, Mismatch::OtherServer)?;
 
         // A leader's snapshot is complete, and the recovery is about to set all other files aside.
-        if self.list(&self.snap_dir)?.iter().any(|entry| entry.name.starts_with(REFILLING)) {
+        if has_unfinished(REFILLING) {
             self.id = file.id;
             return self.lower();
         }
@@ -160,6 +162,10 @@ impl Pairing {
 
         // An operator has removed snapshots, or has restored older files.
         if snapshot < file.snapshot {
+            // A replacement sets all snapshots aside too, but it has already changed the id.
+            if has_unfinished(REPLACING) {
+                self.id = file.id;
+            }
             return Ok(());
         }
 

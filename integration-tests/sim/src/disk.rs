@@ -25,6 +25,7 @@ use zk_server::store::disk::{Access, DirEntry, Disk, DiskFile};
 mod fault_names;
 mod file;
 mod medium;
+mod moments;
 #[cfg(test)]
 mod tests;
 
@@ -32,8 +33,9 @@ pub use fault_names::DEEDS;
 use fault_names::{FLIPPED, NAME_LOST, NO_ROOM, Step, TORN, UNSYNCED_LOST, crashed_at};
 use file::SimFile;
 use medium::{Inode, Names, Naming};
+pub use moments::{Moment, Stop};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct World {
     rng: Rng,
     inodes: BTreeMap<u64, Inode>,
@@ -56,6 +58,10 @@ struct World {
     sync_failed: bool,
     sync_time: Duration,
     deeds: BTreeMap<&'static str, u64>,
+    /// a sync of one folder leaves the names in the others unsynced
+    has_separate_folders: bool,
+    /// the state before each change, during [`SimDisk::record`]
+    moments: Option<Vec<Moment>>,
 }
 
 /// Paths and bytes of the files in a folder.
@@ -85,7 +91,16 @@ impl SimDisk {
             sync_failed: false,
             sync_time: Duration::from_micros(100),
             deeds: BTreeMap::new(),
+            has_separate_folders: false,
+            moments: None,
         })))
+    }
+
+    /// Returns a disk that syncs each folder alone, as if each one had its own device.
+    pub fn with_separate_folders(seed: u64) -> Self {
+        let disk = Self::new(seed);
+        disk.world().has_separate_folders = true;
+        disk
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
@@ -272,6 +287,7 @@ impl World {
     /// Counts a change; an error once the power is gone.
     fn change(&mut self, step: Step) -> io::Result<()> {
         self.alive()?;
+        self.record_moment();
         self.operations += 1;
         if self.power_fails_at.is_some_and(|at| self.operations >= at) {
             self.powered = false;
@@ -424,12 +440,16 @@ impl Disk for SimDisk {
         world.alive()
     }
 
-    fn sync_dir(&self, _: &Path) -> io::Result<()> {
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut world = self.world();
         world.change(Step::SyncDir)?;
         world.alive()?;
         for change in std::mem::take(&mut world.unsynced) {
-            change.apply(&mut world.durable);
+            if world.has_separate_folders && !change.is_in(dir) {
+                world.unsynced.push(change);
+            } else {
+                change.apply(&mut world.durable);
+            }
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::Path;
 
 const SECTOR: usize = 512;
 
@@ -27,7 +28,7 @@ pub(super) enum Naming {
 }
 
 /// The bytes of a file. Zeros at its end, which are reserved ahead of what is written, take no room here.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Contents {
     written: Vec<u8>,
     len: usize,
@@ -99,7 +100,7 @@ impl Contents {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Inode {
     /// as a running process sees it
     pub(super) live: Contents,
@@ -166,6 +167,11 @@ impl Inode {
 }
 
 impl Naming {
+    pub(super) fn is_in(&self, dir: &Path) -> bool {
+        let (Self::Link(path, _) | Self::Rename(_, path) | Self::Unlink(path)) = self;
+        Path::new(path).parent() == Some(dir)
+    }
+
     pub(super) fn apply(self, names: &mut Names) {
         match self {
             Self::Link(path, inode) => {

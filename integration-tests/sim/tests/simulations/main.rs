@@ -6,3 +6,4 @@ mod ensemble_mutants;
 mod ensembles;
 mod single_server;
 mod store_crash;
+mod store_stops;

@@ -43,86 +43,53 @@
 //!
 //! Preallocation: `fallocate` and the `ftruncate` after it would wait for the journal on the shard's thread.
 
-mod aborts;
-mod append;
-pub(crate) mod checkpoint;
-mod cleaner;
-mod commit_note;
-mod config;
-mod damage;
-mod decompression_cost;
-mod decompression_memory;
-mod deletions;
-mod epoch;
-mod error;
-pub mod file;
-mod full_disk;
-mod header_walk;
-mod hints;
-mod index;
-mod invariants;
-mod known_producers;
-mod limit;
-mod load;
-mod markers;
-mod offer;
-mod output;
+mod files;
+mod jobs;
 mod partition_log;
-pub(crate) mod path_error;
-mod producer;
-mod read;
-mod recover;
-mod replay;
-mod resume;
-mod retention;
-mod retention_report;
-mod retries;
-mod scan;
-mod sectors;
 mod segment;
-mod segments;
-mod set_aside;
-mod sole_isr;
-mod start;
-mod swap;
+mod state;
 #[cfg(test)]
 mod tests;
-mod truncate;
-mod txn_index;
 
 pub use broker_common::log_files::{AbortedTxn, EpochEntry};
 
-pub use append::{AppendInfo, valid_batch_prefix};
-pub use cleaner::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, Job, LastOf,
-    LogSummary, Stats, remove_unfinished,
+pub use files::config::LogConfig;
+pub use files::decompression_cost::{Search, TimestampAndOffset, is_slow_to_decompress};
+pub use files::decompression_memory::validate_within_memory;
+pub(crate) use files::decompression_memory::{cleaner_limit, read_within_memory};
+pub use files::error::LogError;
+pub use files::file::{self, Disk, NotCached, WriteBack};
+pub use files::missing::{DamagedRange, MissingRecords, RepairState, describe_offsets};
+pub use files::sectors::simulated as simulated_sectors;
+pub(crate) use files::{checkpoint, path_error};
+pub use jobs::cleaner::candidate::DirtyRange;
+pub use jobs::cleaner::clean::{
+    CleanError, CleanerBuffers, CleanerHost, FromFiles, Job, LastOf, Stats, remove_unfinished,
 };
-pub(crate) use commit_note::CheckpointStamp;
-pub use config::LogConfig;
-pub(crate) use damage::ReadLimits;
-pub use damage::{
-    DamageReport, DamagedRange, Findings, Inspection, MissingRecords, PeerAnswer, PeerRecords,
-    Repair, RepairOutcome, RepairState, Repaired, Room, describe_offsets,
-};
-pub use decompression_cost::{Search, is_slow_to_decompress};
-pub use decompression_memory::validate_within_memory;
-pub(crate) use decompression_memory::{cleaner_limit, read_within_memory};
-pub use deletions::DeletionNotes;
-pub(crate) use deletions::HoldCost;
+pub use jobs::follow_start::LeadersStart;
+pub(crate) use jobs::limit::StableSegment;
+pub use jobs::load::{Checkpointed, LoadOptions, Observer};
+pub use jobs::repair::inspection::Inspection;
+pub use jobs::repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired, Room};
+pub use jobs::retention_report::RetentionReport;
+pub(crate) use jobs::set_aside::copy_cuts;
+pub use partition_log::append::{AppendInfo, valid_batch_prefix};
+pub(crate) use partition_log::checked_read::ReadLimits;
+pub(crate) use partition_log::commit_note::CheckpointStamp;
+pub use partition_log::compaction::{CleanedSegment, LogSummary};
+pub use partition_log::flush::{FlushJob, FlushTicket};
+pub(crate) use partition_log::offer::Gauge;
+pub use partition_log::read::{EpochEnd, Isolation, ReadPlan};
+pub(crate) use partition_log::set_aside::record_set_aside_event;
+pub use partition_log::{Log, Offsets, ProducerTxnStatus};
+pub(crate) use segment::output::MAX_SEGMENT_BYTES;
+pub use segment::views::LastWrite;
+pub use state::damage::DamageReport;
+pub use state::damage::findings::Findings;
+pub use state::deletions::DeletionNotes;
+pub(crate) use state::deletions::HoldCost;
 #[cfg(test)]
-pub(crate) use epoch::LeaderEpochs;
-pub use error::LogError;
-pub use file::{Disk, NotCached, WriteBack};
-pub use known_producers::KnownProducers;
-pub(crate) use limit::StableSegment;
-pub use load::{Checkpointed, LoadOptions, Observer};
-pub(crate) use offer::Gauge;
-pub(crate) use output::MAX_SEGMENT_BYTES;
-pub use partition_log::{FlushJob, FlushTicket, Log, Offsets, ProducerTxnStatus};
-pub use read::{EpochEnd, Isolation, LastWrite, ReadPlan, TimestampAndOffset};
-pub(crate) use resume::bytes_to_check;
-pub use retention_report::RetentionReport;
-pub use sectors::simulated as simulated_sectors;
-pub use segments::FileToDelete;
-pub(crate) use set_aside::{copy_cuts, record_set_aside_event};
-pub use start::LeadersStart;
+pub(crate) use state::epoch::LeaderEpochs;
+pub use state::known_producers::KnownProducers;
+pub(crate) use state::resume::bytes_to_check;
+pub use state::segments::FileToDelete;

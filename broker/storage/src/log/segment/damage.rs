@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use broker_common::log_files::Flaw;
 
-use crate::log::DamagedRange;
+use crate::log::files::missing::DamagedRange;
 
 /// A damaged range with its place in a segment's file. A missing file has no bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::io;
 use broker_common::log_files::Continuity;
 
 use super::Segment;
-use crate::log::file::Disk;
+use crate::log::files::file::Disk;
 
 /// The offset after the last batch of a segment.
 #[derive(Debug, Clone, Copy)]

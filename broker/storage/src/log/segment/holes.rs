@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::{BatchPosition, DamageEvent, Segment, SegmentDamage};
-use crate::log::DamagedRange;
-use crate::log::file::{self, Disk, END_NOTE};
-use crate::log::markers::{self, Marker};
+use crate::log::files::file::{self, Disk, END_NOTE};
+use crate::log::files::markers::{self, Marker};
+use crate::log::files::missing::DamagedRange;
 
 static NO_DAMAGE: SegmentDamage = SegmentDamage::NONE;
 

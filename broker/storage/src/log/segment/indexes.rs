@@ -3,13 +3,12 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use broker_common::log_files::Continuity;
+use broker_common::log_files::{AbortedTxn, Continuity};
 
+use super::scan::{ScanError, Scanner, Step};
 use super::{DamageEvent, NEXT_SERIAL, Segment};
-use crate::log::AbortedTxn;
-use crate::log::file::Disk;
-use crate::log::scan::{ScanError, Scanner, Step};
-use crate::log::sectors::is_unreadable;
+use crate::log::files::file::Disk;
+use crate::log::files::sectors::is_unreadable;
 
 impl Segment {
     /// Whether the indexes are there and can be right; if not, the segment is to be recovered.

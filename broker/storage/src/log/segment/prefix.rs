@@ -7,7 +7,7 @@ use proto::checksum::{crc32c, crc32c_append};
 use proto::records::V2_OVERHEAD;
 
 use super::Segment;
-use crate::log::file::{self, DataFile, Disk};
+use crate::log::files::file::{self, DataFile, Disk};
 
 /// An attribute of a producer snapshot. Another format needs another name.
 const ATTRIBUTE: &str = "user.sync";

@@ -9,7 +9,7 @@
 use proto::checksum::{crc32c, crc32c_append};
 
 use super::Segment;
-use crate::log::file;
+use crate::log::files::file;
 
 /// An attribute of the time index, because the inode of the data has no room for another. Another format needs another name.
 const ATTRIBUTE: &str = "user.sum";

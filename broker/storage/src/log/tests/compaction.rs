@@ -8,6 +8,7 @@ use proto::records::{EndTxnMarker, MessageSetBuilder, control_batch, set_base_of
 
 use super::*;
 use crate::log::file::crash;
+use crate::log::state::producer;
 
 mod second_pass;
 

@@ -11,6 +11,7 @@ use proto::kafka::ErrorCode;
 use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
 
 use super::*;
+use crate::log::state::epoch;
 
 mod absences;
 mod copies;

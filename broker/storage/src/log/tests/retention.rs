@@ -2,8 +2,8 @@
 
 use broker_common::clock::AgeClock;
 
-use super::super::retention::Kept;
 use super::*;
+use crate::log::jobs::retention::Kept;
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]

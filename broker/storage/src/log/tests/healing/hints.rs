@@ -6,6 +6,7 @@ use broker_common::names::TopicPartition;
 
 use super::super::compaction::{RETENTION, compacted};
 use super::*;
+use crate::log::state::epoch;
 
 fn aborts_and_commits() -> History {
     let mut history = History::default();

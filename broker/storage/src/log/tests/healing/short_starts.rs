@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::io::Write;
 
 use super::*;
+use crate::log::state::producer;
 
 fn one_segment() -> LogConfig {
     LogConfig { segment_bytes: 1 << 20, ..config() }

@@ -1,0 +1,56 @@
+//! Renames a folder of a lower layer of overlayfs, which the system refuses with EXDEV.
+
+use std::path::Path;
+use std::{fs, io};
+
+use crate::log::files::path_error::with_path_context;
+
+/// Name of the copy while it is incomplete. It is inside the original, where no loader looks at folders.
+const UNFINISHED: &str = "renaming";
+
+/// Renames a file or a folder. After a crash, at least one of the two names has all of it.
+pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices && from.is_dir() => {}
+        done => return done,
+    }
+
+    let copy = from.join(UNFINISHED);
+    if copy.exists() {
+        fs::remove_dir_all(&copy)?;
+    }
+    link_all(from, &copy)?;
+    fs::rename(&copy, to)?;
+    to.parent().map_or(Ok(()), super::sync_dir)?;
+
+    // Premise: each file has a durable link under the new name.
+    fs::remove_dir_all(from)
+}
+
+fn link_all(from: &Path, to: &Path) -> io::Result<()> {
+    let entries: Vec<_> = fs::read_dir(from)?.collect::<io::Result<_>>()?;
+    fs::create_dir(to)?;
+    for entry in entries {
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            link_all(&entry.path(), &target)?;
+        } else {
+            fs::hard_link(entry.path(), target)?;
+        }
+    }
+    super::sync_dir(to)
+}
+
+/// Gives the folder of a deleted log another name, as [`super::rename_if_exists`] does. In a lower layer it removes the files at
+/// once, because their links would be copies, for which the upper layer may have no room.
+pub(crate) fn rename_deleted(from: &Path, to: &Path) -> io::Result<bool> {
+    match fs::rename(from, to) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            super::remove_dir(from)?;
+            super::create_dir(to).map(|()| true)
+        }
+        Err(error) => Err(with_path_context(from, "rename", error)),
+    }
+}

@@ -1,0 +1,429 @@
+//! Opening a partition's log: leftovers of interrupted work, index checks, recovery of what was not
+//! flushed, producer state. Mirrors Java's `LogLoader`.
+//!
+//! After an unclean stop only what lies past the recovery point is read and checked. A closed segment with a summary is not read.
+//!
+//! If a log ends before its checkpointed start after a crash, records were deleted and then its end was lost. It continues at the
+//! checkpointed start. Its former data is kept next to it, unless the log's own marker confirms that start.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use broker_common::ids::LeaderEpoch;
+use broker_common::log_files::{Continuity, EpochEntry};
+
+use super::recover::{Recovery, Written};
+use super::set_aside::remove_unfinished_cut;
+use super::swap::finish_swaps;
+use crate::log::files::config::LogConfig;
+use crate::log::files::error::LogError;
+use crate::log::files::file::{self, Disk};
+use crate::log::files::markers::{self, Marker};
+use crate::log::files::missing::describe_offsets;
+use crate::log::partition_log::Log;
+use crate::log::partition_log::full_disk::FreeSpace;
+use crate::log::partition_log::set_aside::SetAsideState;
+use crate::log::partition_log::sole_isr::SoleIsr;
+use crate::log::segment::names::{base_offset_of, segment_bases};
+use crate::log::segment::{DamageEvent, Prefix, Segment};
+use crate::log::state::damage::LogDamage;
+use crate::log::state::deletions::Purged;
+use crate::log::state::epoch::{EpochFile, LeaderEpochs};
+use crate::log::state::producer::{ProducerState, snapshot_path};
+use crate::log::state::resume::{Resume, ResumePoint};
+use crate::log::state::segments::Segments;
+use crate::log::state::start::LogStart;
+use crate::mutants::{self, Mutant};
+
+/// Options for opening a log.
+#[derive(Debug, Clone)]
+pub struct LoadOptions {
+    /// `topic-partition`
+    pub name: String,
+    pub config: LogConfig,
+    /// from `log-start-offset-checkpoint`
+    pub log_start: i64,
+    /// from `recovery-point-offset-checkpoint`
+    pub recovery_point: i64,
+    /// the log directory was closed cleanly
+    pub clean: bool,
+    /// The machine has not restarted, so the files have all that was written, except for an interrupted last write.
+    pub whole: bool,
+    pub now_ms: i64,
+}
+
+/// Further offsets that the checkpoints have for a log. They may be missing or outdated.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Checkpointed {
+    /// from `cleaner-offset-checkpoint`
+    pub cleaned_to: Option<i64>,
+    /// from `replication-offset-checkpoint`, or from the log's later note
+    pub high_watermark: i64,
+}
+
+/// Gets the bytes that recovery has checked since the last call, and says whether it is to go on.
+pub type Observer<'a> = &'a dyn Fn(u64) -> bool;
+
+impl Log {
+    /// Opens the log in `dir`, which exists; an empty directory becomes an empty log.
+    pub fn load(dir: &Path, options: LoadOptions) -> Result<Self, LogError> {
+        Self::load_observed(dir, options, Checkpointed::default(), &|_| true)
+    }
+
+    /// Loads a log, and fails when the observer says so.
+    pub fn load_observed(
+        dir: &Path,
+        options: LoadOptions,
+        checkpointed: Checkpointed,
+        observer: Observer<'_>,
+    ) -> Result<Self, LogError> {
+        let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
+        let Checkpointed { cleaned_to, high_watermark } = checkpointed;
+
+        // The folder is listed only once, because a start opens thousands of logs.
+        let names = finish_swaps(dir)?;
+        let markers = Marker::find_all(&names);
+        let (epoch_file, epochs) = EpochFile::open(dir)?;
+        let (epochs, epochs_damaged) = match epochs {
+            Ok(epochs) => (epochs, None),
+            Err(what) => (LeaderEpochs::default(), Some(what)),
+        };
+        let stored_epochs = epochs.clone();
+
+        let resume_point = ResumePoint::find(dir, &names, recovery_point);
+        let recovery_point = match resume_point {
+            Some(point) if !clean => recovery_point.max(point.offset),
+            _ => recovery_point,
+        };
+
+        let mut log = Self {
+            producers: ProducerState::new(&name, dir, &names),
+            name,
+            dir: dir.to_owned(),
+            config,
+            segments: Segments::new(),
+            epochs,
+            epoch_file,
+            log_end: 0,
+            high_watermark: 0,
+            recovery_point,
+            resume: Resume::default(),
+            poisoned: false,
+            free_space: FreeSpace::default(),
+            set_aside: SetAsideState::default(),
+            last_flush_ms: now_ms,
+            has_rebuilt_epochs: false,
+            dir_sync_end: 0,
+            cleaned_to,
+            purged: Purged::new(&markers, dir),
+            sole_isr: SoleIsr::default(),
+            start: LogStart::new(log_start, &markers),
+            damage: LogDamage::new(&markers),
+            has_lost_at_load: false,
+            flush_asked: 0,
+            flush_jobs: Vec::new(),
+            flush_times: None,
+        };
+
+        // Recovery has to know of lost segments, because it derives state from the batches after them.
+        let bases = segment_bases(&names);
+        if let Some(first_base) = bases.first() {
+            // Only the damaged file knew the start, so the other replicas have to show whether earlier segments are lost.
+            if epochs_damaged.is_some()
+                && log.start.recorded().is_none()
+                && log_start <= *first_base
+            {
+                log.record_start(0)?;
+            }
+            log.find_lost_start(*first_base, stored_epochs.earliest());
+
+            // A replay from such a snapshot would miss the deleted markers, and leave their transactions open.
+            if !clean && log.start.lost().is_none() {
+                log.producers.remove_snapshots(|offset| offset < *first_base)?;
+            }
+        }
+
+        // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
+        let has_no_producers = clean && !log.producers.has_snapshot();
+
+        let recovery = Recovery {
+            stored_epochs: stored_epochs.entries(),
+            stored_epochs_end: recovery_point,
+            stored_batch_ends: [recovery_point, high_watermark],
+            resume_point,
+            now_ms,
+            observer,
+        };
+        log.open_segments(&names, &bases, clean, &recovery)?;
+        if !clean {
+            remove_unfinished_cut(dir);
+            log.recover_unflushed(whole, &recovery)?;
+        }
+
+        let log_end = log.recover_log_end(clean, &recovery)?;
+        let log_start = log.log_start();
+        log.log_end = log_end;
+        log.free_space.written_end = log_end;
+
+        if clean && log_end < recovery_point {
+            tracing::warn!(
+                "[{}] The log ends at offset {log_end}, but ended at {recovery_point} when the broker was stopped: files are missing in {} or have lost their end. Put them back while the broker is stopped, or those records are lost",
+                log.name,
+                dir.display()
+            );
+        }
+
+        log.recovery_point = if clean { log_end } else { recovery_point.min(log_end) };
+        log.flush_asked = log.recovery_point;
+        log.start.raise(log.segments[0].base_offset);
+        log.high_watermark = log.log_start();
+
+        log.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
+        log.restore_resume_point(resume_point);
+        log.restore_producers(clean, has_no_producers, now_ms)?;
+        log.cut_unread(log_end);
+
+        log.segments.active_mut().create_files()?;
+        log.set_cleaned_to(cleaned_to);
+        log.find_suspects(&markers)?;
+        log.assert_layout();
+        Ok(log)
+    }
+
+    /// Trims the leader epochs to the recovered log. `parse_error` is set if their file is damaged, which is then rebuilt.
+    fn restore_epochs(
+        &mut self,
+        checkpointed_start: i64,
+        stored: &LeaderEpochs,
+        parse_error: Option<&str>,
+    ) -> Result<(), LogError> {
+        let is_missing =
+            stored.latest().is_none() && self.has_unread_epochs() && !self.ends_in_old_format();
+        let parse_error = parse_error.or(is_missing.then_some("is missing"));
+        if let Some(what) = parse_error {
+            tracing::warn!(
+                "[{}] leader-epoch-checkpoint {what}; rebuilding it from the log",
+                self.name
+            );
+            self.rebuild_epochs()?;
+        }
+
+        // Recovery derives the epochs from the batches that compaction has left. The first entry must still show the log's start.
+        if let Some((first, derived)) = stored.earliest().zip(self.epochs.earliest()) {
+            if (self.segments[0].base_offset..derived.start_offset).contains(&first.start_offset) {
+                self.epochs.insert(first.epoch, first.start_offset);
+            }
+        }
+
+        self.epochs.truncate_from_end(self.log_end);
+        self.epochs.truncate_from_start(checkpointed_start.min(self.shared_start()));
+
+        if parse_error.is_some() {
+            self.epoch_file.write(&self.epochs)?;
+        } else {
+            // The next flush writes any difference. Until then, recovery finds it again.
+            self.epochs.compare_with_stored(stored);
+        }
+        Ok(())
+    }
+
+    /// Returns whether batches may have leader epochs that recovery has not recorded.
+    fn has_unread_epochs(&mut self) -> bool {
+        if self.log_start() == self.log_end {
+            return false;
+        }
+
+        // Of the flushed segments, recovery reads only those with damaged indexes.
+        let has_flushed = self.recovery_point > self.segments[0].base_offset;
+        if has_flushed && self.epochs.latest().is_some() {
+            return true;
+        }
+
+        let first = self.segments[0].scan(0).next_header().ok().flatten();
+        self.segments[0].close_handles();
+        first.is_some_and(|(_, header)| {
+            header.leader_epoch >= 0 && self.epochs.epoch_for(header.offset).is_none()
+        })
+    }
+
+    /// Returns whether the last batch has a format without leader epochs. Its append has cleared the earlier epochs.
+    fn ends_in_old_format(&mut self) -> bool {
+        let last_offset = self.log_end - 1;
+        let Some(index) = self.segments.index_of(last_offset) else {
+            return false;
+        };
+
+        let last = self.segments[index].locate_header(last_offset, Disk::Wait).ok().flatten();
+        self.segments[index].close_handles();
+        last.is_some_and(|(_, header)| header.magic < 2)
+    }
+
+    /// Brings the producer state to the end of the recovered log.
+    fn restore_producers(
+        &mut self,
+        clean: bool,
+        has_no_producers: bool,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base_offset).collect();
+        // The batches that recovery has just read need not be read again, unless some of them are deleted.
+        let is_built_by_recovery = !clean
+            && self.producers.map_end_offset() == self.log_end
+            && bases.last().is_some_and(|base| self.log_start() <= *base);
+        let kept = bases.iter().copied().chain(self.resume.offset);
+        self.producers.remove_stray_snapshots(&kept.collect())?;
+
+        if !is_built_by_recovery {
+            self.producers.forget_all();
+            return self.rebuild_producers(
+                self.first_offset(),
+                self.log_end,
+                has_no_producers,
+                now_ms,
+            );
+        }
+
+        self.producers.forget_unreplicated();
+        self.producers.truncate_and_reload(self.first_offset(), self.log_end)?;
+        self.producers.init_last_seen(now_ms, self.config.producer_id_expiration_ms);
+        Ok(())
+    }
+
+    /// Opens the segments among the files `names`. Removes indexes without a data file, and rebuilds damaged ones.
+    fn open_segments(
+        &mut self,
+        names: &[String],
+        bases: &BTreeSet<i64>,
+        clean: bool,
+        recovery: &Recovery<'_>,
+    ) -> Result<(), LogError> {
+        for name in names {
+            let is_index = [".index", ".timeindex", ".txnindex"].iter().any(|s| name.ends_with(s));
+            if is_index && base_offset_of(name).is_some_and(|base| !bases.contains(&base)) {
+                tracing::warn!(
+                    "[{}] Removing index file {name}, which has no data file",
+                    self.name
+                );
+                file::remove_if_exists(&self.dir.join(name))?;
+            }
+        }
+
+        for &base in bases {
+            let mut segment = Segment::open(&self.dir, base, recovery.now_ms)?;
+            segment.forget_outdated_checksum();
+
+            // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
+            let next = bases.range(base + 1..).next();
+            let to_recover = !clean && next.is_none_or(|next| *next > self.recovery_point);
+            let is_summarized = !to_recover && next.is_some() && segment.load_summary().is_some();
+            if !to_recover && !is_summarized && !segment.are_indexes_sane()? {
+                tracing::warn!(
+                    "[{}] Rebuilding the indexes of segment {base}, which are missing or damaged",
+                    self.name
+                );
+                self.recover_segment(&mut segment, Written::Flushed, next.copied(), recovery)?;
+                segment.finish_reindex()?;
+            }
+            self.segments.push(segment);
+        }
+        Ok(())
+    }
+
+    fn rebuild_epochs(&mut self) -> Result<(), LogError> {
+        self.epochs.clear();
+        self.has_rebuilt_epochs = true;
+
+        // No checksum covers an epoch, so each batch waits for the next one to confirm it.
+        let mut unconfirmed = None;
+        for segment in self.segments.range_mut(..) {
+            let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
+            let mut scanner = segment.scan(0);
+            while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
+                let header = judged.header;
+                if header.magic < 2 {
+                    continue;
+                }
+                if let Some(previous) = unconfirmed.replace(header) {
+                    let epoch =
+                        self.epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
+                    self.epochs.recover(epoch, previous.offset);
+                }
+            }
+            segment.close_handles();
+        }
+
+        if let Some(last) = unconfirmed {
+            self.epochs.recover(LeaderEpoch(last.leader_epoch), last.offset);
+        }
+        Ok(())
+    }
+
+    /// Continues with the resume point that the start has found, once the segments are recovered.
+    pub(super) fn restore_resume_point(&mut self, point: Option<ResumePoint>) {
+        let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let bytes: u64 = self.segments.range(first..).map(Segment::size).sum();
+        let point = point.filter(|point| point.base == self.segments[first].base_offset);
+        // The recovery may have replaced the snapshot.
+        let point = point.filter(|at| Prefix::load(&snapshot_path(&self.dir, at.offset)).is_some());
+
+        self.resume.offset = point.map(|point| point.offset);
+        self.resume.later_bytes =
+            bytes.saturating_sub(point.map_or(0, |at| at.prefix.data_bytes()));
+    }
+
+    /// Finds the segments that have to be inspected after a start.
+    pub(super) fn find_suspects(&mut self, markers: &[Marker]) -> Result<(), LogError> {
+        for marker in markers {
+            let Marker::DamagedSegment(base) = *marker else { continue };
+            let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
+                markers::discard(&self.dir, marker.clone());
+                continue;
+            };
+            self.segments[index].note(DamageEvent::MarkerStored);
+            self.suspect(index);
+        }
+
+        for index in 0..self.segments.active_index() {
+            let summarized = self.segments[index].load_summary();
+            let end = match summarized {
+                None => self.segments[index].find_end()?.map(|end| end.offset),
+                known => known,
+            };
+            self.segments[index].close_handles();
+            let next_base = self.end_of_segment(index);
+            let fits = end.is_some_and(|end| {
+                end == next_base || (end < next_base && self.is_gap_expected(index, end))
+            });
+            if !fits {
+                self.suspect(index);
+            }
+
+            let needs_summary = summarized.is_none() && !self.segments[index].damage().is_present();
+            if let Some(end) = end.filter(|_| needs_summary) {
+                self.segments[index].store_summary(end);
+            }
+        }
+
+        self.retry_repairs();
+        self.damage.ends_at_ticks = [self.log_end; 2];
+        Ok(())
+    }
+
+    /// Notices at a start that the oldest segments are gone. The log's start is still that of `log-start-offset-checkpoint`.
+    pub(super) fn find_lost_start(&mut self, first_base: i64, first_epoch: Option<EpochEntry>) {
+        if mutants::is_active(Mutant::OverlookLostStart) {
+            return;
+        }
+        let first_epoch = first_epoch.map(|entry| entry.start_offset);
+        let Some(offsets) = self.start.find_lost(first_base, first_epoch) else {
+            return;
+        };
+
+        self.report_damage(&format!(
+            "This replica of {} is missing the {}: its oldest segment files are gone from {}. The broker asks the other replicas for them.",
+            self.name,
+            describe_offsets(&offsets),
+            self.dir.display()
+        ));
+    }
+}

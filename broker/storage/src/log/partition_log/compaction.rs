@@ -1,0 +1,188 @@
+//! Operations of a log's owner for the cleaner: it describes the log, and takes new segments in. Mirrors
+//! `replaceSegments` of Java's `LocalLog`.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use super::Log;
+use crate::log::files::config::LogConfig;
+use crate::log::files::error::LogError;
+use crate::log::jobs::cleaner::clean::Stats;
+use crate::log::segment::Segment;
+use crate::log::segment::txn_index::TxnChecksum;
+use crate::log::segment::views::SealedSegment;
+use crate::log::state::segments::Lineage;
+
+/// The description of a log that its owner gives to the cleaner.
+#[derive(Debug, Clone)]
+pub struct LogSummary {
+    pub dir: PathBuf,
+    pub config: LogConfig,
+    pub log_start: i64,
+    /// everything below was compacted once
+    pub first_dirty: i64,
+    pub last_stable: i64,
+    /// everything below is on stable storage
+    pub recovery_point: i64,
+    /// where the active segment begins
+    pub active: i64,
+    pub segments: Vec<SealedSegment>,
+    /// The size of the tombstones and markers that the last compaction has kept.
+    pub deletion_bytes: u64,
+    /// The checksums of all indexes of aborted transactions, the active one's included, if each has one.
+    pub(in crate::log) txn_checksums: Option<Vec<TxnChecksum>>,
+    pub(in crate::log) lineage: Lineage,
+    pub(in crate::log) copy_count: u32,
+}
+
+/// A segment that takes the place of others.
+#[derive(Debug)]
+pub struct CleanedSegment {
+    pub(in crate::log) replaces: Vec<SealedSegment>,
+    /// more than one only if the records do not fit into one
+    pub(in crate::log) segments: Vec<Segment>,
+    /// where what it replaces ended
+    pub end: i64,
+    /// The offset after the last tombstone or marker that this compaction has purged so far.
+    pub(in crate::log) purged_end: i64,
+    /// A replica may not have the deletions that were purged from these segments.
+    pub(in crate::log) purges_held: bool,
+}
+
+impl Log {
+    /// Describes the log for the cleaner's choice of what to compact.
+    pub fn summary(&self) -> LogSummary {
+        let sealed = self.segments.active_index();
+        let segments = self.segments.iter().take(sealed);
+        LogSummary {
+            dir: self.dir.clone(),
+            config: self.config.clone(),
+            log_start: self.log_start(),
+            first_dirty: self.first_dirty(),
+            last_stable: self.stable_end(),
+            recovery_point: self.recovery_point,
+            active: self.segments[sealed].base_offset,
+            segments: segments.map(|segment| segment.describe()).collect(),
+            deletion_bytes: self.purged.kept_bytes,
+            txn_checksums: self.segments.iter().map(|segment| segment.txns.checksum()).collect(),
+            lineage: self.segments.lineage(),
+            copy_count: self.copy_count(),
+        }
+    }
+
+    /// Returns whether the log was neither truncated nor copied again since the summary.
+    fn continues(&self, summary: &LogSummary) -> bool {
+        self.segments.lineage() == summary.lineage && self.copy_count() == summary.copy_count
+    }
+
+    /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
+    /// marker among them may still be truncated. The transaction's records would then be unreadable, and the older values
+    /// that they replaced would be gone.
+    fn stable_end(&self) -> i64 {
+        if self.high_watermark < self.producers.ends_known_from() {
+            self.first_dirty()
+        } else {
+            self.last_stable()
+        }
+    }
+
+    /// Everything below was compacted once.
+    pub fn first_dirty(&self) -> i64 {
+        let cleaned = self.cleaned_to.filter(|to| *to <= self.log_end);
+        cleaned.map_or(self.log_start(), |to| to.max(self.log_start()))
+    }
+
+    /// Where `cleaner-offset-checkpoint` says that compaction is; `None` where it has no entry.
+    pub fn cleaned_to(&self) -> Option<i64> {
+        self.cleaned_to
+    }
+
+    /// Returns the offset after the last tombstone or marker that was purged.
+    pub(crate) fn purged_end(&self) -> i64 {
+        self.purged.end()
+    }
+
+    /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
+    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, stats: Stats) {
+        if self.continues(summary) {
+            self.purged.note_kept(stats.deletion_bytes, &self.dir);
+            self.cleaned_to = Some(offset);
+        }
+    }
+
+    /// Prepares for the segments of a copy. Its source may have compacted these offsets less than this replica had, or more.
+    pub(in crate::log) fn note_copied(&mut self, offsets: &Range<i64>) {
+        self.cleaned_to = self.cleaned_to.map(|to| to.min(offsets.start));
+        self.purged.raise(offsets.end, &self.dir);
+    }
+
+    /// Replaces segments by their compacted version. Returns false if they have changed since the summary, or if the log was
+    /// truncated, replaced or found damaged.
+    ///
+    /// Premise: the log still has the segments that the compaction has read, with the newer records that replace the removed ones.
+    pub fn install_cleaned(
+        &mut self,
+        summary: &LogSummary,
+        cleaned: CleanedSegment,
+    ) -> Result<bool, LogError> {
+        self.check_usable()?;
+        let Some(replaced) = self.replaced_range(summary, &cleaned) else {
+            return Ok(false);
+        };
+
+        if cleaned.purges_held {
+            let stored = self.purged.raise_durably(cleaned.purged_end, &self.dir);
+            if self.is_out_of_room(&stored) {
+                return Ok(false);
+            }
+            self.poison_on_error(stored)?;
+        }
+
+        for base in cleaned.segments.iter().map(|segment| segment.base_offset) {
+            if !self.producers.outlasts_compaction(base)? {
+                self.producers.remove_snapshot(base)?;
+            }
+        }
+
+        self.purged.raise(cleaned.purged_end, &self.dir);
+        let done = self.segments.replace(replaced, cleaned.segments, None, &mut self.producers);
+        self.poison_on_error(done)?;
+        self.assert_layout();
+        Ok(true)
+    }
+
+    fn replaced_range(
+        &self,
+        summary: &LogSummary,
+        cleaned: &CleanedSegment,
+    ) -> Option<Range<usize>> {
+        // Damage that was found meanwhile must stay visible.
+        if !self.continues(summary) || self.stops_compaction() {
+            return None;
+        }
+
+        let base = cleaned.segments.first()?.base_offset;
+        let first = self.segments.iter().position(|s| s.base_offset == base)?;
+        let replaced = first..first + cleaned.replaces.len();
+        // the active one is never among them
+        if replaced.end >= self.segments.len() {
+            return None;
+        }
+
+        let segments = self.segments.range(replaced.clone());
+        let mut pairs = segments.zip(&cleaned.replaces);
+        pairs.all(|(is, was)| is_same_segment(is, was)).then_some(replaced)
+    }
+
+    /// Whether everything that the summary names from this offset on is still there.
+    pub fn matches_summary(&self, summary: &LogSummary, from: i64) -> bool {
+        let is_there =
+            |was: &SealedSegment| self.segments.iter().any(|is| is_same_segment(is, was));
+        let mut named = summary.segments.iter().filter(|s| s.base_offset >= from);
+        self.continues(summary) && named.all(is_there)
+    }
+}
+
+fn is_same_segment(is: &Segment, was: &SealedSegment) -> bool {
+    is.base_offset == was.base_offset && is.size() == was.size
+}

@@ -1,0 +1,221 @@
+//! Flushes a log. The log plans a sync, another thread runs it, and its end raises the recovery point.
+
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use proto_runtime::metrics::Latency;
+
+use super::Log;
+use crate::log::files::error::LogError;
+use crate::log::files::file::{self, UnsyncedFile, WriteBack};
+use crate::log::files::path_error::is_out_of_descriptors;
+use crate::log::segment::Segment;
+use crate::log::state::epoch::EpochWrite;
+use crate::log::state::resume::PendingPoint;
+use crate::log::state::segments::Lineage;
+
+/// A flush waits this long for a free descriptor, and retries at this interval.
+const MAX_DESCRIPTOR_WAIT: Duration = Duration::from_secs(10);
+
+const DESCRIPTOR_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
+#[derive(Debug)]
+pub struct FlushJob {
+    pub(super) files: Vec<UnsyncedFile>,
+    pub(in crate::log) epochs: Option<EpochWrite>,
+    /// Small files that need not exist.
+    pub(in crate::log) paths: Vec<PathBuf>,
+    /// only when files came or went since it was last synced
+    pub(in crate::log) dir: Option<PathBuf>,
+    pub(in crate::log) ticket: FlushTicket,
+    pub(super) times: Option<Arc<Latency>>,
+}
+
+impl FlushJob {
+    pub fn ticket(&self) -> FlushTicket {
+        self.ticket.clone()
+    }
+
+    /// Blocks until all of it is on stable storage. Never to be retried when it failed.
+    #[allow(clippy::disallowed_methods, reason = "measures the disk")]
+    pub fn run(&self) -> io::Result<()> {
+        let begun = Instant::now();
+
+        // Only an open fails for lack of descriptors, so no failed sync is repeated.
+        while let Err(error) = self.sync_files() {
+            if !is_out_of_descriptors(&error) || begun.elapsed() > MAX_DESCRIPTOR_WAIT {
+                return Err(error);
+            }
+            std::thread::sleep(DESCRIPTOR_RETRY_INTERVAL);
+        }
+
+        if let Some(times) = &self.times {
+            times.record(begun.elapsed());
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "opens the small files")]
+    fn sync_files(&self) -> io::Result<()> {
+        // Files that go to the disk together share one commit of the file system's journal.
+        if !self.paths.is_empty() {
+            for opened in self.paths.iter().filter_map(|path| File::open(path).ok()) {
+                WriteBack::last_piece(Arc::new(opened)).start();
+            }
+            self.files.iter().for_each(UnsyncedFile::start_write_back);
+        }
+
+        self.files.iter().try_for_each(UnsyncedFile::sync)?;
+        self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
+        self.paths.iter().try_for_each(|path| file::sync_path(path))?;
+        self.dir.as_deref().map_or(Ok(()), file::sync_dir)
+    }
+}
+
+/// Range that a flush job has made durable; ignored if the log was truncated meanwhile.
+#[derive(Debug, Clone)]
+pub struct FlushTicket {
+    pub(super) lineage: Lineage,
+    up_to: i64,
+    pub(in crate::log) resume_point: Option<Arc<PendingPoint>>,
+}
+
+impl Log {
+    /// Returns the flush jobs of rolled segments.
+    pub fn take_flush_jobs(&mut self) -> Vec<FlushJob> {
+        std::mem::take(&mut self.flush_jobs)
+    }
+
+    /// Returns the part of the active segment that is due to be written back.
+    pub fn take_write_back(&mut self) -> Option<WriteBack> {
+        self.segments.active_mut().take_write_back()
+    }
+
+    /// A job for everything that is not yet on stable storage; `None` if all is.
+    pub fn flush_job(&mut self) -> Result<Option<FlushJob>, LogError> {
+        self.check_usable()?;
+        if self.recovery_point >= self.log_end {
+            return Ok(None);
+        }
+
+        self.flush_jobs.clear(); // this one covers them
+        let job = self.job_up_to_end();
+        self.poison_on_error(job).map(Some)
+    }
+
+    pub(super) fn job_up_to_end(&mut self) -> io::Result<FlushJob> {
+        let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let mut files = Vec::new();
+        for index in first..self.segments.active_index() {
+            files.extend(self.segments[index].files_to_sync()?);
+        }
+
+        // The active segment's indexes are rebuilt after a crash, so its data is enough.
+        files.push(self.segments.active_mut().data_to_sync()?);
+
+        let ticket = self.flush_ticket(self.log_end);
+        if self.segments.take_dir_changed() {
+            self.dir_sync_end = self.log_end;
+        }
+
+        let dir = (self.recovery_point < self.dir_sync_end).then(|| self.dir.clone());
+        Ok(FlushJob {
+            files,
+            epochs: self.epoch_file.to_write(&self.epochs),
+            paths: Vec::new(),
+            dir,
+            ticket,
+            times: self.flush_times.clone(),
+        })
+    }
+
+    pub(super) fn flush_ticket(&self, up_to: i64) -> FlushTicket {
+        FlushTicket { lineage: self.segments.lineage(), up_to, resume_point: None }
+    }
+
+    /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
+    pub fn on_flush_done(
+        &mut self,
+        ticket: FlushTicket,
+        result: io::Result<()>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        if !ticket.lineage.is_same_log(&self.segments.lineage()) {
+            // of a log that was deleted, and whose files may be gone
+            return Ok(());
+        }
+        if let Some(refused) = self.disk_full_flush_error(&result) {
+            return Err(refused);
+        }
+
+        self.poison_on_error(result)?;
+        self.check_usable()?;
+        if ticket.lineage != self.segments.lineage() {
+            return Ok(());
+        }
+        self.recovery_point = self.recovery_point.max(ticket.up_to);
+        self.last_flush_ms = now_ms;
+
+        let Some(point) = ticket.resume_point else { return Ok(()) };
+        let stored = self.store_resume_point(ticket.up_to, &point);
+        self.poison_on_error(stored)
+    }
+
+    /// Flushes here and now.
+    pub fn flush(&mut self, now_ms: i64) -> Result<(), LogError> {
+        match self.flush_job()? {
+            Some(job) => self.on_flush_done(job.ticket(), job.run(), now_ms),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether unflushed records have waited longer than `flush.ms`. Also true if the clock was set back: they would
+    /// otherwise wait until it has caught up.
+    pub fn is_flush_due(&self, now_ms: i64) -> bool {
+        let waited = now_ms - self.last_flush_ms;
+        self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
+    }
+
+    /// Queues a job for [`Self::take_flush_jobs`] if `flush.ms` has passed.
+    pub fn queue_due_flush(&mut self, now_ms: i64) -> Result<(), LogError> {
+        if self.is_flush_due(now_ms) {
+            let job = self.flush_job()?;
+            self.flush_jobs.extend(job);
+            // the next one is due a while after this one began, however long it takes
+            self.last_flush_ms = now_ms;
+        }
+        Ok(())
+    }
+
+    /// Flushes are measured from now on.
+    pub fn set_flush_metric(&mut self, times: Arc<Latency>) {
+        self.flush_times = Some(times);
+    }
+
+    /// Flushes and closes all files, with a producer snapshot at the end.
+    pub fn close(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        let closed = self.close_files();
+        self.poison_on_error(closed)?;
+        self.recovery_point = self.log_end;
+        self.last_flush_ms = now_ms;
+        Ok(())
+    }
+
+    fn close_files(&mut self) -> io::Result<()> {
+        if let Some(path) = self.producers.take_snapshot()? {
+            file::sync_path(&path)?;
+        }
+        self.segments.active_mut().seal()?;
+        for i in self.segments.index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
+            self.segments[i].files_to_sync()?.iter().try_for_each(UnsyncedFile::sync)?;
+        }
+        self.segments.range_mut(..).for_each(Segment::close_handles);
+        self.epoch_file.write(&self.epochs)?;
+        file::sync_dir(&self.dir)
+    }
+}

@@ -1,0 +1,170 @@
+//! Decides which records a truncation has to keep. `log/jobs/set_aside.rs` writes their copy.
+
+use std::io;
+use std::ops::Range;
+
+use broker_common::set_aside::{self, Cause, Note};
+use proto_runtime::format::text::format_size;
+use proto_status::history::{self, Event, Kind, Partitions};
+
+use super::Log;
+use crate::log::files::error::LogError;
+use crate::log::files::file::{self, Disk};
+use crate::log::segment::to_io_error;
+use crate::log::state::cut::Prepared;
+
+/// Name of the file with the last high watermark at which this log acknowledged records that it could not commit.
+const ACKNOWLEDGED_ALONE: &str = "acknowledged-alone";
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::log) struct SetAsideState {
+    pub(in crate::log) is_off: bool,
+    /// the log has the error line about a truncation that waits for room
+    is_wait_logged: bool,
+    /// the content of [`ACKNOWLEDGED_ALONE`], if this run has written it
+    alone_at: Option<i64>,
+}
+
+/// The parts of a log that a truncation removes.
+pub(in crate::log) struct Scope {
+    pub(in crate::log) first_offset: i64,
+    /// indexes of the segments that are removed as a whole
+    pub(in crate::log) whole: Range<usize>,
+    /// position from which the segment before those is removed
+    pub(in crate::log) tail_position: Option<u64>,
+}
+
+impl Log {
+    /// Sets whether truncations keep their records. They do by default.
+    pub fn set_keeps_cuts(&mut self, keeps: bool) {
+        self.set_aside.is_off = !keeps;
+    }
+
+    /// Notes that this leader acknowledges records while its ISR is too small to commit them. Until the high watermark rises
+    /// again, a cut treats them as committed. The file is as durable as those records: neither is synced.
+    pub(crate) fn note_acknowledged_alone(&mut self) {
+        if self.set_aside.alone_at == Some(self.high_watermark) {
+            return;
+        }
+
+        // After an error, the next append tries again.
+        let text = self.high_watermark.to_string();
+        if file::write_plain(&self.dir.join(ACKNOWLEDGED_ALONE), text.as_bytes()).is_ok() {
+            self.set_aside.alone_at = Some(self.high_watermark);
+        }
+    }
+
+    /// Returns the offset below which clients rely on the records.
+    pub(in crate::log) fn read_acknowledged_end(&self) -> i64 {
+        let alone_at = match file::read_if_exists(&self.dir.join(ACKNOWLEDGED_ALONE)) {
+            Ok(None) => return self.high_watermark,
+            Ok(Some(bytes)) => String::from_utf8_lossy(&bytes).parse::<i64>().ok(),
+            Err(_) => None,
+        };
+        let has_committed_since = alone_at.is_some_and(|offset| offset < self.high_watermark);
+        if has_committed_since { self.high_watermark } else { self.log_end }
+    }
+
+    /// Succeeds if the records of `note` may be removed although `error` has prevented their copy. Committed records wait for
+    /// free space, and any other error of the disk stops the log.
+    pub(in crate::log) fn check_cut_without_copy(
+        &mut self,
+        note: Note,
+        error: io::Error,
+    ) -> Result<(), LogError> {
+        if !file::is_full(&error) {
+            return self.poison_on_error(Err(error));
+        }
+
+        let name = &self.name;
+        let first = note.first_offset;
+        let last = note.end_offset - 1;
+
+        // Premise: no record of the cut is known to be committed.
+        if !note.is_committed() {
+            tracing::info!(
+                "[{name}] The uncommitted offsets {first} to {last} are not set aside: {error}"
+            );
+            return Ok(());
+        }
+
+        let Some(broker) = self.free_space.broker else {
+            return self.poison_on_error(Err(error));
+        };
+        if !self.set_aside.is_wait_logged {
+            self.set_aside.is_wait_logged = true;
+            tracing::error!(
+                "[{name}] This replica waits for disk space: its leader does not have the committed offsets {first} to \
+                 {last}, and they are cut only after they are set aside ({error}). Make room on that disk"
+            );
+        }
+        Err(LogError::DiskFull { broker })
+    }
+
+    /// Finds the segments and bytes that have the records from `offset` on. A full cut takes only whole segments.
+    pub(in crate::log) fn find_scope(
+        &mut self,
+        offset: i64,
+        is_full_cut: bool,
+    ) -> io::Result<Scope> {
+        let index = match self.segments.index_of(offset) {
+            Some(index) if !is_full_cut => index,
+            index => {
+                let whole = index.unwrap_or(0)..self.segments.len();
+                return Ok(Scope { first_offset: offset, whole, tail_position: None });
+            }
+        };
+
+        self.segments[index].check_index_before_cut(offset)?;
+        let batch = self.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
+        Ok(Scope {
+            first_offset: batch.map_or(offset, |batch| batch.first_offset.min(offset)),
+            whole: index + 1..self.segments.len(),
+            tail_position: batch.map(|batch| batch.position),
+        })
+    }
+
+    /// Ends a cut whose records have left the log, and reports it.
+    pub(in crate::log) fn finish_set_aside(
+        &mut self,
+        prepared: Option<Prepared>,
+    ) -> Result<(), LogError> {
+        self.set_aside.is_wait_logged = false;
+        let Some(prepared) = prepared else {
+            return Ok(());
+        };
+
+        let synced = prepared.sync_renames(&self.dir);
+        self.poison_on_error(synced)?;
+        let name = &self.name;
+        let note = prepared.note;
+        let place = prepared.dir.display();
+        let size = format_size(prepared.bytes);
+        let offsets = format!("offsets {} to {} ({size})", note.first_offset, note.end_offset - 1);
+        if !note.is_committed() {
+            tracing::info!("[{name}] The uncommitted {offsets} are set aside in {place}");
+            return Ok(());
+        }
+
+        let what = match note.cause {
+            Cause::LeadersStart => "has deleted records that this replica's retention would keep",
+            Cause::Truncation | Cause::Repair => "does not have committed records of this replica",
+        };
+        let sentence = format!(
+            "The leader of {name} {what}. The {offsets} are set aside in {place}. \
+             kafka-doctor.sh prints the command that reads them back."
+        );
+        tracing::warn!("{sentence}");
+        record_set_aside_event(name, &sentence);
+        Ok(())
+    }
+}
+
+/// Adds an event about the cuts of a partition to the history.
+pub(crate) fn record_set_aside_event(partition: &str, sentence: &str) {
+    let mut partitions = Partitions::default();
+    if let Some(one) = set_aside::partition_of(partition) {
+        partitions.add(&one.topic, one.partition);
+    }
+    history::record(Event::new(Kind::SetAside, sentence).with_partitions(partitions));
+}

@@ -1,0 +1,152 @@
+//! Cutting a log's end off, or all of it. Mirrors `truncateTo` and `truncateFullyAndStartAt` of
+//! Java's `UnifiedLog`.
+
+use std::io;
+
+use super::Log;
+use super::read::Isolation;
+use crate::log::files::error::LogError;
+use crate::log::files::file::Disk;
+use crate::log::segment::{Segment, to_io_error};
+use crate::log::state::cut::Prepared;
+
+impl Log {
+    /// Fails if damage that is not inspected yet hides where an offset lies. A cut there could leave a gap.
+    pub(in crate::log) fn check_cut_is_known(&mut self, offset: i64) -> Result<(), LogError> {
+        match self.read(offset.max(self.log_start()), 1, Isolation::LogEnd, false, Disk::Wait) {
+            Err(LogError::Missing { partition, missing }) if missing.offsets.is_empty() => {
+                Err(LogError::Missing { partition, missing })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes the records of an append that has found no room.
+    pub(super) fn discard_unwritten(&mut self, now_ms: i64) -> Result<(), LogError> {
+        self.check_usable()?;
+        // Premise: no client and no leader was sent an acknowledgement beyond `written_end`.
+        let offset = self.free_space.written_end;
+        if offset >= self.log_end {
+            return self.truncate_to(offset, now_ms).map(drop);
+        }
+        self.remove_from(offset, None, now_ms)
+    }
+
+    /// Removes everything from `offset` on, which is not before the first segment.
+    pub(in crate::log) fn remove_from(
+        &mut self,
+        offset: i64,
+        aside: Option<Prepared>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        tracing::info!("[{}] Truncating to offset {offset}", self.name);
+        let note = self.commit_note();
+        let removed = self.segments.remove_after(offset, aside.as_ref(), &mut self.producers);
+        self.poison_on_error(removed)?;
+
+        // A power cut must not bring later segments back behind a shortened one.
+        let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
+        self.poison_on_error(synced)?;
+        let head = aside.as_ref().and_then(Prepared::head);
+        let cut = self.segments.active_mut().truncate_to(offset, head, now_ms).map_err(to_io_error);
+
+        // A batch that holds the offset went as a whole, so the log ends where it began: it is
+        // fetched again as a whole.
+        let cut = self.poison_on_error(cut)?;
+        let end = self.find_end_after_cut(cut);
+        let offset = self.poison_on_error(end)?;
+        let active = self.segments.active_mut().create_files();
+        self.poison_on_error(active)?;
+
+        self.log_end = offset;
+        self.recovery_point = self.recovery_point.min(offset);
+        self.flush_asked = self.flush_asked.min(offset);
+        self.start.on_truncated(offset);
+        self.retry_repairs();
+        self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
+        self.epochs.truncate_from_end(offset);
+
+        // The next records may have an earlier epoch. An outdated file would assign them to the epoch that was cut off.
+        self.write_epochs_after_cut()?;
+        self.free_space.written_end = offset;
+        self.rebuild_producers(self.first_offset(), offset, false, now_ms)?;
+        self.cut_unread(offset);
+
+        // The replay counts each transaction that it ends as unreplicated. This clears those below the high watermark.
+        self.set_high_watermark(self.high_watermark.min(offset));
+        self.renew_commit_note(note);
+        self.assert_layout();
+        self.finish_set_aside(aside)
+    }
+
+    /// Returns the end of the last batch or hole that a cut at this offset has left.
+    ///
+    /// A gap before the cut is fetched again if only a removed batch has shown it. The offset of that batch may have been damaged.
+    fn find_end_after_cut(&mut self, cut: i64) -> io::Result<i64> {
+        let log_start = self.log_start();
+        let active = self.segments.active_mut();
+        let Some(batches) = active.find_end()? else {
+            return Ok(cut);
+        };
+
+        let holes_end = active.damage().holes().last().map_or(0, |hole| hole.range.offsets.end);
+        let known_end = batches.offset.max(holes_end).max(log_start);
+        if known_end >= cut || self.is_gap_recorded(known_end) {
+            return Ok(cut);
+        }
+        Ok(known_end)
+    }
+
+    /// Removes all segments, or moves them into a cut. The log continues at `offset`.
+    pub(in crate::log) fn remove_all(
+        &mut self,
+        offset: i64,
+        aside: Option<Prepared>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.record_start(offset)?;
+        self.damage.on_emptied(offset);
+        tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
+
+        let opened = self.segments.remove_all(aside.as_ref()).and_then(|()| {
+            let created = Segment::create(&self.dir, offset, now_ms);
+            if !self.is_out_of_room(&created) {
+                return created;
+            }
+            // the old files have the inodes that the new ones need
+            self.segments.free_space();
+            Segment::create(&self.dir, offset, now_ms)
+        });
+
+        let segment = match opened {
+            Ok(segment) => segment,
+            Err(e) => {
+                // The log serves no further requests, but still reports its size.
+                self.poisoned = true;
+                if let Ok(unopened) = Segment::open(&self.dir, offset, now_ms) {
+                    self.segments.push(unopened);
+                }
+                return Err(e.into());
+            }
+        };
+
+        self.segments.push(segment);
+        self.start.reset(offset);
+        self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
+        self.log_end = offset;
+        self.free_space.written_end = offset;
+        self.recovery_point = self.recovery_point.min(offset);
+        self.flush_asked = self.flush_asked.min(offset);
+        self.high_watermark = offset;
+        self.epochs.clear();
+        self.assert_offsets();
+        self.write_epochs_after_cut()?;
+
+        let done = self.producers.truncate_fully(offset);
+        self.poison_on_error(done)?;
+        self.cut_unread(0);
+        self.purged.cut(0, &self.dir);
+        self.damage.missed.clear(&self.dir);
+        self.finish_set_aside(aside)
+    }
+}

@@ -27,18 +27,11 @@
     reason = "the driver of the logs reads clocks and starts threads"
 )]
 
-mod closing;
-mod command;
-mod context;
 mod disk;
-mod each_partition;
 mod manager;
 mod partition;
-mod routes;
-mod runner;
 mod serve;
-mod settings;
-mod shards;
+mod shared;
 mod sim;
 mod startup;
 #[cfg(test)]
@@ -46,27 +39,24 @@ mod tests;
 mod upkeep;
 mod worker;
 
-pub use command::{
-    AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
-    ReadItem, ReadResults, ReadWait, WhenAppended,
-};
-pub use context::{IsrEvent, RequestedIsrChange};
 pub use disk::folders::StoredLog;
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use serve::budget::Budget;
-pub use serve::subscription::{Found, ReadItems, Round, Slot, Subscription};
-pub use serve::throttle::{Throttle, Throttles, Window};
-pub use settings::LogManagerSettings;
-pub use shards::{CoordinatorAppend, FullQueue, PendingAppend, ShardGone, Shards, Submitted};
+pub use serve::shards::{CoordinatorAppend, FullQueue, PendingAppend, Shards, Submitted};
+pub use shared::clock_watch::{ClockNote, ClockWatch};
+pub use shared::context::{IsrEvent, RequestedIsrChange};
+pub use shared::damage::{DamageBoard, DamageCounts};
+pub use shared::dirs::{IdNotes, LogDirs, StartError};
+pub use shared::recovery::Recovery;
+pub use shared::requests::{
+    AppendCondition, AppendItem, Appended, Checked, FollowerFetch, OffsetQuery, OffsetsFound,
+    ReadItem, ReadResults, ReadWait, ShardGone, WhenAppended,
+};
+pub use shared::settings::{CleanerSettings, LogManagerSettings, ScrubSettings, SetAsideLimits};
+pub use shared::subscription::{Found, ReadItems, Round, Slot, Subscription};
+pub use shared::throttle::{Throttle, Throttles, Window};
 pub use sim::SimShard;
-pub use startup::boot::BootNotes;
-pub use startup::boot::boot_id;
-pub use startup::dirs::{IdNotes, LogDirs, StartError};
+pub use startup::boot::{BootNotes, boot_id};
 pub use startup::inventory::{DirFacts, Inventory, Mark, Survey};
-pub use startup::recovery::Recovery;
-pub use upkeep::cleaner::{CleanerMetrics, CleanerSettings};
-pub use upkeep::clock_watch::{ClockNote, ClockWatch};
-pub use upkeep::damage::{DamageBoard, DamageCounts};
-pub use upkeep::scrub::ScrubSettings;
-pub use upkeep::set_aside::SetAsideLimits;
+pub use upkeep::cleaner::CleanerMetrics;

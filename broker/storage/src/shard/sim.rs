@@ -13,20 +13,20 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
-use super::command::{
-    AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
-};
-use super::context::{IsrEvent, ShardContext};
-use super::disk::flusher::DiskTask;
 use super::partition::Partition;
 use super::serve::budget::Budget;
+use super::serve::command::{Command, DiskTask};
 use super::serve::offers::Waves;
-use super::serve::subscription::{Found, Round, Slot};
-use super::serve::throttle::{Throttles, Window};
-use super::upkeep::clock_watch::ClockWatch;
-use super::upkeep::control::Event;
-use super::upkeep::damage::DamageBoard;
-use super::worker::{Worker, not_here_error};
+use super::serve::state::Worker;
+use super::shared::clock_watch::ClockWatch;
+use super::shared::context::{IsrEvent, ShardContext};
+use super::shared::damage::DamageBoard;
+use super::shared::events::Event;
+use super::shared::requests::{
+    AppendItem, AppendReply, ReadItem, ReadResults, Tries, WhenAppended, not_here_error,
+};
+use super::shared::subscription::{Found, Round, Slot};
+use super::shared::throttle::{Throttles, Window};
 use crate::log::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, Disk, FlushJob,
     FlushTicket, FromFiles, Job, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,

@@ -483,7 +483,7 @@ fn ids_of_cluster_and_broker_must_fit() {
 
 #[test]
 fn names_of_directories() {
-    use super::startup::dirs::{DirKind, delete_name, parse_dir};
+    use super::shared::dirs::{DirKind, delete_name, parse_dir};
     assert_eq!(parse_dir("a-b-12"), Some(DirKind::Partition(TopicPartition::new("a-b", 12))));
     assert_eq!(parse_dir("lost+found"), None);
     for other in ["t-00", "t-012", "t-+0", "t-0-stray", "t-0.f9a1-delete", "do-not-delete", "a b-1"]

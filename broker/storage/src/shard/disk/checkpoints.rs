@@ -10,8 +10,9 @@ use std::time::Instant;
 
 use super::high_watermarks::StoredMarks;
 use crate::log::checkpoint::{self, Offsets};
-use crate::shard::command::{Command, LogCheckpoint};
-use crate::shard::shards::Shards;
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::requests::LogCheckpoint;
 
 /// Asks all shards and puts their answers together.
 pub(in crate::shard) fn query_shards(

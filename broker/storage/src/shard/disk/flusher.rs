@@ -8,27 +8,10 @@
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 
-use broker_common::names::TopicPartition;
-
-use crate::log::{FlushJob, WriteBack};
-use crate::shard::command::Command;
+use crate::shard::serve::command::{Command, DiskTask, FlushTask};
 
 /// Syncs that clients wait for, at a time: the system writes those of several files together.
 const MAX_CONCURRENT_SYNCS: usize = 8;
-
-pub(in crate::shard) enum DiskTask {
-    Flush(FlushTask),
-    WriteBack(WriteBack),
-}
-
-pub(in crate::shard) struct FlushTask {
-    pub(in crate::shard) partition: TopicPartition,
-    pub(in crate::shard) job: FlushJob,
-    /// the shard to report to
-    pub(in crate::shard) shard: tokio::sync::mpsc::WeakSender<Command>,
-    /// a client waits for it; it covers all that came before in its log
-    pub(in crate::shard) is_urgent: bool,
-}
 
 impl FlushTask {
     fn run(self) {

@@ -29,7 +29,7 @@ use broker_common::names::TopicPartition;
 
 use crate::log::CheckpointStamp;
 use crate::log::checkpoint::{self, Offsets};
-use crate::shard::shards::Shards;
+use crate::shard::serve::shards::Shards;
 
 /// Longest time for which the checkpoint is behind the notes.
 const MAX_FILE_AGE: Duration = Duration::from_secs(600);

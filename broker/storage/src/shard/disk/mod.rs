@@ -1,16 +1,14 @@
 //! Syncs, moves and removes the files of the log directories, and watches their free space.
 
 pub(super) mod checkpoints;
-pub(super) mod copies;
 pub(super) mod empty_logs;
 pub(super) mod flusher;
 pub(super) mod folders;
-pub(super) mod full_disk;
 mod future_log;
-pub(super) mod high_watermarks;
+mod high_watermarks;
 pub(super) mod moves;
 pub(super) mod removal;
 pub(super) mod resume_points;
 pub(super) mod retirement;
 pub(super) mod space;
-pub(super) mod sync;
+mod sync;

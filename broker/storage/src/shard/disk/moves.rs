@@ -23,12 +23,12 @@ use super::future_log::{
 };
 use super::retirement::Fate;
 use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file};
-use crate::shard::command::{Command, ReadItem, Tries};
-use crate::shard::manager::Dirs;
-use crate::shard::shards::Shards;
-use crate::shard::startup::dirs::{delete_name, future_name, stray_name};
-use crate::shard::upkeep::control::Event;
-use crate::shard::worker::not_here_error;
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::dirs::{delete_name, future_name, stray_name};
+use crate::shard::shared::events::Event;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::requests::{ReadItem, Tries, not_here_error};
 
 /// Pause of a move that is held back, or whose partition has no role for now.
 const THROTTLED_MOVE_PAUSE: Duration = Duration::from_millis(100);

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::time::Instant;
 
 use crate::log::{FileToDelete, file};
-use crate::shard::startup::dirs::{DirKind, parse_dir};
+use crate::shard::shared::dirs::{DirKind, parse_dir};
 
 /// Data that is deleted for clients and still on the disk.
 pub(in crate::shard) enum Removal {

@@ -4,9 +4,6 @@
 //! Each point costs a few syncs, whatever it spares. So a directory gets none while it is within its budget, and then the logs with
 //! the most bytes come first.
 
-/// The directories are examined whenever the bytes to recover have changed by this much.
-pub(in crate::shard) const STEP_BYTES: u64 = 16 << 20;
-
 /// The budget of a directory. The rest of the 150 MB is for one step, and for the appends during a flush.
 const BUDGET_BYTES: u64 = 112 << 20;
 
@@ -34,6 +31,7 @@ pub(in crate::shard) fn choose<T>(mut logs: Vec<(u64, T)>) -> Vec<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::shared::events::STEP_BYTES;
 
     #[test]
     fn equally_busy_logs_stay_within_the_budget_with_few_points() {

@@ -8,44 +8,9 @@ use broker_common::names::TopicPartition;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 
-use crate::log::{FlushJob, LogError};
-use crate::shard::partition::{Partition, Role};
-use crate::shard::shards::{ShardGone, Shards};
-
-impl Partition {
-    /// Returns whether this replica has records that count only after a sync.
-    pub fn needs_sync(&self) -> bool {
-        let end = self.log.log_end();
-        let has_unsynced = || self.log.offsets().recovery_point < end;
-        (self.context.syncs_first && has_unsynced()) || self.log.needs_sync_before(end)
-    }
-
-    /// Where this replica ends for the high watermark.
-    pub(in crate::shard) fn local_end_offset(&self) -> i64 {
-        if self.needs_sync() { self.log.offsets().recovery_point } else { self.log.log_end() }
-    }
-
-    /// Returns the flush job that a leader needs before its records count. One at a time.
-    pub(in crate::shard) fn sync_due(&mut self) -> Option<FlushJob> {
-        let leads = matches!(self.role(), Role::Leader(_));
-        if !self.needs_sync() || self.is_syncing || !leads || self.log.is_disk_full() {
-            return None;
-        }
-        // a log that has failed says so itself
-        let job = self.log.flush_job().ok().flatten();
-        self.is_syncing = job.is_some();
-        job
-    }
-
-    /// Handles the end of a sync, whatever requested it.
-    pub(in crate::shard) fn on_sync_ended(&mut self) {
-        self.is_syncing = false;
-        self.raise_high_watermark();
-        if !self.unsynced.is_empty() {
-            self.mark_changed();
-        }
-    }
-}
+use crate::log::LogError;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::requests::ShardGone;
 
 impl Shards {
     /// Flushes these logs concurrently, and returns a result for each.
@@ -104,7 +69,8 @@ mod tests {
     use crate::log::{LoadOptions, Log, LogConfig};
     use crate::partition::Assignment;
     use crate::shard::SimShard;
-    use crate::shard::command::{AppendCondition, AppendItem};
+    use crate::shard::partition::Partition;
+    use crate::shard::shared::requests::{AppendCondition, AppendItem};
     use broker_common::clock::Clock;
 
     fn hosted(dir: &std::path::Path, name: &TopicPartition, syncs_first: bool) -> SimShard {

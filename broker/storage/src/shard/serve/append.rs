@@ -9,10 +9,11 @@ use proto_runtime::process::clock::now_ms;
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
-use super::commit_wait::{Waiter, WaitingRequest};
+use super::commit_wait::WaitingRequest;
+use super::state::{Worker, finish_operation};
 use crate::log::{AppendInfo, LogError, Offsets};
-use crate::shard::command::{AppendItem, AppendReply, Appended};
-use crate::shard::worker::{Worker, finish_operation, not_here_error};
+use crate::shard::partition::waiters::Waiter;
+use crate::shard::shared::requests::{AppendItem, AppendReply, Appended, not_here_error};
 
 /// Bytes, and appends, at which the staged ones are written before more are accepted. Bounds the wait of the first.
 const ENOUGH_BYTES: usize = 512 * 1024;

@@ -11,35 +11,17 @@ use hashbrown::hash_map::{Entry, HashMap};
 use proto::kafka::ErrorCode;
 use tokio::time::Instant;
 
+use super::state::Worker;
 use crate::log::{AppendInfo, LogError};
 use crate::mutants::{self, Mutant};
 use crate::partition::leader::Leader;
-use crate::shard::command::{AppendReply, Appended};
-use crate::shard::context::ShardContext;
+use crate::shard::partition::waiters::{Uncommitted, Waiter};
 use crate::shard::partition::{Partition, Role};
-use crate::shard::worker::Worker;
+use crate::shard::shared::context::ShardContext;
+use crate::shard::shared::requests::{AppendReply, Appended};
 
 /// Fewer waiting requests than this are kept, whether their clients are still there or not.
 pub(in crate::shard) const MIN_WAITERS_TO_SWEEP: usize = 1024;
-
-/// An append that waits until the high watermark has passed it.
-#[derive(Debug)]
-pub(in crate::shard) struct Uncommitted {
-    end: i64,
-    /// of the leader that took it
-    epoch: LeaderEpoch,
-    waiter: Waiter,
-}
-
-/// One append of a waiting request.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::shard) struct Waiter {
-    pub(in crate::shard) request_id: u64,
-    /// The index of the append within its request.
-    pub(in crate::shard) item: usize,
-    /// The request has acks=all.
-    pub(in crate::shard) needs_all: bool,
-}
 
 /// The results of one request, which are yet to be sent.
 pub(in crate::shard) type FinishedAppend = (AppendReply, Vec<Appended>);

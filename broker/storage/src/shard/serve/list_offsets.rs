@@ -3,8 +3,8 @@
 use broker_common::ids::LeaderEpoch;
 
 use crate::log::{Disk, Isolation, LogError};
-use crate::shard::command::{OffsetQuery, OffsetsFound};
 use crate::shard::partition::Partition;
+use crate::shard::shared::requests::{OffsetQuery, OffsetsFound};
 
 impl Partition {
     pub(in crate::shard) fn find_offsets(

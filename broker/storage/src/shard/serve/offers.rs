@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::budget::Budget;
-use super::subscription::Found;
-use crate::shard::command::{Command, ReadItem, ReadResults, Tries};
-use crate::shard::shards::{ShardGone, Shards, collect_in_order};
-use crate::shard::worker::MAX_CHECKED_BYTES;
+use super::command::Command;
+use super::shards::{Shards, collect_in_order};
+use super::state::MAX_CHECKED_BYTES;
+use crate::shard::shared::requests::{ReadItem, ReadResults, ShardGone, Tries};
+use crate::shard::shared::subscription::Found;
 
 /// The wait of a fetch whose offers had no records after all, as in a gap of compaction. Its client would ask again at once.
 const EMPTY_OFFER_WAIT: Duration = Duration::from_millis(100);

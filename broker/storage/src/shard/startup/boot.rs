@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use nix::sys::stat::{major, minor};
 use tokio::sync::watch;
 
-use super::dirs::LogDirs;
 use crate::log::checkpoint;
+use crate::shard::shared::dirs::LogDirs;
 
 /// The kernel gives each boot an id; containers have that of their host.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -24,7 +24,7 @@ pub struct BootNotes {
     /// directories without a note of this boot
     due: Vec<PathBuf>,
     /// directories that have failed since
-    failed: watch::Receiver<BTreeSet<PathBuf>>,
+    pub(in crate::shard) failed: watch::Receiver<BTreeSet<PathBuf>>,
     /// directories whose logs may have lost what was not synced
     unsynced: Vec<PathBuf>,
 }
@@ -66,18 +66,6 @@ pub(in crate::shard) fn is_same_boot(dir: &Path) -> io::Result<bool> {
     let boot = current_boot(dir);
     let is_current = |noted: String| noted == boot || noted == current_note(dir);
     Ok(!boot.is_empty() && checkpoint::read_boot(dir)?.is_some_and(is_current))
-}
-
-/// Takes the note of a directory that has failed away. A disk that accepts no writes keeps the note and blocks the thread
-/// that touches it, so the caller does not wait.
-pub(in crate::shard) fn remove_boot_note(dir: PathBuf) {
-    let thread = std::thread::Builder::new().name("log-boot-note".into());
-    let begun = thread.spawn(move || {
-        if let Err(error) = checkpoint::forget_boot(&dir) {
-            tracing::warn!("{error}: a start in this boot assumes that its logs are intact");
-        }
-    });
-    drop(begun);
 }
 
 impl BootNotes {

@@ -22,6 +22,9 @@
 //! - A run number is on every disk before ZooKeeper gets it. So a disk with a lower number is an older copy, and a `run` above
 //!   ZooKeeper's number shows that ZooKeeper is an older copy.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -34,9 +37,9 @@ use broker_common::ids::BrokerId;
 use broker_common::names::{INVENTORY, TopicPartition};
 use broker_common::zk::log_reports::{Condition, RunRecord};
 
-use super::dirs::{DirKind, parse_dir};
 use crate::log::{checkpoint, file};
 use crate::mutants::{self, Mutant};
+use crate::shard::shared::dirs::{DirKind, parse_dir};
 
 /// A file with this many lines more than it needs is written again.
 const MAX_SPARE_LINES: usize = 1000;
@@ -644,6 +647,3 @@ impl Survey {
         listed.filter(|partition| self.disks.iter().all(|disk| !disk.folders.contains(partition)))
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -13,21 +13,22 @@ use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
 
 use super::boot;
-use super::dirs::{DirKind, StartError, advice_for, parse_dir};
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
     CheckpointStamp, Checkpointed, LoadOptions, Log, LogConfig, LogError, Observer,
     Offsets as LogOffsets, bytes_to_check, file,
 };
-use crate::shard::command::{Command, LogCheckpoint};
 use crate::shard::disk::folders;
 use crate::shard::disk::moves::REPLACED_BY;
 use crate::shard::disk::retirement::Fate;
-use crate::shard::manager::Dirs;
-use crate::shard::settings::LogManagerSettings;
-use crate::shard::shards::Shards;
-use crate::shard::upkeep::control::Event;
-use crate::shard::upkeep::deleted_topics::is_kept;
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::deleted_topics::is_kept;
+use crate::shard::shared::dirs::{DirKind, StartError, advice_for, parse_dir};
+use crate::shard::shared::events::Event;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::requests::LogCheckpoint;
+use crate::shard::shared::settings::LogManagerSettings;
 
 fn millis_since(start: Instant) -> u128 {
     start.elapsed().as_millis()
@@ -98,9 +99,6 @@ impl Job {
         })
     }
 }
-
-/// Bytes of each log directory whose check the start waits for: a few seconds on a memory card.
-pub(in crate::shard) const CHECKED_BEFORE: u64 = 64 << 20;
 
 /// Returns the number of leading logs whose bytes to check fit into `limit` together.
 fn count_before(to_check: impl Iterator<Item = u64>, limit: u64) -> usize {

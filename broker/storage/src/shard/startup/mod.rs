@@ -1,7 +1,6 @@
 //! Opens the log directories, finds out what they may have lost, and loads their logs.
 
 pub(super) mod boot;
-pub(super) mod dirs;
 pub(super) mod inventory;
 pub(super) mod load;
 pub(super) mod recovery;

@@ -356,7 +356,7 @@ fn interrupt_move(pair: &Pair) -> (PathBuf, PathBuf) {
     run(with_ten_records(&manager));
     manager.close(BrokerEpoch(1));
     let (old, new) = pair.places();
-    let folders = (old.join("t-0"), new.join(startup::dirs::future_name(&tp(0))));
+    let folders = (old.join("t-0"), new.join(shared::dirs::future_name(&tp(0))));
     copy(&folders.0, &folders.1);
     folders
 }

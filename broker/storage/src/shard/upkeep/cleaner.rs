@@ -3,96 +3,31 @@
 //! They read and write files by themselves. A log's shard only describes it and takes new segments in, so that appends
 //! and reads go on meanwhile. A log that cannot be compacted is set aside until its repair or the next start.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, mpsc};
-use std::thread::JoinHandle;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use broker_common::config::KafkaConfig;
 use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
-use proto_runtime::process::memory::limit_bytes;
 
 use crate::log::{
-    CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, FromFiles, HoldCost, Job,
-    LastOf, LogSummary, MAX_SEGMENT_BYTES, Stats, cleaner_limit, file, remove_unfinished,
+    CleanError, CleanedSegment, CleanerHost, DirtyRange, FromFiles, HoldCost, Job, LastOf,
+    LogSummary, Stats, file, remove_unfinished,
 };
-use crate::shard::command::Command;
-use crate::shard::shards::Shards;
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::cleaner::{Cleaner, Uncleanable};
+use crate::shard::shared::settings::CleanerSettings;
 
 /// Niceness of the cleaner threads.
 const NICE: i32 = 10;
 
 /// Bytes that are read or written between two looks at the clock and at what is wanted.
 const BYTES_PER_STEP: usize = 128 << 10;
-
-/// `log.cleaner...` of the broker's configuration.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct CleanerSettings {
-    pub enabled: bool,
-    pub threads: usize,
-    /// bytes for the maps of keys, all threads together
-    pub dedupe_buffer: usize,
-    pub load_factor: f64,
-    /// bytes that are read and written at once, all threads together
-    pub io_buffer: usize,
-    /// reads and writes, all threads together
-    pub bytes_per_second: f64,
-    pub backoff: Duration,
-    /// `log.dir.min.free.bytes`
-    pub min_free_bytes: Option<u64>,
-}
-
-impl Default for CleanerSettings {
-    fn default() -> Self {
-        Self {
-            enabled: true,
-            threads: 1,
-            dedupe_buffer: 128 << 20,
-            load_factor: 0.9,
-            io_buffer: 512 << 10,
-            bytes_per_second: f64::MAX,
-            backoff: Duration::from_secs(15),
-            min_free_bytes: None,
-        }
-    }
-}
-
-impl CleanerSettings {
-    pub fn from_config(config: &KafkaConfig) -> Self {
-        Self {
-            enabled: config.log_cleaner_enable,
-            threads: usize::try_from(config.log_cleaner_threads).unwrap_or(1),
-            dedupe_buffer: usize::try_from(config.log_cleaner_dedupe_buffer_size)
-                .unwrap_or(0)
-                .min(limit_bytes() / 4),
-            load_factor: config.log_cleaner_io_buffer_load_factor,
-            io_buffer: usize::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0),
-            bytes_per_second: config.log_cleaner_io_max_bytes_per_second,
-            min_free_bytes: config.log_dir_min_free_bytes,
-            backoff: Duration::from_millis(
-                u64::try_from(config.log_cleaner_backoff_ms).unwrap_or(0),
-            ),
-        }
-    }
-
-    /// One thread's share.
-    fn buffers_per_thread(&self) -> CleanerBuffers {
-        let threads = self.threads.max(1);
-        CleanerBuffers {
-            // as much as Java's threads can use
-            map: (self.dedupe_buffer / threads).min(i32::MAX as usize),
-            load_factor: self.load_factor,
-            buffer: (self.io_buffer / threads / 2).max(4096),
-            decompressed: cleaner_limit(threads),
-            segment: MAX_SEGMENT_BYTES,
-        }
-    }
-}
 
 /// Metrics of compaction.
 #[derive(Debug, Clone, Default)]
@@ -125,102 +60,6 @@ struct Described {
     purgeable_end: i64,
     is_moving: bool,
     has_damage: bool,
-}
-
-/// A partition that the cleaner skips until its repair or the next start.
-#[derive(Debug)]
-struct Uncleanable {
-    dir: PathBuf,
-    bytes: u64,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    settings: CleanerSettings,
-    is_stopping: bool,
-    handles: Vec<JoinHandle<()>>,
-    /// by their numbers
-    running: BTreeSet<usize>,
-    /// what is to be compacted, the dirtiest at the end
-    queue: Vec<TopicPartition>,
-    /// what a thread has
-    busy: BTreeSet<TopicPartition>,
-    uncleanable: BTreeMap<TopicPartition, Uncleanable>,
-    last: BTreeMap<usize, (Stats, Duration)>,
-    max_dirty_ratio: f64,
-    max_delay_ms: i64,
-    /// The size of the tombstones and markers in all logs.
-    deletion_bytes: u64,
-    last_run: Option<Instant>,
-    io_bytes: u64,
-    /// until then the bytes that were read and written use up what is allowed
-    throttled_until: Option<Instant>,
-}
-
-/// State that all cleaner threads share.
-#[derive(Debug, Default)]
-pub(in crate::shard) struct Cleaner {
-    state: Mutex<State>,
-    /// other settings, or the end
-    changed: Condvar,
-}
-
-impl Cleaner {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Lets a log be compacted again after a repair.
-    pub(in crate::shard) fn retry(&self, partition: &TopicPartition) {
-        self.lock().uncleanable.remove(partition);
-    }
-
-    /// Whether this thread should continue.
-    fn should_run(state: &State, thread: usize) -> bool {
-        !state.is_stopping && thread < state.settings.threads
-    }
-
-    /// Waits for `time`, or until something changes.
-    fn pause(&self, state: MutexGuard<'_, State>, time: Duration) {
-        let waited = self.changed.wait_timeout(state, time);
-        drop(waited.unwrap_or_else(PoisonError::into_inner));
-    }
-
-    /// Counts what was read or written, and waits where that is more than is allowed.
-    fn throttle_io(&self, thread: usize, bytes: usize) -> Result<(), CleanError> {
-        let mut state = self.lock();
-        if !Self::should_run(&state, thread) {
-            return Err(CleanError::GivenUp);
-        }
-
-        state.io_bytes += bytes as u64;
-        let rate = state.settings.bytes_per_second.max(1.0);
-        let Ok(takes) = Duration::try_from_secs_f64(bytes as f64 / rate) else {
-            return Ok(());
-        };
-
-        let now = Instant::now();
-        let until = state.throttled_until.map_or(now, |until| until.max(now)) + takes;
-        state.throttled_until = Some(until);
-        let wait = until - now;
-        if wait > Duration::from_millis(1) {
-            self.pause(state, wait);
-        }
-        Ok(())
-    }
-
-    /// Ends all threads, and waits for that.
-    pub(in crate::shard) fn close(&self) {
-        let handles = {
-            let mut state = self.lock();
-            state.is_stopping = true;
-            std::mem::take(&mut state.handles)
-        };
-        self.changed.notify_all();
-        for handle in handles {
-            let _ = handle.join();
-        }
-    }
 }
 
 impl Shards {

@@ -12,42 +12,18 @@ use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::set_aside::SetAsideWatch;
-use crate::log::{FileToDelete, KnownProducers, checkpoint, file};
-use crate::shard::command::{Command, LogCheckpoint};
+use crate::log::{KnownProducers, checkpoint, file};
 use crate::shard::disk::checkpoints::{Written, collect_checkpoints, write_checkpoints};
 use crate::shard::disk::removal::{Removal, Removals};
 use crate::shard::disk::resume_points;
 use crate::shard::disk::space::{self, SpaceWatch};
-use crate::shard::manager::Dirs;
 use crate::shard::partition::Partition;
-use crate::shard::settings::LogManagerSettings;
-use crate::shard::shards::Shards;
-
-/// The control thread's events.
-pub(in crate::shard) enum Event {
-    /// a recovery point fell
-    CheckpointRecoveryPoints,
-    /// a leader that is alone in sync has everything on its disk, and the next power cut may come at any moment
-    SoleIsrFlushed,
-    /// logs may need resume points
-    BytesToRecoverChanged,
-    /// logs were deleted; answered once the checkpoints know nothing of them any more, with the directories that had no room for that
-    Deleted(oneshot::Sender<Vec<PathBuf>>),
-    /// a renamed directory is to be removed
-    RemoveDir(PathBuf),
-    /// the renamed copy of a move is to be removed at once, because it has had no readers
-    RemoveCopy(PathBuf),
-    /// renamed files are to be removed
-    RemoveFiles(Vec<FileToDelete>),
-    /// a log in this directory could not be written
-    DirFailed(PathBuf),
-    /// a write has found the disk of this directory full
-    NoRoom(PathBuf),
-    /// a disk is close to full, so deleted files must not wait for their delay
-    RoomNeeded(PathBuf),
-    /// end the thread
-    Stop,
-}
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::events::Event;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::requests::LogCheckpoint;
+use crate::shard::shared::settings::LogManagerSettings;
 
 fn send_to_all(shards: &Shards, command: impl Fn() -> Command) {
     for sender in shards.senders() {

@@ -14,49 +14,15 @@ use broker_common::set_aside::{self, Cause, Cut, FOLDER, KEPT_FILE};
 use proto_runtime::format::text::format_size;
 
 use crate::log::{file, record_set_aside_event};
-use crate::shard::manager::Dirs;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::settings::SetAsideLimits;
 
-/// Without `log.set.aside.bytes`, cuts may use one part in this many of their disk.
-const DEFAULT_DISK_PARTS: u64 = 20;
 /// Space that the folder and the note of a cut use.
 const CUT_OVERHEAD_BYTES: u64 = 12 << 10;
 /// A follower may need several truncations to reach its leader's log. Cuts within this time count as one.
 const SAME_INCIDENT_MS: u64 = 600_000;
 /// Name of the folder of a cut that is being removed.
 const REMOVED: &str = "removed";
-
-#[derive(Debug, Clone, Copy)]
-pub struct SetAsideLimits {
-    /// `log.set.aside.ms`
-    pub max_age_ms: u64,
-    /// `log.set.aside.bytes`, for each log directory
-    pub max_bytes: Option<u64>,
-    /// `deleted.topic.retention.ms`
-    pub deleted_topic_ms: u64,
-}
-
-impl Default for SetAsideLimits {
-    fn default() -> Self {
-        Self { max_age_ms: 7 * 24 * 3_600_000, max_bytes: None, deleted_topic_ms: 0 }
-    }
-}
-
-impl SetAsideLimits {
-    /// Whether truncations set nothing aside. Earlier cuts then stay until their age is reached.
-    pub(in crate::shard) fn is_off(&self) -> bool {
-        self.max_bytes == Some(0)
-    }
-
-    /// Returns the space for the cuts and the deleted topics of a log directory.
-    pub(in crate::shard) fn bytes_for(&self, dir: &Path) -> io::Result<u64> {
-        let limit = match self.max_bytes {
-            Some(bytes) => bytes,
-            None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
-        };
-        // Zero means no limit, also if it stems from a file system that reports no size.
-        Ok(if limit == 0 { u64::MAX } else { limit })
-    }
-}
 
 /// Returns the bytes of the cuts in a log directory.
 pub(in crate::shard) fn measure_cuts(dir: &Path) -> io::Result<u64> {

@@ -1,41 +1,30 @@
 //! Removes the copies of deleted topics, by age and by space. As with cuts, the age is the time that a broker has run.
 //! The time in which the topic could not return does not count.
 
-use std::collections::HashMap;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError, TryLockError};
 
-use broker_common::clock::Clock;
 use broker_common::names::TopicPartition;
-use broker_common::recover_orders::deleted_topics::{DeletionNote, Outages};
+use broker_common::recover_orders::deleted_topics::DeletionNote;
 use proto::kafka::Uuid;
 use proto_runtime::process::disk_space::Volume;
 
-use super::{Stored, note_path, read_note};
+use super::Stored;
 use crate::log::file;
-use crate::shard::manager::Dirs;
-use crate::shard::startup::dirs::kept_name;
+use crate::shard::shared::deleted_topics::{Age, Ages, DeletedTopics, NEVER, note_path, read_note};
+use crate::shard::shared::dirs::kept_name;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::settings::SetAsideLimits;
 use crate::shard::upkeep::limit::headroom_of;
-use crate::shard::upkeep::set_aside::{SetAsideLimits, measure_cuts};
+use crate::shard::upkeep::set_aside::measure_cuts;
 
 /// Number of times that the age of a copy is stored during its retention.
 const AGE_STEPS: u64 = 24;
 const RETRY_MS: u64 = 10_000;
 /// A copy may stop ageing just before its end.
 const MIN_PAUSE_MS: u64 = 1000;
-const NEVER: u64 = u64::MAX;
-
-/// The age of a note at the last pass.
-#[derive(Clone, Copy)]
-struct Age {
-    ms: u64,
-    /// The uptime of that pass, unless the topic could not return.
-    grows_from_ms: Option<u64>,
-}
-
-type Ages = HashMap<PathBuf, Age>;
 
 /// A deleted topic in a log directory.
 struct Candidate {
@@ -65,73 +54,9 @@ fn choose(
     topics.iter().map(judge).collect()
 }
 
-/// The limits for the copies of deleted topics, and the state of their passes.
-pub(in crate::shard) struct DeletedTopics {
-    limits: SetAsideLimits,
-    /// `log.dir.min.free.bytes`
-    min_free: Option<u64>,
-    clock: Clock,
-    /// The uptime of the next pass, or [`NEVER`] if nothing is kept.
-    due_ms: AtomicU64,
-    /// The bytes of all kept logs after the last pass.
-    kept_bytes: AtomicU64,
-    /// `None` while ZooKeeper does not answer.
-    outages: Mutex<Option<Outages>>,
-    /// Held during a pass.
-    ages: Mutex<Ages>,
-    /// Held while a note changes, or a folder is renamed because of one.
-    notes: Mutex<()>,
-}
-
 impl DeletedTopics {
-    pub(in crate::shard) fn new(limits: SetAsideLimits, min_free: Option<u64>) -> Self {
-        Self {
-            limits,
-            min_free,
-            clock: Clock::start(),
-            due_ms: AtomicU64::new(0),
-            kept_bytes: AtomicU64::new(0),
-            ages: Mutex::default(),
-            notes: Mutex::default(),
-            outages: Mutex::default(),
-        }
-    }
-
-    pub(in crate::shard) fn lock_notes(&self) -> MutexGuard<'_, ()> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(in crate::shard) fn request_pass(&self) {
-        self.schedule(0);
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.due_ms.load(Ordering::Acquire) == NEVER
-    }
-
-    pub(super) fn set_outages(&self, outages: Option<Outages>) {
-        let mut known = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
-        if *known != outages {
-            *known = outages;
-            self.request_pass();
-        }
-    }
-
-    fn can_return(&self, note: &DeletionNote) -> bool {
-        let outages = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
-        outages.as_ref().is_some_and(|outages| !outages.prevents_return(note))
-    }
-
-    fn schedule(&self, wait_ms: u64) {
-        self.due_ms.fetch_min(self.clock.uptime_ms().saturating_add(wait_ms), Ordering::AcqRel);
-    }
-
-    pub(super) fn left_ms(&self, note: &DeletionNote) -> u64 {
-        self.limits.deleted_topic_ms.saturating_sub(note.kept_ms)
-    }
-
     /// Removes a note with its logs: those that were listed, and those that the note names.
-    pub(super) fn remove(&self, dir: &Path, stored: Stored, why: &str) -> io::Result<()> {
+    pub(in crate::shard) fn remove(&self, dir: &Path, stored: Stored, why: &str) -> io::Result<()> {
         // Premise: a user has deleted the topic, and these folders have its id and the name of a deleted log. The note goes first,
         // so that no half log can return. After a crash, the next start removes the rest.
         let notes = self.lock_notes();

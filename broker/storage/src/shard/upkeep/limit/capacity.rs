@@ -20,7 +20,7 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    fn sum(self) -> u64 {
+    pub(super) fn sum(self) -> u64 {
         self.used.saturating_add(self.free)
     }
 }
@@ -28,7 +28,7 @@ impl Reading {
 /// Bytes that the logs have given up, and that have not shown as free.
 #[derive(Debug)]
 struct Awaited {
-    bytes: u64,
+    pub(super) bytes: u64,
     since: Instant,
 }
 

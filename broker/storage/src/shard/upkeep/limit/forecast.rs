@@ -11,7 +11,8 @@ use proto_runtime::process::disk_space::Volume;
 use proto_status::findings::forecast::Forecast;
 
 use crate::log::LogConfig;
-use crate::shard::{Partition, Shards};
+use crate::shard::partition::Partition;
+use crate::shard::serve::shards::Shards;
 
 /// Only the largest logs are read.
 const MAX_READ_LOGS: usize = 256;
@@ -22,7 +23,7 @@ const MAX_FORECAST_MS: u64 = 3650 * 24 * 3_600_000;
 
 struct LogFacts {
     first_file: PathBuf,
-    bytes: u64,
+    pub(super) bytes: u64,
     config: LogConfig,
     is_limited: bool,
     is_shortened: bool,
@@ -31,7 +32,7 @@ struct LogFacts {
 
 #[derive(Debug, Clone, Copy)]
 struct Growth {
-    bytes: f64,
+    pub(super) bytes: f64,
     bytes_per_ms: f64,
     /// the size beyond which retention or the limit deletes
     max_bytes: f64,

@@ -18,12 +18,10 @@ mod tests;
 use std::collections::{BTreeSet, HashMap};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
-use std::thread::{JoinHandle, Thread};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
 use broker_common::config::DiskLimit;
 use broker_common::names::TopicPartition;
 use broker_common::node::QUORUM_FOLDER;
@@ -32,9 +30,10 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
 use proto_status::history::{self, Kind, Partitions};
 
-use super::control::Event;
-use crate::shard::manager::Dirs;
-use crate::shard::shards::Shards;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::events::Event;
+use crate::shard::shared::limit::Limiter;
+use crate::shard::shared::placement::Dirs;
 use capacity::{Capacity, Reading};
 use plan::{Action, Budget};
 
@@ -50,51 +49,6 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// Returns the free space that the limit keeps above `log.dir.min.free.bytes`.
 pub(in crate::shard) fn headroom_of(volume: &Volume) -> u64 {
     MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART)
-}
-
-/// The limit's state that all shards share.
-#[derive(Debug, Default)]
-pub(in crate::shard) struct Limiter {
-    rules: ArcSwap<DiskLimit>,
-    /// the log directories, and `log.dir.min.free.bytes`
-    disks: OnceLock<(Weak<Dirs>, Option<u64>)>,
-    thread: OnceLock<Thread>,
-    /// the thread ends when this is taken
-    running: Mutex<Option<JoinHandle<()>>>,
-    /// bytes since the last pass
-    appended: AtomicU64,
-    /// bytes that cause the next pass
-    pass_bytes: AtomicU64,
-}
-
-impl Limiter {
-    pub(in crate::shard) fn attach(&self, dirs: &Arc<Dirs>, min_free: Option<u64>) {
-        let _ = self.disks.set((Arc::downgrade(dirs), min_free));
-    }
-
-    fn disks(&self) -> Option<(Arc<Dirs>, Option<u64>)> {
-        let (dirs, min_free) = self.disks.get()?;
-        Some((dirs.upgrade()?, *min_free))
-    }
-
-    fn running(&self) -> std::sync::MutexGuard<'_, Option<JoinHandle<()>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(in crate::shard) fn count_append(&self, bytes: usize) {
-        let Some(thread) = self.thread.get() else { return };
-        let appended = self.appended.fetch_add(bytes as u64, Ordering::AcqRel) + bytes as u64;
-        if appended >= self.pass_bytes.load(Ordering::Acquire) {
-            thread.unpark();
-        }
-    }
-
-    /// Waits for the end of the thread.
-    pub(in crate::shard) fn close(&self) {
-        let Some(running) = self.running().take() else { return };
-        running.thread().unpark();
-        let _ = running.join();
-    }
 }
 
 impl Shards {
@@ -194,7 +148,7 @@ fn run_pass(
 
 struct SurveyedLog {
     folder: PathBuf,
-    name: TopicPartition,
+    pub(in crate::shard) name: TopicPartition,
     usage: plan::LogUsage,
 }
 

@@ -1,10 +1,10 @@
 //! One partition under the limit of its disk.
 
-use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::ids::BrokerId;
 
 use super::plan::{Action, Candidate, LogUsage, is_old_enough};
-use crate::log::{EpochEnd, FileToDelete, LogError, StableSegment};
-use crate::shard::{Partition, ReadItem};
+use crate::log::{FileToDelete, LogError, StableSegment};
+use crate::shard::partition::Partition;
 
 /// The result of an [`Action`].
 #[derive(Debug)]
@@ -79,18 +79,6 @@ impl Partition {
                 .unwrap_or_default(),
             files: self.log.take_files_to_delete(),
         })
-    }
-
-    /// Returns the cut for a follower whose records this leader cannot compare. A member of the ISR has the committed ones.
-    pub(in crate::shard) fn find_uncompared(
-        &self,
-        item: &ReadItem,
-        epoch: LeaderEpoch,
-    ) -> Option<EpochEnd> {
-        let end = self.log.find_uncompared(epoch)?;
-        let leader = self.leader().ok()?;
-        let is_in_isr = leader.isr().committed().contains(&item.follower?.broker);
-        if is_in_isr { None } else { Some(end) }
     }
 
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.

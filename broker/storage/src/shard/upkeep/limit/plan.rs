@@ -19,7 +19,7 @@ pub(super) struct Budget {
     /// `log.dir.limit`
     pub(super) limit: u64,
     /// the bytes of logs that the disk has room for
-    pub(super) room: u64,
+    pub(in crate::shard) room: u64,
     pub(super) min_age_ms: i64,
 }
 
@@ -63,9 +63,9 @@ pub(super) struct Action {
 struct Rank {
     /// The segment was not written within [`FRESH_MS`].
     is_settled: bool,
-    age_ms: i64,
+    pub(super) age_ms: i64,
     log_bytes: u64,
-    log: Reverse<usize>,
+    pub(in crate::shard) log: Reverse<usize>,
     /// The index of the segment among its log's candidates.
     at: usize,
 }

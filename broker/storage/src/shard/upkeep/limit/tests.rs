@@ -9,7 +9,7 @@ use proto::records::{BatchBuilder, BatchOptions, Origin};
 use super::*;
 use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
 use crate::partition::Assignment;
-use crate::shard::context::ShardContext;
+use crate::shard::shared::context::ShardContext;
 use crate::shard::{FollowerFetch, Partition, ReadItem, Throttles, Window};
 
 const WRITTEN_MS: i64 = 1_700_000_000_000;

@@ -4,7 +4,7 @@
 //! Each log directory has its own schedule, and a thread only while a pass runs. The control thread starts due passes, and is the
 //! only writer of the report's file until the broker stops. No decision about data rests on that file.
 //!
-//! `schedule` decides, `pace` sets the speed, `pass` reads, and `status` answers operators. `previews` limits a loss.
+//! `pace` sets the speed, `pass` reads, and `status` answers operators. The schedule is in `shard/shared/scrub/`.
 //!
 //! - The tool repeats its request for a pass with each poll. So a pass at full speed ends soon after its tool, without a request
 //!   to cancel it.
@@ -12,84 +12,20 @@
 
 mod pace;
 mod pass;
-mod previews;
-mod schedule;
 mod status;
 
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
-use broker_common::config::KafkaConfig;
-use proto_runtime::process::clock::now_ms;
-use proto_status::history::{self, Event, Kind};
-use proto_status::scrub::Report;
-
-use crate::shard::manager::Dirs;
-use crate::shard::shards::Shards;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::scrub::schedule::Job;
+use crate::shard::shared::scrub::{DirScrub, Scrubber, State};
 use pass::Pass;
-use previews::Previews;
-use schedule::{Job, Now, Schedule};
 
 /// Priority of a scrub thread. The disk schedulers that know priorities derive theirs from it.
 const NICE: i32 = 10;
 
-#[derive(Debug, Clone, Copy)]
-pub struct ScrubSettings {
-    /// `log.scrub.interval.ms`; `None`: only requested passes run
-    pub interval_ms: Option<u64>,
-    /// `log.scrub.bytes.per.second`
-    pub bytes_per_second: u64,
-}
-
-impl ScrubSettings {
-    pub(in crate::shard) const OFF: Self = Self { interval_ms: None, bytes_per_second: u64::MAX };
-
-    pub(in crate::shard) fn from_config(config: &KafkaConfig) -> Self {
-        Self {
-            interval_ms: u64::try_from(config.log_scrub_interval_ms).ok().filter(|ms| *ms > 0),
-            bytes_per_second: config.log_scrub_bytes_per_second,
-        }
-    }
-}
-
-/// The scrubs of all log directories.
-#[derive(Debug, Default)]
-pub(in crate::shard) struct Scrubber(OnceLock<Vec<Arc<DirScrub>>>);
-
 impl Scrubber {
-    /// Reads the reports. A directory without a readable one begins with a new pass.
-    pub(in crate::shard) fn attach(&self, dirs: &Arc<Dirs>, settings: ScrubSettings) {
-        let scrub_of = |path: &Path| {
-            let report = Report::read(path).unwrap_or_default();
-            let schedule = Schedule::new(settings.interval_ms, report);
-            Arc::new(DirScrub {
-                path: path.to_owned(),
-                name: dirs.log_dirs.configured_path(path),
-                dirs: Arc::downgrade(dirs),
-                bytes_per_second: settings.bytes_per_second,
-                started_at: Instant::now(),
-                state: Mutex::new(State {
-                    schedule,
-                    previews: Previews::default(),
-                    thread: None,
-                    is_closed: false,
-                }),
-                changed: Condvar::new(),
-            })
-        };
-        let _ = self.0.set(dirs.log_dirs.paths().map(scrub_of).collect());
-    }
-
-    fn all(&self) -> impl Iterator<Item = &Arc<DirScrub>> {
-        self.0.get().into_iter().flatten()
-    }
-
-    fn usable(&self) -> impl Iterator<Item = &Arc<DirScrub>> {
-        self.all().filter(|dir| dir.is_usable())
-    }
-
     /// Starts the passes that are due, and writes the reports that are due. Waits for the disk.
     pub(in crate::shard) fn poll(&self, shards: &Shards) {
         for dir in self.usable() {
@@ -101,87 +37,9 @@ impl Scrubber {
             }
         }
     }
-
-    /// Records a finished repair in the report of its log directory.
-    pub(in crate::shard) fn add_repair(&self, log_dir: &Path, subject: &str) {
-        let Some(dir) = self.all().find(|dir| dir.path == log_dir) else {
-            return;
-        };
-        let now = dir.now();
-
-        let mut state = dir.lock();
-        if !state.schedule.add_repair(subject, now) {
-            return;
-        }
-        let advice = state.schedule.report().failing_disk(&dir.name.to_string_lossy(), now.wall_ms);
-        drop(state);
-
-        if let Some(finding) = advice {
-            tracing::error!("{}", finding.sentence);
-            history::record(Event::new(Kind::Damage, &finding.sentence));
-        }
-    }
-
-    /// Ends the passes, and stores their places. The control thread must have ended.
-    pub(in crate::shard) fn close(&self) {
-        for dir in self.all() {
-            let mut state = dir.lock();
-            state.is_closed = true;
-            let thread = state.thread.take();
-            drop(state);
-
-            dir.changed.notify_all();
-            if let Some(thread) = thread {
-                let _ = thread.join();
-            }
-        }
-
-        for dir in self.usable() {
-            let report = dir.lock().schedule.take_changed_report();
-            if let Some(report) = report {
-                dir.save(&report);
-            }
-        }
-    }
-}
-
-/// The scrub of one log directory.
-#[derive(Debug)]
-struct DirScrub {
-    path: PathBuf,
-    /// the path as `log.dirs` has it
-    name: PathBuf,
-    dirs: Weak<Dirs>,
-    bytes_per_second: u64,
-    started_at: Instant,
-    /// No holder of this lock waits for a disk or a shard.
-    state: Mutex<State>,
-    /// ends the pause of a pass that has to give way
-    changed: Condvar,
-}
-
-#[derive(Debug)]
-struct State {
-    schedule: Schedule,
-    previews: Previews,
-    /// `Some` while a thread runs the schedule's jobs
-    thread: Option<JoinHandle<()>>,
-    is_closed: bool,
 }
 
 impl DirScrub {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn now(&self) -> Now {
-        Now { uptime_ms: self.started_at.elapsed().as_millis() as u64, wall_ms: now_ms() }
-    }
-
-    fn is_usable(&self) -> bool {
-        self.dirs.upgrade().is_some_and(|dirs| !dirs.has_failed(&self.path))
-    }
-
     fn next_job(&self, state: &mut State) -> Option<Job> {
         if state.is_closed || !self.is_usable() {
             return None;
@@ -228,14 +86,5 @@ impl DirScrub {
         let waited = self.changed.wait_timeout_while(self.lock(), time, is_wanted);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         is_wanted(&mut state)
-    }
-
-    /// A failure costs only the place of a pass, so it does not fail the directory.
-    fn save(&self, report: &Report) {
-        if let Err(error) = report.write(&self.path) {
-            let name = self.name.display();
-            tracing::warn!("The state of the scrub cannot be written to {name}: {error}");
-            self.lock().schedule.on_failed_save(self.now());
-        }
     }
 }

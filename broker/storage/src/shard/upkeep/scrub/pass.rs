@@ -8,10 +8,11 @@ use proto_runtime::format::text::{format_count, format_size};
 use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::Progress;
 
-use super::DirScrub;
 use super::pace::pause_after;
-use super::schedule::{Job, Place};
-use crate::shard::{Partition, Shards};
+use crate::shard::partition::Partition;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::scrub::DirScrub;
+use crate::shard::shared::scrub::schedule::{Job, Place};
 
 /// Bytes that the opening of a segment's files counts as, so that thousands of empty logs are paced too.
 const SEGMENT_COST_BYTES: u64 = 64 << 10;
@@ -25,7 +26,7 @@ struct Interrupted;
 
 /// A log at the beginning of the pass.
 struct Listed {
-    partition: TopicPartition,
+    pub(super) partition: TopicPartition,
     bytes: u64,
     /// Later segments belong to the next pass. Otherwise a quick producer could keep the pass in one log.
     end_offset: i64,

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use broker_common::names::TopicPartition;
 use proto_status::findings::damage::{Action, DirStatus, Question, Range, RangeState};
 
-use super::DirScrub;
 use crate::log::{DamageReport, DamagedRange, RepairState};
-use crate::shard::{Partition, ShardGone, Shards};
+use crate::shard::partition::Partition;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::requests::ShardGone;
+use crate::shard::shared::scrub::DirScrub;
 
 /// Ranges that one answer lists for a directory.
 const MAX_LISTED_RANGES: usize = 1000;

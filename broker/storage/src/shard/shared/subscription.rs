@@ -15,9 +15,8 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tokio::time::{Sleep, sleep};
 
+use super::requests::{ReadItem, ShardGone};
 use crate::log::{Gauge, LogError, ReadPlan};
-use crate::shard::command::ReadItem;
-use crate::shard::shards::ShardGone;
 
 /// Number of a partition within its subscription.
 pub type Slot = usize;

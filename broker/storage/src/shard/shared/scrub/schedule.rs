@@ -30,16 +30,16 @@ const INCIDENT_MS: u64 = HOUR_MS;
 const MAX_NAMED_REPAIRS: usize = 10;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Now {
-    pub(super) uptime_ms: u64,
-    pub(super) wall_ms: i64,
+pub(in crate::shard) struct Now {
+    pub(in crate::shard) uptime_ms: u64,
+    pub(in crate::shard) wall_ms: i64,
 }
 
 /// The next segment of a pass. A pass takes the partitions in the order of their names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Place {
-    pub(super) partition: TopicPartition,
-    pub(super) offset: i64,
+pub(in crate::shard) struct Place {
+    pub(in crate::shard) partition: TopicPartition,
+    pub(in crate::shard) offset: i64,
 }
 
 impl Place {
@@ -55,7 +55,7 @@ impl Place {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Job {
+pub(in crate::shard) enum Job {
     /// A paced pass, which continues at its place if it has one.
     Scheduled(Option<Place>),
     /// A pass at full speed over these topics, or over all if the set is empty.
@@ -79,7 +79,7 @@ struct Incident {
 }
 
 #[derive(Debug)]
-pub(super) struct Schedule {
+pub(in crate::shard) struct Schedule {
     /// `None`: only requested passes run
     interval_ms: Option<u64>,
     report: Report,
@@ -94,7 +94,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn new(interval_ms: Option<u64>, report: Report) -> Self {
+    pub(in crate::shard) fn new(interval_ms: Option<u64>, report: Report) -> Self {
         Self {
             interval_ms,
             report,
@@ -106,12 +106,12 @@ impl Schedule {
         }
     }
 
-    pub(super) fn report(&self) -> &Report {
+    pub(in crate::shard) fn report(&self) -> &Report {
         &self.report
     }
 
     /// Adds or renews a request, and returns its state. If too many wait, it is left to the client's next question.
-    pub(super) fn request(
+    pub(in crate::shard) fn request(
         &mut self,
         id: u64,
         topics: &BTreeSet<String>,
@@ -151,7 +151,7 @@ impl Schedule {
     }
 
     /// Returns the pass that should run now. Requests go first.
-    pub(super) fn next_job(&mut self, now: Now) -> Option<Job> {
+    pub(in crate::shard) fn next_job(&mut self, now: Now) -> Option<Job> {
         if let Some(request) = self.first_open_request(now) {
             return Some(Job::Requested { id: request.id, topics: request.topics.clone() });
         }
@@ -186,7 +186,7 @@ impl Schedule {
     }
 
     /// Whether a running pass should continue.
-    pub(super) fn is_wanted(&mut self, job: &Job, now: Now) -> bool {
+    pub(in crate::shard) fn is_wanted(&mut self, job: &Job, now: Now) -> bool {
         let requested = self.first_open_request(now).map(|request| request.id);
         match job {
             Job::Scheduled(_) => requested.is_none(),
@@ -194,7 +194,7 @@ impl Schedule {
         }
     }
 
-    pub(super) fn begin(&mut self, job: &Job) {
+    pub(in crate::shard) fn begin(&mut self, job: &Job) {
         // Damage that a new pass finds is a new sign of a failing disk.
         self.incident = None;
 
@@ -203,7 +203,7 @@ impl Schedule {
         }
     }
 
-    pub(super) fn set_progress(&mut self, job: &Job, progress: Progress) {
+    pub(in crate::shard) fn set_progress(&mut self, job: &Job, progress: Progress) {
         match job {
             Job::Scheduled(_) => self.report.progress = progress,
             Job::Requested { id, .. } => {
@@ -215,7 +215,7 @@ impl Schedule {
     }
 
     /// Records the segment that a pass reads next. A requested pass keeps no place.
-    pub(super) fn set_place(&mut self, job: &Job, place: &Place, now: Now) {
+    pub(in crate::shard) fn set_place(&mut self, job: &Job, place: &Place, now: Now) {
         if let Job::Scheduled(_) = job {
             self.report.place = Some(place.to_text());
             let delay_ms = if self.has_saved { SAVE_INTERVAL_MS } else { FIRST_SAVE_DELAY_MS };
@@ -224,7 +224,7 @@ impl Schedule {
     }
 
     /// Counts a segment that a pass has skipped.
-    pub(super) fn count_unchecked(&mut self, job: &Job) {
+    pub(in crate::shard) fn count_unchecked(&mut self, job: &Job) {
         match job {
             Job::Scheduled(_) => {
                 self.report.unchecked_files = self.report.unchecked_files.saturating_add(1);
@@ -238,7 +238,7 @@ impl Schedule {
     }
 
     /// Ends a pass that has reached its last segment. Returns the number of segments that it has skipped.
-    pub(super) fn finish(&mut self, job: &Job, now: Now) -> u64 {
+    pub(in crate::shard) fn finish(&mut self, job: &Job, now: Now) -> u64 {
         if let Job::Requested { id, topics } = job {
             let Some(request) = self.find_request(*id) else {
                 return 0;
@@ -262,7 +262,7 @@ impl Schedule {
     }
 
     /// Records a repair. Returns whether it begins a new incident.
-    pub(super) fn add_repair(&mut self, subject: &str, now: Now) -> bool {
+    pub(in crate::shard) fn add_repair(&mut self, subject: &str, now: Now) -> bool {
         self.save_within(0, now);
 
         let incident = self.incident.as_mut();
@@ -288,7 +288,7 @@ impl Schedule {
     }
 
     /// Returns the report if it is to be written now.
-    pub(super) fn take_due_report(&mut self, now: Now) -> Option<Report> {
+    pub(in crate::shard) fn take_due_report(&mut self, now: Now) -> Option<Report> {
         if now.uptime_ms < self.save_ms? {
             return None;
         }
@@ -296,13 +296,13 @@ impl Schedule {
     }
 
     /// Returns the report if the file is outdated.
-    pub(super) fn take_changed_report(&mut self) -> Option<Report> {
+    pub(in crate::shard) fn take_changed_report(&mut self) -> Option<Report> {
         self.save_ms.take()?;
         self.has_saved = true;
         Some(self.report.clone())
     }
 
-    pub(super) fn on_failed_save(&mut self, now: Now) {
+    pub(in crate::shard) fn on_failed_save(&mut self, now: Now) {
         self.save_within(SAVE_INTERVAL_MS, now);
     }
 }

@@ -1,91 +1,17 @@
-//! Damaged partitions in their shards: the list that the repairs work through, and the handover of a damaged leader.
+//! A damaged partition in its shard: its repairs, and the handover of its leadership.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::Ordering;
 
 use broker_common::ids::BrokerId;
-use broker_common::names::TopicPartition;
-use tokio::sync::Notify;
 
-use crate::log::{DamageReport, Findings, LogError, Repair, RepairOutcome, Repaired, Room};
-use crate::shard::partition::{Partition, Role};
-use crate::shard::shards::Shards;
+use super::{Partition, Role};
+use crate::log::{Findings, LogError, Repair, RepairOutcome, Repaired, Room};
 
 /// A damaged leader looks for a successor for this long. Two damaged replicas then exchange the leadership no more often.
 const HANDOVER_INTERVAL_MS: i64 = 30_000;
 
 /// The offsets at which a damaged leader asks each other replica whether it can serve them.
 const MAX_HANDOVER_PROBES: usize = 4;
-
-/// The numbers of findings and of repairs since the broker's start.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct DamageCounts {
-    pub findings: u64,
-    pub repairs: u64,
-}
-
-/// The partitions of all shards that have damage.
-#[derive(Debug, Default)]
-pub struct DamageBoard {
-    /// For each partition, whether its damage has changed since [`Self::take_partitions`].
-    partitions: Mutex<BTreeMap<TopicPartition, bool>>,
-    news: Notify,
-    findings: AtomicU64,
-    repairs: AtomicU64,
-    /// The uptime until which some leader wants to hand over.
-    handovers_until_ms: AtomicI64,
-}
-
-impl DamageBoard {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, bool>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn add(&self, partition: &TopicPartition) {
-        self.lock().insert(partition.clone(), true);
-        self.news.notify_one();
-    }
-
-    pub(in crate::shard) fn remove(&self, partition: &TopicPartition) {
-        self.lock().remove(partition);
-    }
-
-    /// Returns the damaged partitions, each with whether its damage has changed since the last call.
-    pub fn take_partitions(&self) -> Vec<(TopicPartition, bool)> {
-        let mut partitions = self.lock();
-        partitions.iter_mut().map(|(name, is_new)| (name.clone(), std::mem::take(is_new))).collect()
-    }
-
-    /// Waits until the damage of a partition changes.
-    pub async fn wait_for_change(&self) {
-        self.news.notified().await;
-    }
-
-    pub fn counts(&self) -> DamageCounts {
-        DamageCounts {
-            findings: self.findings.load(Ordering::Acquire),
-            repairs: self.repairs.load(Ordering::Acquire),
-        }
-    }
-}
-
-impl Shards {
-    /// Returns the known damage of each partition that has some.
-    pub async fn damage_report(&self) -> Vec<(TopicPartition, DamageReport)> {
-        let names: Vec<TopicPartition> = self.damage().lock().keys().cloned().collect();
-        let reports = self.inspect_each(&names, |hosted| hosted.log.damage_report()).await;
-
-        let found = names.into_iter().zip(reports.unwrap_or_default());
-        let found = found.filter_map(|(name, report)| Some((name, report?)));
-        found.filter(|(_, report)| *report != DamageReport::default()).collect()
-    }
-
-    /// Returns whether a damaged leader may have an offer to hand over.
-    pub fn has_damage_handover(&self) -> bool {
-        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Acquire)
-    }
-}
 
 /// The wish of a damaged leader to let another replica lead.
 #[derive(Debug)]

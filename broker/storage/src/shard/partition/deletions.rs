@@ -1,8 +1,8 @@
 //! The part that a replica's role has in the rule for tombstones and markers. `log/deletions.rs` has the rule and its proof.
 
+use super::{Partition, Role};
 use crate::log::{DeletionNotes, LogError};
 use crate::mutants::{self, Mutant};
-use crate::shard::partition::{Partition, Role};
 
 impl Partition {
     /// Returns the offset below which compaction may purge deletions.

@@ -39,11 +39,11 @@ impl Shown {
 
 /// The recent previews of one log directory, the newest first.
 #[derive(Debug, Default)]
-pub(super) struct Previews(VecDeque<Shown>);
+pub(in crate::shard) struct Previews(VecDeque<Shown>);
 
 impl Previews {
     /// Records the answer to a question that has a [`Preview`].
-    pub(super) fn record(&mut self, question: &Question, ranges: &[Range], now_ms: u64) {
+    pub(in crate::shard) fn record(&mut self, question: &Question, ranges: &[Range], now_ms: u64) {
         let mut ranges: Vec<Range> =
             ranges.iter().filter(|range| range.can_be_given_up()).cloned().collect();
         ranges.sort_by(|a, b| start_of(a).cmp(&start_of(b)));
@@ -59,7 +59,12 @@ impl Previews {
     }
 
     /// Whether the latest dry run, if there was one, and the plan of this command have both shown the range.
-    pub(super) fn permits(&self, question: &Question, range: &Range, now_ms: u64) -> bool {
+    pub(in crate::shard) fn permits(
+        &self,
+        question: &Question,
+        range: &Range,
+        now_ms: u64,
+    ) -> bool {
         let latest = |kind| {
             self.0.iter().find(|shown| {
                 shown.question.preview == Some(kind)
@@ -77,7 +82,7 @@ impl Previews {
     }
 
     /// Ends the dry runs of a partition whose loss is accepted. Later damage is another incident.
-    pub(super) fn on_executed(&mut self, topic: &str, partition: i32) {
+    pub(in crate::shard) fn on_executed(&mut self, topic: &str, partition: i32) {
         for shown in &mut self.0 {
             if shown.question.preview == Some(Preview::DryRun) {
                 shown.executed.insert((topic.to_owned(), partition));

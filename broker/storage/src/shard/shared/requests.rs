@@ -1,4 +1,4 @@
-//! Commands to a shard, and their results.
+//! Requests to a shard, and their results.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,20 +7,15 @@ use std::time::Duration;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use bytes::Bytes;
-use hashbrown::HashMap;
 use proto::kafka::ErrorCode;
 use proto::kafka::extensions::NO_ROOM_MAX_BYTES;
-use proto::records::{Origin, RecordsError, Validated};
+use proto::records::{RecordsError, Validated};
 use tokio::sync::oneshot;
 
-use super::partition::Partition;
-use super::serve::subscription::{PendingShard, StandingRead};
 use crate::log::{
-    AppendInfo, Disk, FlushTicket, Isolation, LoadOptions, Log, LogError, LogSummary, Offsets,
-    ProducerTxnStatus, ReadPlan, TimestampAndOffset,
+    AppendInfo, Disk, Isolation, LogError, Offsets, ProducerTxnStatus, ReadPlan, TimestampAndOffset,
 };
 use crate::partition::leader::Position;
-use crate::threads::ThreadSlot;
 
 /// Records to append to one partition.
 #[derive(Debug, Clone)]
@@ -68,7 +63,7 @@ pub struct Appended {
 
 impl Appended {
     /// Returns whether the append still waits for other replicas.
-    pub(super) fn is_open(&self) -> bool {
+    pub(in crate::shard) fn is_open(&self) -> bool {
         self.uncommitted == Some(ErrorCode::REQUEST_TIMED_OUT)
     }
 }
@@ -77,13 +72,13 @@ impl Appended {
 pub type WhenAppended = Box<dyn FnOnce(Vec<Appended>) + Send>;
 
 /// Where the results of appends go.
-pub(super) enum AppendReply {
+pub(in crate::shard) enum AppendReply {
     Task(oneshot::Sender<Vec<Appended>>),
     Call(WhenAppended),
 }
 
 impl AppendReply {
-    pub(super) fn send(self, appended: Vec<Appended>) {
+    pub(in crate::shard) fn send(self, appended: Vec<Appended>) {
         match self {
             // it may have gone away
             Self::Task(task) => drop(task.send(appended)),
@@ -91,7 +86,7 @@ impl AppendReply {
         }
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(in crate::shard) fn is_closed(&self) -> bool {
         matches!(self, Self::Task(task) if task.is_closed())
     }
 }
@@ -133,7 +128,7 @@ pub struct FollowerFetch {
     pub broker_epoch: BrokerEpoch,
     pub log_start: i64,
     /// the leader has recorded it
-    pub(super) is_recorded: bool,
+    pub(in crate::shard) is_recorded: bool,
 }
 
 impl FollowerFetch {
@@ -141,7 +136,7 @@ impl FollowerFetch {
         Self { broker, broker_epoch, log_start, is_recorded: false }
     }
 
-    pub(super) fn position(&self, offset: i64, max_bytes: usize) -> Position {
+    pub(in crate::shard) fn position(&self, offset: i64, max_bytes: usize) -> Position {
         Position {
             replica: self.broker,
             broker_epoch: self.broker_epoch,
@@ -186,129 +181,58 @@ pub enum OffsetsFound {
 
 /// Offsets for a directory's checkpoints.
 #[derive(Debug, Clone)]
-pub(super) struct LogCheckpoint {
-    pub(super) partition: TopicPartition,
-    pub(super) dir: PathBuf,
-    pub(super) offsets: Offsets,
-    pub(super) first_segment: i64,
-    pub(super) cleaned_to: Option<i64>,
-    pub(super) sole_isr_epoch: Option<LeaderEpoch>,
+pub(in crate::shard) struct LogCheckpoint {
+    pub(in crate::shard) partition: TopicPartition,
+    pub(in crate::shard) dir: PathBuf,
+    pub(in crate::shard) offsets: Offsets,
+    pub(in crate::shard) first_segment: i64,
+    pub(in crate::shard) cleaned_to: Option<i64>,
+    pub(in crate::shard) sole_isr_epoch: Option<LeaderEpoch>,
     /// bytes of its segments
-    pub(super) size: u64,
+    pub(in crate::shard) size: u64,
     /// bytes that a resume point would spare its next recovery
-    pub(super) bytes_to_recover: u64,
+    pub(in crate::shard) bytes_to_recover: u64,
     /// it has a role here
-    pub(super) is_assigned: bool,
+    pub(in crate::shard) is_assigned: bool,
     /// all is flushed and closed, as far as asked for
-    pub(super) sound: bool,
+    pub(in crate::shard) sound: bool,
 }
-
-/// Task for one partition, run on its shard's thread; gets an error if the partition is not
-/// available.
-pub(super) type Work = Box<dyn FnOnce(Result<&mut Partition, LogError>) + Send>;
-
-pub(super) type Inspection = Box<dyn FnOnce(&HashMap<TopicPartition, Partition>) + Send>;
 
 /// Number of attempts of a command that found uncached data, and was repeated once it was read.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Tries(u32);
+pub(in crate::shard) struct Tries(u32);
 
 impl Tries {
     /// Where memory is so short that what was read is gone again, the shard reads by itself.
     const MAX_COLD_RETRIES: u32 = 64;
     /// The attempt that waits for the disk.
-    pub(super) const LAST: Self = Self(Self::MAX_COLD_RETRIES);
+    pub(in crate::shard) const LAST: Self = Self(Self::MAX_COLD_RETRIES);
 
-    pub(super) fn disk_access(self) -> Disk {
+    pub(in crate::shard) fn disk_access(self) -> Disk {
         match self.0 {
             Self::MAX_COLD_RETRIES.. => Disk::Wait,
             _ => Disk::Never,
         }
     }
 
-    pub(super) fn incremented(self) -> Self {
+    pub(in crate::shard) fn incremented(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
-pub(super) enum Command {
-    Append {
-        items: Vec<AppendItem>,
-        origin: Origin,
-        /// answer once the whole ISR has them (acks=all), or after this timeout
-        commit_within: Option<Duration>,
-        reply: AppendReply,
-    },
-    Read {
-        items: Vec<ReadItem>,
-        reply: oneshot::Sender<ReadResults>,
-        tries: Tries,
-    },
-    /// Reads for a subscription, now and whenever the partitions change.
-    Subscribe {
-        reads: Vec<StandingRead>,
-        pending: Option<PendingShard>,
-        tries: Tries,
-    },
-    ListOffsets {
-        items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
-        reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
-        tries: Tries,
-    },
-    /// Anything else that is done to one partition.
-    Run {
-        partition: TopicPartition,
-        work: Work,
-    },
-    /// Looks at partitions. Unlike `Run`, it wakes no fetch that waits for them.
-    Inspect(Inspection),
-    /// A log that was loaded elsewhere moves in.
-    Host {
-        partition: TopicPartition,
-        log: Box<Log>,
-        high_watermark: i64,
-    },
-    /// Opens a log here, unless it is hosted already.
-    Open {
-        partition: TopicPartition,
-        dir: PathBuf,
-        options: Box<LoadOptions>,
-        reply: oneshot::Sender<Result<(), LogError>>,
-    },
-    /// Moves a log out.
-    Evict {
-        partition: TopicPartition,
-        reply: oneshot::Sender<Option<Box<Log>>>,
-    },
-    Flushed {
-        partition: TopicPartition,
-        ticket: FlushTicket,
-        result: std::io::Result<()>,
-    },
-    /// A directory has failed: none of its logs takes appends any more.
-    FailDir(PathBuf),
-    /// There may be room again for appends that found none.
-    TryRoom,
-    /// Looks for followers that are behind for too long.
-    CheckFollowers,
-    /// Retention on all partitions.
-    Retain,
-    /// Flushes those whose `flush.ms` is over.
-    FlushDue,
-    ExpireProducers,
-    /// Runs on this thread from now on.
-    Move(ThreadSlot),
-    /// Describes the logs with `cleanup.policy=compact`.
-    LogSummary {
-        reply: std::sync::mpsc::Sender<Vec<(TopicPartition, LogSummary)>>,
-    },
-    /// Shows each partition to a function that changes no offset.
-    Survey(Box<dyn FnMut(&mut Partition) + Send>),
-    Collect {
-        reply: std::sync::mpsc::Sender<Vec<LogCheckpoint>>,
-    },
-    /// Closes all logs and ends the thread.
-    Close {
-        reply: std::sync::mpsc::Sender<Vec<LogCheckpoint>>,
-    },
+/// The broker is shutting down: the shard's thread has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the log is closed, the broker is shutting down")]
+pub struct ShardGone;
+
+pub(in crate::shard) fn not_here_error(partition: &TopicPartition) -> LogError {
+    LogError::NotHere { partition: partition.to_string() }
+}
+
+/// Waits for the disk on a thread that may: the threads of connections and of the session with ZooKeeper continue.
+pub(in crate::shard) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ShardGone> {
+    let work = tokio::task::spawn_blocking(work);
+    work.await.map_err(|_| ShardGone)
 }

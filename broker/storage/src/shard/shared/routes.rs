@@ -8,7 +8,7 @@ use std::sync::{PoisonError, RwLock};
 use broker_common::names::TopicPartition;
 
 #[derive(Debug)]
-pub(super) struct Routes {
+pub(in crate::shard) struct Routes {
     dirs: Vec<PathBuf>,
     shards_per_dir: usize,
     /// The place in `dirs` of each open log. It stays empty with one directory.
@@ -17,7 +17,7 @@ pub(super) struct Routes {
 
 impl Routes {
     /// All directories together get two shards for each core, and none of them gets more than one for each core.
-    pub(super) fn new(dirs: Vec<PathBuf>, cores: usize) -> Self {
+    pub(in crate::shard) fn new(dirs: Vec<PathBuf>, cores: usize) -> Self {
         let shards_per_dir = (2 * cores).div_ceil(dirs.len().max(1)).min(cores);
         Self { dirs, shards_per_dir, homes: RwLock::default() }
     }
@@ -26,18 +26,18 @@ impl Routes {
         self.dirs.len().max(1)
     }
 
-    pub(super) fn shard_count(&self) -> usize {
+    pub(in crate::shard) fn shard_count(&self) -> usize {
         self.dir_count() * self.shards_per_dir
     }
 
     /// Returns the number of threads for `num.io.threads`: the same for each directory, and one for a shard at most.
-    pub(super) fn thread_count(&self, wanted: usize) -> usize {
+    pub(in crate::shard) fn thread_count(&self, wanted: usize) -> usize {
         wanted.div_ceil(self.dir_count()).clamp(1, self.shards_per_dir) * self.dir_count()
     }
 
     /// Partitions of a topic are spread evenly, from a shard that depends on the topic. The shards of the directories take
     /// turns, so a shard's number modulo [`Self::thread_count`] names a thread of its directory.
-    pub(super) fn shard_of(&self, partition: &TopicPartition) -> usize {
+    pub(in crate::shard) fn shard_of(&self, partition: &TopicPartition) -> usize {
         let start = proto::checksum::crc32c(partition.topic.as_bytes()) as usize;
         let within = start.wrapping_add(partition.partition as usize) % self.shards_per_dir;
         if self.dirs.len() < 2 {
@@ -48,7 +48,7 @@ impl Routes {
     }
 
     /// To be called before a log in this folder is opened. A log that is open stays where it is.
-    pub(super) fn add(&self, partition: &TopicPartition, folder: &Path) {
+    pub(in crate::shard) fn add(&self, partition: &TopicPartition, folder: &Path) {
         if self.dirs.len() > 1 {
             let home = self.dirs.iter().position(|dir| folder.parent() == Some(dir));
             let mut homes = self.homes.write().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +57,7 @@ impl Routes {
     }
 
     /// To be called after a log has left its shard.
-    pub(super) fn remove(&self, partition: &TopicPartition) {
+    pub(in crate::shard) fn remove(&self, partition: &TopicPartition) {
         self.homes.write().unwrap_or_else(PoisonError::into_inner).remove(partition);
     }
 }

@@ -11,11 +11,12 @@
 use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 
-use crate::log::LogError;
+use super::{Partition, Role};
+use crate::log::{EpochEnd, LogError};
 use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::partition::Withdrawal;
-use crate::shard::partition::{Partition, Role};
+use crate::shard::shared::requests::ReadItem;
 
 /// A replica leaves the ISR only this soon after it has heard from those that take over. Without them it has to lead.
 const MAX_PEER_SILENCE_MS: i64 = 2500;
@@ -161,5 +162,17 @@ impl Partition {
         if self.leader().is_ok_and(|leader| leader.epoch() == epoch) {
             self.room.is_handing_over = false;
         }
+    }
+
+    /// Returns the cut for a follower whose records this leader cannot compare. A member of the ISR has the committed ones.
+    pub(in crate::shard) fn find_uncompared(
+        &self,
+        item: &ReadItem,
+        epoch: LeaderEpoch,
+    ) -> Option<EpochEnd> {
+        let end = self.log.find_uncompared(epoch)?;
+        let leader = self.leader().ok()?;
+        let is_in_isr = leader.isr().committed().contains(&item.follower?.broker);
+        if is_in_isr { None } else { Some(end) }
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! The one owner of the log directories' checkpoint files; the logs themselves belong to the shards.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+mod copies;
+mod deleted_topics;
+mod retirement;
+
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread::JoinHandle;
 
 use broker_common::clock::Clock;
@@ -15,24 +19,27 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::{oneshot, watch};
 
-use super::command::{Command, LogCheckpoint};
-use super::context::ShardContext;
 use super::disk::checkpoints::{Written, collect_checkpoints, query_shards, write_checkpoints};
 use super::disk::flusher;
 use super::disk::moves::Moves;
 use super::disk::removal::Removals;
-use super::disk::space::{FullDirs, SpaceWatch};
-use super::routes::Routes;
-use super::serve::throttle::Throttles;
-use super::settings::LogManagerSettings;
-use super::shards::{ShardGone, Shards};
-use super::startup::boot;
-use super::startup::dirs::{LogDirs, StartError};
+use super::disk::space::SpaceWatch;
+use super::serve::command::Command;
+use super::serve::shards::Shards;
+use super::serve::state::Worker;
+use super::shared::context::ShardContext;
+use super::shared::deleted_topics::DeletedTopics;
+use super::shared::dirs::{LogDirs, StartError};
+use super::shared::events::Event;
+use super::shared::placement::Dirs;
+use super::shared::requests::{LogCheckpoint, ShardGone, run_blocking};
+use super::shared::routes::Routes;
+use super::shared::settings::LogManagerSettings;
+use super::shared::throttle::Throttles;
 use super::startup::load::load_all;
 use super::startup::recovery;
-use super::upkeep::control::{Event, run_control_loop, spawn_follower_checks};
-use super::upkeep::deleted_topics::DeletedTopics;
-use super::worker::Worker;
+use super::upkeep::control::{run_control_loop, spawn_follower_checks};
+use super::worker::runner;
 use crate::log::{LoadOptions, LogConfig, LogError, checkpoint, file};
 use crate::threads::{Purpose, Threads};
 
@@ -80,33 +87,9 @@ pub struct LogManager {
     shards: Shards,
     pub(super) dirs: Arc<Dirs>,
     pub(super) moves: Moves,
-    events: mpsc::Sender<Event>,
+    pub(super) events: mpsc::Sender<Event>,
     control: Option<JoinHandle<()>>,
     flusher: Option<JoinHandle<()>>,
-}
-
-/// The log directories and how many partitions each has.
-pub(super) struct Dirs {
-    pub(super) log_dirs: LogDirs,
-    counts: Mutex<BTreeMap<PathBuf, usize>>,
-    /// Folders of the partitions, as the start has listed them or this broker has named them. A path alone does not show
-    /// whose folder it leads to: some file systems ignore case, and users keep folders such as `photos-1` here.
-    folders: Mutex<HashSet<PathBuf>>,
-    /// held from the check that a name is free until a folder has it
-    naming: Mutex<()>,
-    pub(super) events: mpsc::Sender<Event>,
-    /// where operators want logs that are not there yet
-    preferred: Mutex<HashMap<String, PathBuf>>,
-    /// logs that the start has opened and no request has claimed yet, with the ids of their topics
-    loaded: Mutex<HashMap<TopicPartition, Option<String>>>,
-    /// the start offsets of logs that were taken back and are not open yet
-    starts: Mutex<checkpoint::Offsets>,
-    /// The former folders of logs that the checkpoints of their directories may still name.
-    pub(super) retired: Mutex<HashSet<PathBuf>>,
-    /// those that could not be written
-    failed: watch::Sender<BTreeSet<PathBuf>>,
-    pub(super) full: Arc<FullDirs>,
-    pub(super) deleted: DeletedTopics,
 }
 
 impl LogManager {
@@ -148,7 +131,7 @@ impl LogManager {
             let context = context.clone();
             let worker = Worker::new(flushes.clone(), own, events, times, context);
             let seat = threads.slot_at(i);
-            inline.extend(seat.map(|seat| super::runner::start(worker, commands, seat)));
+            inline.extend(seat.map(|seat| runner::start(worker, commands, seat)));
             senders.push(sender);
         }
 
@@ -397,50 +380,7 @@ impl LogManager {
     }
 }
 
-/// Waits for the disk on a thread that may: the threads of connections and of the session with ZooKeeper continue.
-pub(super) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ShardGone> {
-    let work = tokio::task::spawn_blocking(work);
-    work.await.map_err(|_| ShardGone)
-}
-
 impl Dirs {
-    /// The directory of a partition, made where it is not there.
-    fn ensure_partition_dir(
-        &self,
-        name: &str,
-        topic_id: Option<&str>,
-        is_new: bool,
-    ) -> Result<PathBuf, LogError> {
-        let existing = self.dir_of(name);
-        let offline = || LogError::Offline { partition: name.to_owned() };
-        let dir = match existing {
-            Some(dir) if dir.parent().is_some_and(|p| self.has_failed(p)) => {
-                return Err(offline());
-            }
-            Some(dir) => dir,
-            None if !is_new && self.any_has_failed() => return Err(offline()),
-            None => self.make_dir(name)?.ok_or_else(offline)?,
-        };
-
-        let stored = checkpoint::read_partition_metadata(&dir)?.unwrap_or_else(|what| {
-            // A power cut may leave it empty. That is no reason to refuse the records, because the controller sends the id.
-            tracing::warn!("{what}; it is written again");
-            None
-        });
-        match (stored, topic_id) {
-            (None, Some(id)) => checkpoint::write_partition_metadata(&dir, id)?,
-            (Some(stored), Some(id)) if stored != id => {
-                return Err(LogError::Damaged(format!(
-                    "Tried to assign topic ID {id} to log for topic partition {name}, but log already contained topic ID {stored}"
-                )));
-            }
-            _ => {}
-        }
-        Ok(dir)
-    }
-
     fn describe(&self, logs: &[LogCheckpoint], moves: &Moves) -> Vec<LogDir> {
         let moving = moves.all();
         let ends: HashMap<_, _> =
@@ -479,176 +419,5 @@ impl Dirs {
             }
         });
         dirs.collect()
-    }
-
-    /// Remembers the directory in which a partition's log is to be created, for a limited number of partitions.
-    fn set_preferred_dir(&self, partition: String, dir: &Path) {
-        const MAX_LISTED_PARTITIONS: usize = 10_000;
-        let mut preferred = self.preferred();
-        if preferred.len() < MAX_LISTED_PARTITIONS {
-            preferred.insert(partition, dir.to_owned());
-        }
-    }
-
-    fn preferred(&self) -> MutexGuard<'_, HashMap<String, PathBuf>> {
-        let preferred = self.preferred.lock();
-        preferred.unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn loaded(&self) -> MutexGuard<'_, HashMap<TopicPartition, Option<String>>> {
-        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn starts(&self) -> MutexGuard<'_, checkpoint::Offsets> {
-        self.starts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
-        let dir = self.dir_of(&partition.to_string())?;
-        checkpoint::read_partition_metadata(&dir).ok()?.ok()?
-    }
-
-    /// Returns the folder that has exactly this partition's name.
-    pub(super) fn dir_of(&self, partition: &str) -> Option<PathBuf> {
-        let paths = self.log_dirs.paths().map(|dir| dir.join(partition));
-        let mut known = paths.filter(|path| self.folders().contains(path));
-        known.find(|path| path.is_dir())
-    }
-
-    /// Returns a partition's folder, unless its disk has failed.
-    pub(super) fn usable_dir_of(&self, partition: &TopicPartition) -> Option<PathBuf> {
-        let folder = self.dir_of(&partition.to_string());
-        folder.filter(|folder| folder.parent().is_some_and(|dir| !self.has_failed(dir)))
-    }
-
-    /// Returns the log directories that have not failed.
-    pub(super) fn usable(&self) -> impl Iterator<Item = &Path> {
-        self.log_dirs.paths().filter(|dir| !self.has_failed(dir))
-    }
-
-    pub(super) fn folders(&self) -> MutexGuard<'_, HashSet<PathBuf>> {
-        self.folders.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Records that an existing folder holds the log of the partition whose name it has.
-    pub(super) fn add_folder(&self, folder: &Path) {
-        self.folders().insert(folder.to_owned());
-        self.count(folder, 1);
-    }
-
-    pub(super) fn lock_naming(&self) -> MutexGuard<'_, ()> {
-        self.naming.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Fails if this name leads to anything in a log directory. Nothing is wrong with the disk then (Java gives the log
-    /// directory up, and ends without another).
-    pub(super) fn check_name_is_free(&self, name: &str) -> Result<(), LogError> {
-        let mut paths = self.log_dirs.paths().map(|dir| dir.join(name));
-        let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) else {
-            return Ok(());
-        };
-
-        let is_twin = |folder: &&PathBuf| {
-            **folder != path && folder.as_os_str().eq_ignore_ascii_case(path.as_os_str())
-        };
-        Err(LogError::Damaged(match self.folders().iter().find(is_twin) {
-            Some(twin) => format!(
-                "the file system ignores case, so {name} would share the folder {} with another topic: delete the topic of \
-                 {name}, and create it with another name",
-                twin.display()
-            ),
-            None => format!(
-                "{} is in the way of the partition's folder: move it out of log.dirs unless it is this partition's log, and \
-                 restart the broker",
-                path.display()
-            ),
-        }))
-    }
-
-    /// Makes a partition's directory where an operator wants it, or where there are the fewest; where that fails, in
-    /// another one (Java: `LogManager.createLogDirectory`).
-    fn make_dir(&self, name: &str) -> Result<Option<PathBuf>, LogError> {
-        let _naming = self.lock_naming();
-        // an earlier, cancelled caller has created it meanwhile
-        if let Some(dir) = self.dir_of(name) {
-            return Ok(Some(dir));
-        }
-
-        self.check_name_is_free(name)?;
-        let preferred = self.preferred().remove(name);
-        let preferred = preferred.filter(|dir| !self.has_failed(dir));
-        let mut preferred = preferred.inspect(|dir| self.count(&dir.join(name), 1));
-        while let Some(parent) = preferred.take().or_else(|| self.pick_emptiest_dir()) {
-            let dir = parent.join(name);
-            let made = file::create_dir(&dir);
-            if made.is_err() {
-                self.count(&dir, -1);
-            }
-
-            match made {
-                Ok(()) => {
-                    self.folders().insert(dir.clone());
-                    tracing::info!("Created log for partition {name} in {}", parent.display());
-                    return Ok(Some(dir));
-                }
-                Err(e) if file::is_full(&e) && self.full.broker().is_some() => return Err(e.into()),
-                Err(e) => {
-                    tracing::error!("Error while creating log for {name}: {e}");
-                    // The control thread takes its logs out of use.
-                    self.exclude_dir(&parent);
-                    let _ = self.events.send(Event::DirFailed(parent));
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    /// Makes the creations and renames of partitions' folders durable.
-    pub(super) fn sync(&self) -> std::io::Result<()> {
-        self.usable().try_for_each(file::sync_dir)
-    }
-
-    /// Marks a directory as failed. Returns false if it was marked already.
-    pub(super) fn mark_failed(&self, dir: &Path) -> bool {
-        let fails = |failed: &mut BTreeSet<PathBuf>| failed.insert(dir.to_owned());
-        let is_new = self.failed.send_if_modified(fails);
-        if is_new {
-            boot::remove_boot_note(dir.to_owned());
-        }
-        is_new
-    }
-
-    pub(super) fn has_failed(&self, dir: &Path) -> bool {
-        self.failed.borrow().contains(dir)
-    }
-
-    pub(super) fn any_has_failed(&self) -> bool {
-        !self.failed.borrow().is_empty()
-    }
-
-    /// Returns the usable directory with the fewest partitions, and prefers one that is not full. Counts the new partition there.
-    fn pick_emptiest_dir(&self) -> Option<PathBuf> {
-        let mut counts = self.counts();
-        let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
-        let (dir, count) = usable.min_by_key(|(dir, count)| (self.full.contains(dir), **count))?;
-        *count += 1;
-        Some(dir.clone())
-    }
-
-    /// Excludes a directory from the placement of new partitions.
-    fn exclude_dir(&self, dir: &Path) {
-        self.counts().remove(dir);
-    }
-
-    fn counts(&self) -> MutexGuard<'_, BTreeMap<PathBuf, usize>> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Adds `change` to the number of partitions in the log directory that contains the folder `dir`.
-    pub(super) fn count(&self, dir: &Path, change: isize) {
-        let mut counts = self.counts();
-        if let Some(n) = dir.parent().and_then(|p| counts.get_mut(p)) {
-            *n = n.saturating_add_signed(change);
-        }
     }
 }

@@ -1,6 +1,13 @@
 //! One partition in its shard: its log, this broker's role in it, and the requests that wait for it. Mirrors
 //! kafka.cluster.Partition; what a leader concludes from its followers' fetches is decided in `partition/leader.rs`.
 
+mod damage;
+mod deletions;
+mod full_disk;
+mod order;
+mod sync;
+pub(super) mod waiters;
+
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -12,13 +19,9 @@ use proto::kafka::ErrorCode;
 use proto::records::Origin;
 use tracing::warn;
 
-use super::command::{AppendCondition, AppendItem, ReadItem};
-use super::context::ShardContext;
-use super::disk::full_disk::ReplicaSpace;
-use super::serve::commit_wait::Uncommitted;
-use super::serve::fetch_wait::StandingReads;
-use super::serve::subscription::StandingRead;
-use super::upkeep::damage::Handover;
+use super::shared::context::ShardContext;
+use super::shared::requests::{AppendCondition, AppendItem, ReadItem};
+use super::shared::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Gauge, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
     ProducerTxnStatus, ReadLimits, ReadPlan,
@@ -27,6 +30,9 @@ use crate::mutants::{self, Mutant};
 use crate::partition::Assignment;
 use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
 use crate::partition::leader::{LagInputs, Leader, RejectedFetch, RoomInputs};
+use damage::Handover;
+use full_disk::ReplicaSpace;
+use waiters::{StandingReads, Uncommitted};
 
 /// Minimum interval between log lines about refused appends, for each partition.
 const SHORTAGE_LOGGED_MS: i64 = 60_000;

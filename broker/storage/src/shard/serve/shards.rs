@@ -2,6 +2,7 @@
 //! answers in order.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -10,34 +11,29 @@ use broker_common::names::TopicPartition;
 use bytes::Bytes;
 use proto::records::Origin;
 use proto_runtime::metrics::Latency;
-use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::sync::oneshot;
 
-use super::command::{
-    AppendCondition, AppendItem, AppendReply, Appended, Command, OffsetQuery, OffsetsFound,
-    ReadItem, ReadResults, ReadWait, Tries, WhenAppended,
-};
-use super::context::{IsrEvent, ShardContext};
-use super::partition::Partition;
-use super::routes::Routes;
-use super::runner::InlineAccess;
-use super::serve::budget::Budget;
-use super::serve::subscription::{Found, ReadItems, Round, Slot, StandingRead};
-use super::serve::throttle::Throttles;
-use super::startup::recovery::Recovery;
-use super::upkeep::cleaner::Cleaner;
-use super::upkeep::clock_watch::ClockWatch;
-use super::upkeep::damage::DamageBoard;
-use super::worker::{Worker, not_here_error};
-use crate::log::{KnownProducers, LogError, Offsets};
+use super::budget::Budget;
+use super::command::Command;
+use super::state::{InlineAccess, Worker};
+use crate::log::{DamageReport, KnownProducers, LogError, Offsets};
 use crate::metrics::WaitMeter;
+use crate::shard::partition::Partition;
+use crate::shard::shared::cleaner::Cleaner;
+use crate::shard::shared::clock_watch::ClockWatch;
+use crate::shard::shared::context::{IsrEvent, ShardContext};
+use crate::shard::shared::damage::DamageBoard;
+use crate::shard::shared::recovery::Recovery;
+use crate::shard::shared::requests::{
+    AppendCondition, AppendItem, AppendReply, Appended, OffsetQuery, OffsetsFound, ReadItem,
+    ReadResults, ReadWait, ShardGone, Tries, WhenAppended, not_here_error,
+};
+use crate::shard::shared::routes::Routes;
+use crate::shard::shared::subscription::{Found, ReadItems, Round, Slot, StandingRead};
+use crate::shard::shared::throttle::Throttles;
 use crate::threads::Threads;
-
-/// The broker is shutting down: the shard's thread has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the log is closed, the broker is shutting down")]
-pub struct ShardGone;
 
 /// The shards of this broker.
 #[derive(Debug, Clone)]
@@ -47,21 +43,21 @@ pub struct Shards {
     routes: Arc<Routes>,
     threads: Arc<Threads>,
     flush_times: Arc<Latency>,
-    context: Arc<ShardContext>,
+    pub(in crate::shard) context: Arc<ShardContext>,
 }
 
 /// The shards, if they are still in use.
-pub(super) struct WeakShards {
+pub(in crate::shard) struct WeakShards {
     senders: Weak<[mpsc::Sender<Command>]>,
     inline: Arc<[InlineAccess]>,
     routes: Arc<Routes>,
     threads: Weak<Threads>,
     flush_times: Arc<Latency>,
-    context: Arc<ShardContext>,
+    pub(in crate::shard) context: Arc<ShardContext>,
 }
 
 impl WeakShards {
-    pub(super) fn upgrade(&self) -> Option<Shards> {
+    pub(in crate::shard) fn upgrade(&self) -> Option<Shards> {
         Some(Shards {
             senders: self.senders.upgrade()?,
             inline: self.inline.clone(),
@@ -169,7 +165,7 @@ impl PendingAppend {
 }
 
 /// Puts the shards' answers back into the order of the questions.
-pub(super) async fn collect_in_order<T>(
+pub(in crate::shard) async fn collect_in_order<T>(
     count: usize,
     parts: Vec<(Vec<usize>, oneshot::Receiver<Vec<T>>)>,
 ) -> Result<Vec<T>, ShardGone> {
@@ -183,7 +179,7 @@ pub(super) async fn collect_in_order<T>(
 }
 
 impl Shards {
-    pub(super) fn new(
+    pub(in crate::shard) fn new(
         senders: Vec<mpsc::Sender<Command>>,
         inline: Vec<InlineAccess>,
         routes: Routes,
@@ -236,7 +232,7 @@ impl Shards {
     }
 
     /// Producers of all partitions.
-    pub(super) fn producers(&self) -> &KnownProducers {
+    pub(in crate::shard) fn producers(&self) -> &KnownProducers {
         &self.context.producers
     }
 
@@ -284,17 +280,17 @@ impl Shards {
         &self.context.clock_watch
     }
 
-    pub(super) fn context(&self) -> Arc<ShardContext> {
+    pub(in crate::shard) fn context(&self) -> Arc<ShardContext> {
         self.context.clone()
     }
 
     /// State of the cleaner.
-    pub(super) fn cleaner(&self) -> &Cleaner {
+    pub(in crate::shard) fn cleaner(&self) -> &Cleaner {
         &self.context.cleaner
     }
 
     /// Returns a handle that does not keep the logs open.
-    pub(super) fn downgrade(&self) -> WeakShards {
+    pub(in crate::shard) fn downgrade(&self) -> WeakShards {
         WeakShards {
             senders: Arc::downgrade(&self.senders),
             inline: self.inline.clone(),
@@ -305,24 +301,28 @@ impl Shards {
         }
     }
 
-    pub(super) fn senders(&self) -> &[mpsc::Sender<Command>] {
+    pub(in crate::shard) fn senders(&self) -> &[mpsc::Sender<Command>] {
         &self.senders
     }
 
-    pub(super) fn routes(&self) -> &Routes {
+    pub(in crate::shard) fn routes(&self) -> &Routes {
         &self.routes
     }
 
-    pub(super) fn shard_index(&self, partition: &TopicPartition) -> usize {
+    pub(in crate::shard) fn shard_index(&self, partition: &TopicPartition) -> usize {
         self.routes.shard_of(partition)
     }
 
-    pub(super) async fn send(&self, shard: usize, command: Command) -> Result<(), ShardGone> {
+    pub(in crate::shard) async fn send(
+        &self,
+        shard: usize,
+        command: Command,
+    ) -> Result<(), ShardGone> {
         self.senders[shard].send(command).await.map_err(|_| ShardGone)
     }
 
     /// Calls `run` on the caller's thread if the shard is idle. Returns `input` otherwise, which `run` may do too.
-    pub(super) fn try_run<I, T>(
+    pub(in crate::shard) fn try_run<I, T>(
         &self,
         shard: usize,
         input: I,
@@ -332,7 +332,7 @@ impl Shards {
     }
 
     /// Items by shard, each with its place in the request.
-    pub(super) fn split_by_shard<T>(
+    pub(in crate::shard) fn split_by_shard<T>(
         &self,
         items: Vec<T>,
         partition: impl Fn(&T) -> &TopicPartition,
@@ -528,7 +528,7 @@ impl Shards {
     }
 
     /// Has a partition's shard do something. For threads that may wait.
-    pub(super) fn blocking_run_on<T: Send + 'static>(
+    pub(in crate::shard) fn blocking_run_on<T: Send + 'static>(
         &self,
         partition: &TopicPartition,
         work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
@@ -544,7 +544,7 @@ impl Shards {
     }
 
     /// Sends a command to a partition's shard. For threads that may wait.
-    pub(super) fn blocking_send(
+    pub(in crate::shard) fn blocking_send(
         &self,
         partition: &TopicPartition,
         command: Command,
@@ -568,5 +568,25 @@ impl Shards {
         });
         self.send(shard, Command::Run { partition, work }).await?;
         answer.await.map_err(|_| ShardGone)
+    }
+
+    /// Returns the known damage of each partition that has some.
+    pub async fn damage_report(&self) -> Vec<(TopicPartition, DamageReport)> {
+        let names: Vec<TopicPartition> = self.damage().lock().keys().cloned().collect();
+        let reports = self.inspect_each(&names, |hosted| hosted.log.damage_report()).await;
+
+        let found = names.into_iter().zip(reports.unwrap_or_default());
+        let found = found.filter_map(|(name, report)| Some((name, report?)));
+        found.filter(|(_, report)| *report != DamageReport::default()).collect()
+    }
+
+    /// Returns whether a damaged leader may have an offer to hand over.
+    pub fn has_damage_handover(&self) -> bool {
+        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Acquire)
+    }
+
+    /// Records a batch that was refused before it reached its shard, so that no later batch overtakes it.
+    pub fn record_refusal(&self, partition: &TopicPartition, records: &[u8]) {
+        self.context().record_refusal(partition, records);
     }
 }

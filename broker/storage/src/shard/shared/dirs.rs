@@ -9,8 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::meta_properties::{FILE_NAME as META, MetaProperties, Owner};
-use broker_common::names::TopicPartition;
-use broker_common::names::{RESTORE_COPIED, RESTORE_COPYING};
+use broker_common::names::{RESTORE_COPIED, RESTORE_COPYING, TopicPartition};
 use broker_common::node::storage::INSTANCE_ID;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;

@@ -1,64 +1,25 @@
-//! The state of a shard: its partitions, the requests that wait for them, and what each command does.
+//! Carries out the commands of a shard.
 //! A read never waits for the disk here: what is not in memory is read elsewhere first.
 
+mod closing;
+pub(super) mod runner;
+
 use std::path::Path;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, mpsc as std_mpsc};
-use std::task::Waker;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
-use hashbrown::HashMap;
-use proto_runtime::metrics::Latency;
 use proto_runtime::process::clock::now_ms;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
-use super::closing::close_each;
-use super::command::{
-    Command, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
-};
-use super::context::ShardContext;
-use super::disk::flusher::{DiskTask, FlushTask};
-use super::disk::resume_points::STEP_BYTES;
 use super::partition::{Partition, Role};
-use super::serve::append::StagedAppends;
-use super::serve::commit_wait::{FinishedAppend, WaitingAppends};
-use super::serve::subscription::StandingRead;
-use super::upkeep::control::Event;
+use super::serve::command::Command;
+use super::serve::state::{MAX_CHECKED_BYTES, Worker, finish_operation, send_files_to_delete};
+use super::shared::events::Event;
+use super::shared::requests::{
+    LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries, not_here_error,
+};
 use crate::log::{Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport};
-use crate::threads::ThreadSlot;
-
-/// A larger decompression buffer is given back after use.
-const SCRATCH_KEPT: usize = 1 << 20;
-
-/// Bytes that the reads of one command check, apart from each partition's first batch. The shard's other commands wait meanwhile.
-pub(super) const MAX_CHECKED_BYTES: usize = 8 << 20;
-
-pub(super) struct Worker {
-    pub(super) partitions: HashMap<TopicPartition, Partition>,
-    pub(super) waiting_appends: WaitingAppends,
-    /// partitions with changes that waiting requests have not seen yet
-    pub(super) to_wake: Vec<TopicPartition>,
-    /// a buffer for the standing reads of one of them
-    pub(super) concerned_reads: Vec<StandingRead>,
-    pub(super) finished_appends: Vec<FinishedAppend>,
-    /// fetches that can be answered
-    pub(super) ready_fetches: Vec<Waker>,
-    /// a simulator has no threads that read for the shard
-    pub(super) first_try: Tries,
-    pub(super) scratch: Vec<u8>,
-    pub(super) unwritten: StagedAppends,
-    pub(super) flusher: std_mpsc::Sender<DiskTask>,
-    pub(super) own: mpsc::WeakSender<Command>,
-    pub(super) events: std_mpsc::Sender<Event>,
-    pub(super) context: Arc<ShardContext>,
-    flush_times: Arc<Latency>,
-    followers_checked_ms: Option<i64>,
-    /// how far the time of day was ahead of the uptime
-    time_of_day_ahead_ms: i64,
-    /// where it runs
-    pub(super) seat: Option<ThreadSlot>,
-}
+use closing::close_each;
 
 /// The results, unless something has to be read first.
 fn require_cached<T>(
@@ -69,39 +30,7 @@ fn require_cached<T>(
     if cold.is_empty() { Ok(results) } else { Err(cold) }
 }
 
-pub(super) fn not_here_error(partition: &TopicPartition) -> LogError {
-    LogError::NotHere { partition: partition.to_string() }
-}
-
 impl Worker {
-    pub(super) fn new(
-        flusher: std_mpsc::Sender<DiskTask>,
-        own: mpsc::WeakSender<Command>,
-        events: std_mpsc::Sender<Event>,
-        flush_times: Arc<Latency>,
-        context: Arc<ShardContext>,
-    ) -> Self {
-        Self {
-            flush_times,
-            followers_checked_ms: None,
-            time_of_day_ahead_ms: now_ms() - context.now_ms(),
-            seat: None,
-            partitions: HashMap::new(),
-            waiting_appends: WaitingAppends::default(),
-            to_wake: Vec::new(),
-            concerned_reads: Vec::new(),
-            finished_appends: Vec::new(),
-            ready_fetches: Vec::new(),
-            first_try: Tries::default(),
-            scratch: Vec::new(),
-            unwritten: StagedAppends::default(),
-            flusher,
-            own,
-            events,
-            context,
-        }
-    }
-
     pub(super) fn handle(&mut self, command: Command) {
         match command {
             Command::Append { items, origin, commit_within, reply } => {
@@ -218,12 +147,6 @@ impl Worker {
         });
     }
 
-    pub(super) fn trim_scratch(&mut self) {
-        if self.scratch.capacity() > SCRATCH_KEPT {
-            self.scratch = Vec::new();
-        }
-    }
-
     /// All results, or what is to be read first.
     pub(super) fn read_all(
         &mut self,
@@ -308,49 +231,6 @@ impl Worker {
                 self.load_first(cold, again);
             }
         }
-    }
-
-    /// Loads `cold` on another thread, and then queues the command again. Appends and reads of data in memory continue
-    /// meanwhile.
-    pub(super) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
-        let own = self.own.clone();
-        let seat = self.seat.clone();
-        // a simulator's shard has no thread, and reads by itself
-        let Some(seat) = seat else { return };
-        seat.spawn_blocking(move || {
-            for piece in cold {
-                // the read that follows gets the same error again
-                let _ = piece.load();
-            }
-            if let Some(shard) = own.upgrade() {
-                // a shard that has ended has dropped its other callers too
-                let _ = shard.blocking_send(again);
-            }
-        });
-    }
-
-    pub(super) fn run_work<T>(
-        &mut self,
-        partition: &TopicPartition,
-        work: impl FnOnce(Result<&mut Partition, LogError>) -> T,
-    ) -> T {
-        let Some(hosted) = self.partitions.get_mut(partition) else {
-            return work(Err(not_here_error(partition)));
-        };
-
-        let before = hosted.log.offsets().recovery_point;
-        // `work` answers its caller, whose next fetch has to see the change
-        hosted.announce_change();
-        let result = work(Ok(hosted));
-        if hosted.log.offsets().recovery_point < before {
-            // Truncated: recovery must not trust what the checkpoint still has.
-            let _ = self.events.send(Event::CheckpointRecoveryPoints);
-        }
-
-        hosted.mark_changed();
-        send_files_to_delete(&mut hosted.log, &self.events);
-        finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
-        result
     }
 
     pub(super) fn add_partition(
@@ -464,80 +344,5 @@ fn checkpoint_of(hosted: &Partition, sound: bool) -> LogCheckpoint {
         },
         is_assigned: !matches!(hosted.role(), Role::Unknown),
         sound,
-    }
-}
-
-/// A log that has failed takes its whole directory with it, as in Java.
-fn report_failure(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
-    if hosted.log.is_poisoned() && !hosted.failure_reported {
-        hosted.failure_reported = true;
-        if let Some(dir) = hosted.log.dir().parent() {
-            let _ = events.send(Event::DirFailed(dir.to_owned()));
-        }
-    }
-
-    if hosted.log.is_disk_full() && !hosted.full_disk_reported {
-        hosted.full_disk_reported = true;
-        hosted.room.on_failed_write();
-        if let Some(dir) = hosted.log.dir().parent() {
-            let _ = events.send(Event::NoRoom(dir.to_owned()));
-        }
-    }
-}
-
-/// Notifies the control thread after each step by which the logs' bytes to recover have changed.
-fn count_bytes_to_recover(hosted: &mut Partition, events: &std_mpsc::Sender<Event>) {
-    let bytes = hosted.log.bytes_to_recover();
-    let change = bytes.abs_diff(std::mem::replace(&mut hosted.bytes_to_recover, bytes));
-    if change == 0 {
-        return;
-    }
-
-    let before = hosted.context.changed_bytes.fetch_add(change, Ordering::AcqRel);
-    if before % STEP_BYTES + change >= STEP_BYTES {
-        let _ = events.send(Event::BytesToRecoverChanged);
-    }
-}
-
-/// Files to be removed go to the control thread.
-fn send_files_to_delete(log: &mut Log, events: &std_mpsc::Sender<Event>) {
-    let files_to_delete = log.take_files_to_delete();
-    if !files_to_delete.is_empty() {
-        // Without the thread they stay until the next start.
-        let _ = events.send(Event::RemoveFiles(files_to_delete));
-    }
-}
-
-/// Ends any operation on a partition: reports failures and damage, sends due flushes to the flusher, and adds the partition to
-/// `to_wake` if requests wait for the change.
-pub(super) fn finish_operation(
-    hosted: &mut Partition,
-    flusher: &std_mpsc::Sender<DiskTask>,
-    own: &mpsc::WeakSender<Command>,
-    events: &std_mpsc::Sender<Event>,
-    to_wake: &mut Vec<TopicPartition>,
-) {
-    report_failure(hosted, events);
-    count_bytes_to_recover(hosted, events);
-    hosted.publish_damage();
-    let rolled = hosted.log.take_flush_jobs().into_iter();
-    let urgent = hosted.sync_due();
-    let jobs = rolled.map(|job| (job, false));
-    for (job, is_urgent) in jobs.chain(urgent.map(|job| (job, true))) {
-        let task = FlushTask { partition: hosted.name.clone(), job, shard: own.clone(), is_urgent };
-        if flusher.send(DiskTask::Flush(task)).is_err() {
-            tracing::error!(
-                "[{}] the flusher is gone; a rolled segment is flushed on close",
-                hosted.name
-            );
-        }
-    }
-
-    if let Some(range) = hosted.log.take_write_back() {
-        // without the flusher the system writes it in its own time
-        let _ = flusher.send(DiskTask::WriteBack(range));
-    }
-    if hosted.should_wake_waiters() {
-        to_wake.push(hosted.name.clone());
     }
 }

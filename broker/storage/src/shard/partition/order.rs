@@ -5,11 +5,10 @@ use std::sync::{MutexGuard, PoisonError};
 use broker_common::names::TopicPartition;
 use proto::records::BatchHeader;
 
+use super::Partition;
 use crate::log::LogError;
 use crate::partition::refused::RefusedBatches;
-use crate::shard::context::ShardContext;
-use crate::shard::partition::Partition;
-use crate::shard::shards::Shards;
+use crate::shard::shared::context::ShardContext;
 
 /// Returns the header of a batch that has sequence numbers.
 fn parse_idempotent(records: &[u8]) -> Option<BatchHeader> {
@@ -26,13 +25,6 @@ impl ShardContext {
         if let Some(batch) = parse_idempotent(records) {
             self.lock_refused().record(partition, &batch, self.now_ms());
         }
-    }
-}
-
-impl Shards {
-    /// Records a batch that was refused before it reached its shard, so that no later batch overtakes it.
-    pub fn record_refusal(&self, partition: &TopicPartition, records: &[u8]) {
-        self.context().record_refusal(partition, records);
     }
 }
 

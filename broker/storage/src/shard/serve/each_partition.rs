@@ -4,10 +4,10 @@ use broker_common::names::TopicPartition;
 use tokio::sync::oneshot;
 
 use super::command::Command;
-use super::partition::Partition;
-use super::shards::{ShardGone, Shards};
-use super::worker::not_here_error;
+use super::shards::Shards;
 use crate::log::LogError;
+use crate::shard::partition::Partition;
+use crate::shard::shared::requests::{ShardGone, not_here_error};
 
 /// Partitions that a shard looks at before it serves other commands again.
 const MAX_INSPECTED_PARTITIONS: usize = 128;
@@ -37,7 +37,7 @@ impl Shards {
     }
 
     /// Collects a description of each partition. For threads that may wait.
-    pub(super) fn survey<T: Send + 'static>(
+    pub(in crate::shard) fn survey<T: Send + 'static>(
         &self,
         describe: impl Fn(&mut Partition) -> T + Clone + Send + 'static,
     ) -> Vec<T> {

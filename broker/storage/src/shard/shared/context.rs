@@ -11,20 +11,20 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::disk::space::FullDirs;
-use super::serve::throttle::Throttles;
-use super::startup::recovery::Recovery;
-use super::upkeep::cleaner::Cleaner;
-use super::upkeep::clock_watch::ClockWatch;
-use super::upkeep::damage::DamageBoard;
-use super::upkeep::limit::Limiter;
-use super::upkeep::scrub::Scrubber;
+use super::cleaner::Cleaner;
+use super::clock_watch::ClockWatch;
+use super::damage::DamageBoard;
+use super::full_dirs::FullDirs;
+use super::limit::Limiter;
+use super::recovery::Recovery;
+use super::scrub::Scrubber;
+use super::throttle::Throttles;
 use crate::log::KnownProducers;
 use crate::metrics::WaitMeter;
 use crate::partition::isr::{IsrChange, ReplicaLag};
 use crate::partition::refused::RefusedBatches;
 
-/// A leader of ours wants another ISR. The answer goes to [`super::Partition::on_isr_answer`].
+/// A leader of ours wants another ISR. The answer goes to `Partition::on_isr_answer`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestedIsrChange {
     pub partition: TopicPartition,
@@ -40,42 +40,42 @@ pub enum IsrEvent {
 }
 
 #[derive(Debug)]
-pub(super) struct ShardContext {
+pub(in crate::shard) struct ShardContext {
     clock: Clock,
-    pub(super) clock_watch: Arc<ClockWatch>,
+    pub(in crate::shard) clock_watch: Arc<ClockWatch>,
     /// replica.lag.time.max.ms
-    pub(super) max_lag_ms: i64,
+    pub(in crate::shard) max_lag_ms: i64,
     /// `log.flush.before.ack`
-    pub(super) syncs_first: bool,
+    pub(in crate::shard) syncs_first: bool,
     /// in order
-    pub(super) live: ArcSwap<Vec<BrokerId>>,
+    pub(in crate::shard) live: ArcSwap<Vec<BrokerId>>,
     /// a few for a partition at most: one change is on its way, and the controller makes few
     events: UnboundedSender<IsrEvent>,
     listener: Mutex<Option<UnboundedReceiver<IsrEvent>>>,
     /// appends that wait for followers
-    pub(super) uncommitted: WaitMeter,
-    pub(super) throttles: Throttles,
-    pub(super) cleaner: Cleaner,
-    pub(super) limiter: Limiter,
-    pub(super) damage: DamageBoard,
-    pub(super) recovery: Recovery,
-    pub(super) scrubber: Scrubber,
-    pub(super) full: Arc<FullDirs>,
+    pub(in crate::shard) uncommitted: WaitMeter,
+    pub(in crate::shard) throttles: Throttles,
+    pub(in crate::shard) cleaner: Cleaner,
+    pub(in crate::shard) limiter: Limiter,
+    pub(in crate::shard) damage: DamageBoard,
+    pub(in crate::shard) recovery: Recovery,
+    pub(in crate::shard) scrubber: Scrubber,
+    pub(in crate::shard) full: Arc<FullDirs>,
     /// truncations set their records aside
     keeps_cuts: AtomicBool,
     /// of all partitions
-    pub(super) producers: Arc<KnownProducers>,
-    pub(super) refused: Mutex<RefusedBatches>,
+    pub(in crate::shard) producers: Arc<KnownProducers>,
+    pub(in crate::shard) refused: Mutex<RefusedBatches>,
     /// a high watermark may have moved since the last checkpoint
     has_commits: AtomicBool,
     /// the sum of all changes of the logs' bytes to recover, in either direction
-    pub(super) changed_bytes: AtomicU64,
+    pub(in crate::shard) changed_bytes: AtomicU64,
     /// when a pause of this broker was last logged
     pause_logged_ms: AtomicI64,
 }
 
 impl ShardContext {
-    pub(super) fn new(
+    pub(in crate::shard) fn new(
         max_lag: Duration,
         syncs_first: bool,
         clock: Clock,
@@ -108,16 +108,16 @@ impl ShardContext {
     }
 
     /// Sets whether the logs that are added from now on keep what they cut.
-    pub(super) fn set_keeps_cuts(&self, keeps: bool) {
+    pub(in crate::shard) fn set_keeps_cuts(&self, keeps: bool) {
         self.keeps_cuts.store(keeps, Ordering::Release);
     }
 
-    pub(super) fn keeps_cuts(&self) -> bool {
+    pub(in crate::shard) fn keeps_cuts(&self) -> bool {
         self.keeps_cuts.load(Ordering::Acquire)
     }
 
     /// Makes the next checkpoint of high watermarks due.
-    pub(super) fn note_commit(&self) {
+    pub(in crate::shard) fn note_commit(&self) {
         // all shards share the flag, and a read leaves it in their caches
         if !self.has_commits.load(Ordering::Acquire) {
             self.has_commits.store(true, Ordering::Release);
@@ -125,12 +125,12 @@ impl ShardContext {
     }
 
     /// Returns whether a high watermark may have moved since the last call.
-    pub(super) fn take_has_commits(&self) -> bool {
+    pub(in crate::shard) fn take_has_commits(&self) -> bool {
         self.has_commits.swap(false, Ordering::AcqRel)
     }
 
     /// Tells the operator that a shard stood still. All do when the process does: one line is enough.
-    pub(super) fn report_pause(&self, pause_ms: i64) {
+    pub(in crate::shard) fn report_pause(&self, pause_ms: i64) {
         const WORTH_A_LINE_MS: i64 = 1000;
         let now_ms = self.now_ms();
         let since = now_ms - self.pause_logged_ms.load(Ordering::Acquire);
@@ -145,11 +145,15 @@ impl ShardContext {
     }
 
     /// Reads a monotonic clock: a jump of the wall clock would make followers seem dead.
-    pub(super) fn now_ms(&self) -> i64 {
+    pub(in crate::shard) fn now_ms(&self) -> i64 {
         self.clock.uptime_ms() as i64
     }
 
-    pub(super) fn send_isr_change(&self, partition: &TopicPartition, proposal: Option<IsrChange>) {
+    pub(in crate::shard) fn send_isr_change(
+        &self,
+        partition: &TopicPartition,
+        proposal: Option<IsrChange>,
+    ) {
         if let Some(proposal) = proposal {
             let partition = partition.clone();
             // without a sender (a broker in a test) the ISR stays as it is
@@ -157,14 +161,18 @@ impl ShardContext {
         }
     }
 
-    pub(super) fn report_left_isr(&self, partition: &TopicPartition, gone: Vec<ReplicaLag>) {
+    pub(in crate::shard) fn report_left_isr(
+        &self,
+        partition: &TopicPartition,
+        gone: Vec<ReplicaLag>,
+    ) {
         if !gone.is_empty() {
             let _ = self.events.send(IsrEvent::Left(partition.clone(), gone));
         }
     }
 
     /// Returns the ISR events for the task that asks the controller. Later calls return `None`.
-    pub(super) fn take_events(&self) -> Option<UnboundedReceiver<IsrEvent>> {
+    pub(in crate::shard) fn take_events(&self) -> Option<UnboundedReceiver<IsrEvent>> {
         let mut listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner);
         listener.take()
     }

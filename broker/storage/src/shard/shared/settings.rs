@@ -1,15 +1,15 @@
 //! Configuration of a broker's logs.
 
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
+use proto_runtime::process::memory::limit_bytes;
 
-use super::serve::throttle::Window;
-use super::startup::load::CHECKED_BEFORE;
-use super::upkeep::cleaner::CleanerSettings;
-use super::upkeep::scrub::ScrubSettings;
-use super::upkeep::set_aside::SetAsideLimits;
+use super::throttle::Window;
+use crate::log::{CleanerBuffers, MAX_SEGMENT_BYTES, cleaner_limit, file};
 
 /// From the broker's configuration.
 #[derive(Debug, Clone)]
@@ -49,6 +49,9 @@ pub struct LogManagerSettings {
     /// for clients that are refused; none: a full disk is one that has failed
     pub broker_id: Option<BrokerId>,
 }
+
+/// Bytes of each log directory whose check the start waits for: a few seconds on a memory card.
+pub(in crate::shard) const CHECKED_BEFORE: u64 = 64 << 20;
 
 impl Default for LogManagerSettings {
     fn default() -> Self {
@@ -126,5 +129,124 @@ impl LogManagerSettings {
             min_free_bytes: config.log_dir_min_free_bytes,
             broker_id: (config.log_dir_min_free_bytes != Some(0)).then_some(broker_id),
         }
+    }
+}
+
+/// `log.cleaner...` of the broker's configuration.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CleanerSettings {
+    pub enabled: bool,
+    pub threads: usize,
+    /// bytes for the maps of keys, all threads together
+    pub dedupe_buffer: usize,
+    pub load_factor: f64,
+    /// bytes that are read and written at once, all threads together
+    pub io_buffer: usize,
+    /// reads and writes, all threads together
+    pub bytes_per_second: f64,
+    pub backoff: Duration,
+    /// `log.dir.min.free.bytes`
+    pub min_free_bytes: Option<u64>,
+}
+
+impl Default for CleanerSettings {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            threads: 1,
+            dedupe_buffer: 128 << 20,
+            load_factor: 0.9,
+            io_buffer: 512 << 10,
+            bytes_per_second: f64::MAX,
+            backoff: Duration::from_secs(15),
+            min_free_bytes: None,
+        }
+    }
+}
+
+impl CleanerSettings {
+    pub fn from_config(config: &KafkaConfig) -> Self {
+        Self {
+            enabled: config.log_cleaner_enable,
+            threads: usize::try_from(config.log_cleaner_threads).unwrap_or(1),
+            dedupe_buffer: usize::try_from(config.log_cleaner_dedupe_buffer_size)
+                .unwrap_or(0)
+                .min(limit_bytes() / 4),
+            load_factor: config.log_cleaner_io_buffer_load_factor,
+            io_buffer: usize::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0),
+            bytes_per_second: config.log_cleaner_io_max_bytes_per_second,
+            min_free_bytes: config.log_dir_min_free_bytes,
+            backoff: Duration::from_millis(
+                u64::try_from(config.log_cleaner_backoff_ms).unwrap_or(0),
+            ),
+        }
+    }
+
+    /// One thread's share.
+    pub(in crate::shard) fn buffers_per_thread(&self) -> CleanerBuffers {
+        let threads = self.threads.max(1);
+        CleanerBuffers {
+            // as much as Java's threads can use
+            map: (self.dedupe_buffer / threads).min(i32::MAX as usize),
+            load_factor: self.load_factor,
+            buffer: (self.io_buffer / threads / 2).max(4096),
+            decompressed: cleaner_limit(threads),
+            segment: MAX_SEGMENT_BYTES,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ScrubSettings {
+    /// `log.scrub.interval.ms`; `None`: only requested passes run
+    pub interval_ms: Option<u64>,
+    /// `log.scrub.bytes.per.second`
+    pub bytes_per_second: u64,
+}
+
+impl ScrubSettings {
+    pub(in crate::shard) const OFF: Self = Self { interval_ms: None, bytes_per_second: u64::MAX };
+
+    pub(in crate::shard) fn from_config(config: &KafkaConfig) -> Self {
+        Self {
+            interval_ms: u64::try_from(config.log_scrub_interval_ms).ok().filter(|ms| *ms > 0),
+            bytes_per_second: config.log_scrub_bytes_per_second,
+        }
+    }
+}
+
+/// Without `log.set.aside.bytes`, cuts may use one part in this many of their disk.
+const DEFAULT_DISK_PARTS: u64 = 20;
+
+#[derive(Debug, Clone, Copy)]
+pub struct SetAsideLimits {
+    /// `log.set.aside.ms`
+    pub max_age_ms: u64,
+    /// `log.set.aside.bytes`, for each log directory
+    pub max_bytes: Option<u64>,
+    /// `deleted.topic.retention.ms`
+    pub deleted_topic_ms: u64,
+}
+
+impl Default for SetAsideLimits {
+    fn default() -> Self {
+        Self { max_age_ms: 7 * 24 * 3_600_000, max_bytes: None, deleted_topic_ms: 0 }
+    }
+}
+
+impl SetAsideLimits {
+    /// Whether truncations set nothing aside. Earlier cuts then stay until their age is reached.
+    pub(in crate::shard) fn is_off(&self) -> bool {
+        self.max_bytes == Some(0)
+    }
+
+    /// Returns the space for the cuts and the deleted topics of a log directory.
+    pub(in crate::shard) fn bytes_for(&self, dir: &Path) -> io::Result<u64> {
+        let limit = match self.max_bytes {
+            Some(bytes) => bytes,
+            None => file::volume_space(dir)?.0 / DEFAULT_DISK_PARTS,
+        };
+        // Zero means no limit, also if it stems from a file system that reports no size.
+        Ok(if limit == 0 { u64::MAX } else { limit })
     }
 }

@@ -8,11 +8,12 @@ use broker_common::recover_orders::{CopyKind, Extent, KeptCopy};
 use broker_common::set_aside::{self, Cut};
 use proto::kafka::Uuid;
 
-use super::folders;
+use super::LogManager;
 use crate::log::{checkpoint, file};
-use crate::shard::manager::{Dirs, LogManager, run_blocking};
-use crate::shard::shards::ShardGone;
-use crate::shard::startup::dirs::{delete_name, parse_stray_name};
+use crate::shard::disk::folders;
+use crate::shard::shared::dirs::{delete_name, parse_stray_name};
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::requests::{ShardGone, run_blocking};
 
 fn describe_folder(
     partition: &TopicPartition,

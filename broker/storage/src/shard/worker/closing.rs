@@ -9,7 +9,7 @@ const LOGS_PER_HELPER: usize = 64;
 const MAX_HELPERS: usize = 15;
 
 /// Calls `close` for each log, and returns the results in any order.
-pub(super) fn close_each<L, T: Send>(
+pub(in crate::shard) fn close_each<L, T: Send>(
     logs: impl ExactSizeIterator<Item = L> + Send,
     close: impl Fn(L) -> T + Sync,
 ) -> Vec<T> {

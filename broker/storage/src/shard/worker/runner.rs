@@ -6,50 +6,22 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::command::Command;
-use super::worker::Worker;
+use crate::shard::serve::command::Command;
+use crate::shard::serve::state::{InlineAccess, SharedWorker, Worker};
 use crate::threads::ThreadSlot;
 
 /// Commands taken from the queue at once.
 const DRAIN: usize = 64;
 
-/// The state of a shard; `None` once it has ended.
-type SharedWorker = Mutex<Option<Worker>>;
-
-/// Access to a shard from other threads than its own.
-#[derive(Debug, Clone)]
-pub(super) struct InlineAccess(Weak<SharedWorker>);
-
-impl InlineAccess {
-    /// Calls `run` on this thread if the shard is idle. Returns `input` otherwise, which `run` may do too. `queue` is that of
-    /// the same shard.
-    pub(super) fn try_run<I, T>(
-        &self,
-        queue: &mpsc::Sender<Command>,
-        input: I,
-        run: impl FnOnce(&mut Worker, I) -> Result<T, I>,
-    ) -> Result<T, I> {
-        let Some(shared) = self.0.upgrade() else {
-            return Err(input);
-        };
-        let mut guard = shared.try_lock();
-        let Ok(Some(worker)) = guard.as_deref_mut() else {
-            return Err(input);
-        };
-        let is_idle = queue.capacity() == queue.max_capacity() && worker.unwritten.is_empty();
-        if is_idle { run(worker, input) } else { Err(input) }
-    }
-}
-
 /// Starts a shard on a thread. It runs until `Close`, or until all senders are gone.
-pub(super) fn start(
+pub(in crate::shard) fn start(
     mut worker: Worker,
     inbox: mpsc::Receiver<Command>,
     seat: ThreadSlot,

@@ -61,7 +61,7 @@ pub use files::error::LogError;
 pub use files::file::{self, Disk, NotCached, WriteBack};
 pub use files::missing::{DamagedRange, MissingRecords, RepairState, describe_offsets};
 pub use files::sectors::simulated as simulated_sectors;
-pub(crate) use files::{checkpoint, path_error};
+pub(crate) use files::{checkpoint, ops, path_error};
 pub use jobs::cleaner::candidate::DirtyRange;
 pub use jobs::cleaner::clean::{
     CleanError, CleanerBuffers, CleanerHost, FromFiles, Job, LastOf, Stats, remove_unfinished,

@@ -12,8 +12,8 @@ pub(crate) mod overlay;
 mod unsynced;
 mod write_back;
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice, IoSliceMut, Read, Seek, SeekFrom};
+use std::fs::{self, File};
+use std::io::{self, IoSlice, IoSliceMut, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
@@ -22,13 +22,13 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use nix::libc::off_t;
 use proto::records::V2_OVERHEAD;
 use proto_runtime::process::disk_space::Volume;
-use proto_runtime::process::files::{self, Access};
-use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags, openat2, renameat_with};
+use proto_runtime::process::files;
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
+use super::ops::{self, Existing, Op};
 use super::path_error::with_path_context;
 use super::sectors;
 use write_back::WRITE_BACK_BYTES;
@@ -152,18 +152,17 @@ impl DataFile {
     }
 
     /// Opens the file, which should have `stored_len` bytes.
-    fn open(&mut self, stored_len: u64) -> io::Result<Arc<File>> {
+    pub(super) fn open(&mut self, stored_len: u64) -> io::Result<Arc<File>> {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
 
-        let file = OpenOptions::new()
-            .read(true)
-            .write(!self.is_read_only)
-            .create(!self.is_read_only)
-            .truncate(false)
-            .open(&self.path)
-            .map_err(|e| with_path_context(&self.path, "open", e))?;
+        let opened = if self.is_read_only {
+            File::open(&self.path)
+        } else {
+            ops::create(&self.path, Existing::Keep)
+        };
+        let file = opened.map_err(|e| with_path_context(&self.path, "open", e))?;
 
         // A file that has vanished is empty now. Without the note, the next start would take that for the work of a compaction.
         if stored_len > 0 && !self.is_read_only && file.metadata().is_ok_and(|now| now.len() == 0) {
@@ -183,7 +182,7 @@ impl DataFile {
     pub(in crate::log) fn append(&mut self, parts: [&[u8]; 2]) -> io::Result<()> {
         let file = self.handle()?;
         let mut slices = parts.map(IoSlice::new);
-        let written = write_all(&file, &mut slices, self.len);
+        let written = Op::WriteAt(&file, &mut slices, self.len).run();
         if written.is_err() {
             self.cut_to_len();
         }
@@ -270,7 +269,8 @@ impl DataFile {
     /// Writes what lies between `position` and the end; after an error the file ends there.
     fn write_at(&mut self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         let written = self.open(position).and_then(|file| {
-            write_all(&file, slices, position)
+            Op::WriteAt(&file, slices, position)
+                .run()
                 .map_err(|e| with_path_context(&self.path, "write", e))
         });
         if written.is_err() {
@@ -284,7 +284,7 @@ impl DataFile {
     fn cut_to_len(&mut self) {
         if let Some(file) = &self.file {
             // where that fails too, recovery does it
-            let _ = file.set_len(self.len);
+            let _ = Op::Truncate(file, self.len).run();
         }
     }
 
@@ -379,11 +379,12 @@ impl DataFile {
     pub(in crate::log) fn copy_range(&mut self, range: Range<u64>, to: &Path) -> io::Result<()> {
         let file = self.handle()?;
         let mut from = &*file;
-        let mut copy = File::create_new(to).map_err(|e| with_path_context(to, "create", e))?;
+        let copy =
+            ops::create(to, Existing::Refuse).map_err(|e| with_path_context(to, "create", e))?;
         let len = range.end - range.start;
         let copied = from
             .seek(SeekFrom::Start(range.start))
-            .and_then(|_| io::copy(&mut from.take(len), &mut copy))
+            .and_then(|_| ops::copy(from, &copy, len))
             .or_else(|error| {
                 if !sectors::is_unreadable(&error) {
                     return Err(error);
@@ -403,7 +404,7 @@ impl DataFile {
     pub(in crate::log) fn truncate_by_exchange(&mut self, len: u64, head: &Path) -> io::Result<()> {
         #[cfg(test)]
         crash::step()?;
-        match exchange(&self.path, head) {
+        match Op::Exchange(&self.path, head).run() {
             Ok(()) => {
                 self.file = None;
                 self.len = len;
@@ -411,15 +412,15 @@ impl DataFile {
                 Ok(())
             }
             // the limits have removed that cut already
-            Err(Errno::NOENT) => self.truncate(len),
-            Err(e) => Err(with_path_context(&self.path, "rename", e.into())),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => self.truncate(len),
+            Err(e) => Err(with_path_context(&self.path, "rename", e)),
         }
     }
 
     pub(in crate::log) fn truncate(&mut self, len: u64) -> io::Result<()> {
         if len < self.len {
-            self.handle()?
-                .set_len(len)
+            Op::Truncate(&*self.handle()?, len)
+                .run()
                 .map_err(|e| with_path_context(&self.path, "truncate", e))?;
             self.len = len;
             #[cfg(debug_assertions)]
@@ -461,7 +462,7 @@ impl DataFile {
     /// Sets the file's modification time.
     pub(in crate::log) fn set_modified(&mut self, ms: i64) -> io::Result<()> {
         let time = UNIX_EPOCH + Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-        let set = self.handle()?.set_modified(time);
+        let set = Op::SetModified(&*self.handle()?, time).run();
         set.map_err(|e| with_path_context(&self.path, "set the time of", e))
     }
 
@@ -480,15 +481,11 @@ impl DataFile {
     }
 }
 
-fn exchange(a: &Path, b: &Path) -> Result<(), Errno> {
-    renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)
-}
-
 /// Whether the file system of a folder exchanges two files atomically.
 pub(in crate::log) fn can_exchange(dir: &Path) -> io::Result<bool> {
     let probes = [dir.join("probe-a.tmp"), dir.join("probe-b.tmp")];
     probes.iter().try_for_each(|path| write_plain(path, &[]))?;
-    let is_supported = exchange(&probes[0], &probes[1]).is_ok();
+    let is_supported = Op::Exchange(&probes[0], &probes[1]).run().is_ok();
     probes.iter().try_for_each(|path| remove_if_exists(path).map(drop))?;
     Ok(is_supported)
 }
@@ -508,9 +505,10 @@ pub(in crate::log) fn require_space(dir: &Path, bytes: u64) -> io::Result<()> {
 pub(in crate::log) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let size = |path: &Path| fs::metadata(path).map(|found| found.len()).ok();
     if size(to).is_none() || size(from) != size(to) {
-        match fs::copy(from, to) {
+        let copied = Op::CopyFile { from, to }.run();
+        match copied {
             Err(e) if e.kind() == io::ErrorKind::NotFound && !from.exists() => {}
-            copied => drop(copied.map_err(|e| with_path_context(to, "write", e))?),
+            copied => copied.map_err(|e| with_path_context(to, "write", e))?,
         }
     }
     sync_path(to)
@@ -524,23 +522,6 @@ pub fn read_cached(file: &File, position: u64, len: usize) -> Option<Bytes> {
     (read == Ok(len)).then(|| bytes.into())
 }
 
-fn write_all(file: &File, mut slices: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {
-    // leaves out what is empty
-    IoSlice::advance_slices(&mut slices, 0);
-    while !slices.is_empty() {
-        match nix::sys::uio::pwritev(file, slices, position as off_t) {
-            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-            Ok(written) => {
-                position += written as u64;
-                IoSlice::advance_slices(&mut slices, written);
-            }
-            Err(nix::Error::EINTR) => {}
-            Err(e) => return Err(e.into()),
-        }
-    }
-    Ok(())
-}
-
 /// Whether a write failed for want of room.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -548,7 +529,7 @@ pub fn is_full(error: &io::Error) -> bool {
 
 /// Waits until a file's bytes and size are on stable storage.
 pub(in crate::log) fn sync(file: &File) -> io::Result<()> {
-    proto_runtime::process::syncs::sync_data(file).map_err(|e| {
+    Op::SyncData(file).run().map_err(|e| {
         let link = format!("/proc/self/fd/{}", file.as_raw_fd());
         with_path_context(&fs::read_link(link).unwrap_or_default(), "fsync", e)
     })
@@ -557,8 +538,7 @@ pub(in crate::log) fn sync(file: &File) -> io::Result<()> {
 /// Waits until a file's bytes are on stable storage, if it is there.
 pub(in crate::log) fn sync_path(path: &Path) -> io::Result<()> {
     match File::open(path) {
-        Ok(file) => proto_runtime::process::syncs::sync_all(&file)
-            .map_err(|e| with_path_context(path, "fsync", e)),
+        Ok(file) => Op::SyncAll(&file).run().map_err(|e| with_path_context(path, "fsync", e)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(with_path_context(path, "open", e)),
     }
@@ -566,18 +546,35 @@ pub(in crate::log) fn sync_path(path: &Path) -> io::Result<()> {
 
 /// Makes creations, renames and removals in a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
-    proto_runtime::process::folders::sync(dir).map_err(|e| with_path_context(dir, "fsync", e))
+    Op::SyncDir(dir).run().map_err(|e| with_path_context(dir, "fsync", e))
 }
 
 /// Replaces a small file as a whole: temporary file, fsync, rename, fsync of the directory.
 pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
-    files::replace(path, &files::unfinished_path(path), contents, Access::Default)
-        .map_err(|e| with_path_context(path, "write", e))
+    replace(path, contents).map_err(|e| with_path_context(path, "write", e))
+}
+
+/// Takes the steps of [`files::replace`], each as an operation of its own.
+fn replace(path: &Path, contents: &[u8]) -> io::Result<()> {
+    // The file of an interrupted call may have another owner.
+    let unfinished = files::unfinished_path(path);
+    if unfinished.is_file() {
+        Op::RemoveFile(&unfinished).run()?;
+    }
+    let file = ops::create(&unfinished, Existing::Truncate)?;
+    Op::Write(&file, contents).run()?;
+    Op::SyncAll(&file).run()?;
+
+    Op::Rename { from: &unfinished, to: path }.run()?;
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    Op::SyncDir(folder.unwrap_or(Path::new("."))).run()
 }
 
 /// Writes a small file in one go, without waiting for the disk.
 pub(crate) fn write_plain(path: &Path, contents: &[u8]) -> io::Result<()> {
-    fs::write(path, contents).map_err(|e| with_path_context(path, "write", e))
+    ops::create(path, Existing::Truncate)
+        .and_then(|file| Op::Write(&file, contents).run())
+        .map_err(|e| with_path_context(path, "write", e))
 }
 
 /// A small file's bytes; `None` if there is no such file.
@@ -591,7 +588,7 @@ pub(crate) fn read_if_exists(path: &Path) -> io::Result<Option<Vec<u8>>> {
 
 /// Removes a file; true if there was one.
 pub(crate) fn remove_if_exists(path: &Path) -> io::Result<bool> {
-    match fs::remove_file(path) {
+    match Op::RemoveFile(path).run() {
         Ok(()) => Ok(true),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(e) => Err(with_path_context(path, "remove", e)),
@@ -609,7 +606,7 @@ pub(crate) fn rename_if_exists(from: &Path, to: &Path) -> io::Result<bool> {
 }
 
 pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
-    fs::create_dir_all(dir).map_err(|e| with_path_context(dir, "create", e))
+    Op::CreateDirAll(dir).run().map_err(|e| with_path_context(dir, "create", e))
 }
 
 pub(crate) fn rename_dir(from: &Path, to: &Path) -> io::Result<()> {
@@ -618,7 +615,7 @@ pub(crate) fn rename_dir(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
-    fs::remove_dir_all(dir).map_err(|e| with_path_context(dir, "remove", e))
+    Op::RemoveDirAll(dir).run().map_err(|e| with_path_context(dir, "remove", e))
 }
 
 /// Bytes of the volume that a folder is on: all of them, and those that are free to this process.

@@ -9,5 +9,6 @@ pub mod file;
 pub(super) mod hints;
 pub(super) mod markers;
 pub(super) mod missing;
+pub(crate) mod ops;
 pub(crate) mod path_error;
 pub(super) mod sectors;

@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "the log's file layer")]
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
@@ -12,6 +12,7 @@ use std::path::Path;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc;
 
+use super::ops::Op;
 use super::path_error::{os_error_of, with_path_context};
 
 /// The unit in which reads fail, and the alignment of direct reads.
@@ -96,7 +97,7 @@ pub(in crate::log) fn copy_readable(
         if count == 0 {
             break;
         }
-        to.write_all(&part[..count])?;
+        Op::Write(to, &part[..count]).run()?;
         position += count as u64;
     }
     Ok(position - range.start)

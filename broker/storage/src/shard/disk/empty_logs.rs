@@ -6,9 +6,10 @@
 //! The callers hold the lock for names. A lost line makes the broker refuse the replica, and loses no record.
 
 use std::fs::OpenOptions;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 
+use crate::log::ops::Op;
 use crate::log::{checkpoint, file};
 
 const FILE: &str = "empty-strays";
@@ -38,8 +39,8 @@ pub(in crate::shard) fn add(log_dir: &Path, stray_name: &str) -> io::Result<()> 
         write_names(log_dir, &names[names.len() / 2..])?;
     }
 
-    let mut file = OpenOptions::new().append(true).open(path)?;
-    file.write_all(format!("{stray_name}\n").as_bytes())
+    let file = OpenOptions::new().append(true).open(path)?;
+    Op::Write(&file, format!("{stray_name}\n").as_bytes()).run()
 }
 
 /// Turns the line with this name into its folder. Returns whether there was such a line.

@@ -16,6 +16,7 @@ use nix::libc;
 use proto_runtime::process::runner::{Runner, Service, is_needed_by_container};
 
 use crate::log::file;
+use crate::log::ops::{self, Existing};
 use crate::log::path_error::os_error_of;
 
 /// Key of `meta.properties` in folders that were copied from a broker that has run since, with that broker's id. Copying
@@ -382,12 +383,7 @@ fn modified_ms(path: &Path) -> Option<i64> {
 /// Takes the lock that Java's `FileChannel.tryLock` takes, so that the two keep each other out.
 fn lock(dir: &Path) -> Result<File, StartError> {
     let path = dir.join(".lock");
-    let lock = std::fs::OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .read(true)
-        .write(true)
-        .open(&path)?;
+    let lock = ops::create(&path, Existing::Keep)?;
 
     let whole = libc::flock {
         l_type: libc::F_WRLCK as _,

@@ -28,7 +28,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -37,6 +37,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::{INVENTORY, TopicPartition};
 use broker_common::zk::log_reports::{Condition, RunRecord};
 
+use crate::log::ops::Op;
 use crate::log::{checkpoint, file};
 use crate::mutants::{self, Mutant};
 use crate::shard::shared::dirs::{DirKind, parse_dir};
@@ -239,9 +240,9 @@ impl Disk {
             return self.rewrite();
         };
 
-        let mut file = OpenOptions::new().append(true).open(self.path())?;
-        file.write_all(text.as_bytes())?;
-        proto_runtime::process::syncs::sync_data(&file)?;
+        let file = OpenOptions::new().append(true).open(self.path())?;
+        Op::Write(&file, text.as_bytes()).run()?;
+        Op::SyncData(&file).run()?;
         self.lines = Some(lines);
         Ok(())
     }
@@ -493,9 +494,9 @@ impl Inventory {
 /// Lists a log that has lost synced records as missing, before the next checkpoint hides that. If this start ends before its
 /// survey, the next one still suspects the log. Waits for the disk.
 pub(in crate::shard) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartition) {
-    let append = |mut file: std::fs::File| {
-        file.write_all(line_for("missing", partition).as_bytes())?;
-        proto_runtime::process::syncs::sync_data(&file)
+    let append = |file: std::fs::File| {
+        Op::Write(&file, line_for("missing", partition).as_bytes()).run()?;
+        Op::SyncData(&file).run()
     };
     let opened = OpenOptions::new().append(true).open(log_dir.join(INVENTORY));
     if let Ok(Err(error)) = opened.map(append) {

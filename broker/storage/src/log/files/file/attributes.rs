@@ -3,16 +3,18 @@
 use std::io;
 use std::path::Path;
 
+use crate::log::files::ops::Op;
+
 /// The extended attribute of a segment that reaches up to the next one. Another format needs another name.
 pub(in crate::log) const END_NOTE: &str = "user.end";
 
 /// Sets an extended attribute, without waiting for the disk.
 pub(in crate::log) fn set_attribute(path: &Path, name: &str, value: &[u8]) -> io::Result<()> {
-    Ok(rustix::fs::setxattr(path, name, value, rustix::fs::XattrFlags::empty())?)
+    Op::SetAttribute(path, name, value).run()
 }
 
 pub(in crate::log) fn remove_attribute(path: &Path, name: &str) -> io::Result<()> {
-    Ok(rustix::fs::removexattr(path, name)?)
+    Op::RemoveAttribute(path, name).run()
 }
 
 /// Returns an extended attribute, if it can be read and has `N` bytes.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use crate::log::files::ops::Op;
 use crate::log::files::path_error::with_path_context;
 
 /// Name of the copy while it is incomplete. It is inside the original, where no loader looks at folders.
@@ -10,32 +11,33 @@ const UNFINISHED: &str = "renaming";
 
 /// Renames a file or a folder. After a crash, at least one of the two names has all of it.
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::rename(from, to) {
+    let renamed = Op::Rename { from, to }.run();
+    match renamed {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices && from.is_dir() => {}
         done => return done,
     }
 
     let copy = from.join(UNFINISHED);
     if copy.exists() {
-        fs::remove_dir_all(&copy)?;
+        Op::RemoveDirAll(&copy).run()?;
     }
     link_all(from, &copy)?;
-    fs::rename(&copy, to)?;
+    Op::Rename { from: &copy, to }.run()?;
     to.parent().map_or(Ok(()), super::sync_dir)?;
 
     // Premise: each file has a durable link under the new name.
-    fs::remove_dir_all(from)
+    Op::RemoveDirAll(from).run()
 }
 
 fn link_all(from: &Path, to: &Path) -> io::Result<()> {
     let entries: Vec<_> = fs::read_dir(from)?.collect::<io::Result<_>>()?;
-    fs::create_dir(to)?;
+    Op::CreateDir(to).run()?;
     for entry in entries {
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             link_all(&entry.path(), &target)?;
         } else {
-            fs::hard_link(entry.path(), target)?;
+            Op::Link { from: &entry.path(), to: &target }.run()?;
         }
     }
     super::sync_dir(to)
@@ -44,7 +46,8 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
 /// Gives the folder of a deleted log another name, as [`super::rename_if_exists`] does. In a lower layer it removes the files at
 /// once, because their links would be copies, for which the upper layer may have no room.
 pub(crate) fn rename_deleted(from: &Path, to: &Path) -> io::Result<bool> {
-    match fs::rename(from, to) {
+    let renamed = Op::Rename { from, to }.run();
+    match renamed {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {

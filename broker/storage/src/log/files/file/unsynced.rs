@@ -10,7 +10,7 @@ use crate::log::files::path_error::with_path_context;
 
 #[derive(Debug)]
 pub(in crate::log) struct UnsyncedFile {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// The log's own descriptor, for as long as the log uses it.
     handle: Weak<File>,
 }
@@ -24,7 +24,7 @@ impl DataFile {
 }
 
 impl UnsyncedFile {
-    fn open(&self) -> io::Result<Arc<File>> {
+    pub(in crate::log::files) fn open(&self) -> io::Result<Arc<File>> {
         self.handle.upgrade().map_or_else(|| File::open(&self.path).map(Arc::new), Ok)
     }
 

@@ -14,6 +14,7 @@ use proto_status::scrub::Report;
 
 use super::placement::Dirs;
 use super::settings::ScrubSettings;
+use crate::log::ops::Op;
 use previews::Previews;
 use schedule::{Now, Schedule};
 
@@ -135,7 +136,7 @@ impl DirScrub {
 
     /// A failure costs only the place of a pass, so it does not fail the directory.
     pub(in crate::shard) fn save(&self, report: &Report) {
-        if let Err(error) = report.write(&self.path) {
+        if let Err(error) = Op::ReplaceScrubReport(&self.path, report).run() {
             let name = self.name.display();
             tracing::warn!("The state of the scrub cannot be written to {name}: {error}");
             self.lock().schedule.on_failed_save(self.now());

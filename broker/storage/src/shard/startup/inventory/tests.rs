@@ -1,6 +1,7 @@
 //! Disks that are absent, new, older and changed by hand, as a start sees them.
 
 use std::fs;
+use std::io::Write as _;
 
 use broker_common::names::RESTORED_INVENTORY;
 

@@ -226,7 +226,7 @@ mod tests {
     use broker_common::clock::Clock;
     use broker_common::ids::BrokerId;
     use broker_common::names::TopicPartition;
-    use broker_storage::log::{LoadOptions, LogConfig};
+    use broker_storage::log::{LoadOptions, LogConfig, open_log};
     use broker_storage::partition::Assignment;
     use broker_storage::partition::follower::LeaderFeatures;
     use broker_storage::shard::SimShard;
@@ -247,7 +247,7 @@ mod tests {
             whole: false,
             now_ms: 0,
         };
-        let mut log = Log::load(dir, options).unwrap();
+        let mut log = open_log(dir, options).unwrap();
         for epoch in [2, 7].map(LeaderEpoch) {
             let mut batch = BatchBuilder::new(BatchOptions::default());
             batch.append(0, None, Some(b"a"), std::iter::empty());

@@ -68,7 +68,7 @@ pub use jobs::cleaner::clean::{
 };
 pub use jobs::follow_start::LeadersStart;
 pub(crate) use jobs::limit::StableSegment;
-pub use jobs::load::{Checkpointed, LoadOptions, Observer};
+pub use jobs::load::{Checkpointed, LoadOptions, Observer, open_log, open_log_observed};
 pub use jobs::repair::inspection::Inspection;
 pub use jobs::repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired, Room};
 pub use jobs::retention_report::RetentionReport;

@@ -238,7 +238,7 @@ impl World {
             clean,
             ..options(config())
         };
-        let mut log = Log::load(self.dir.path(), options).unwrap();
+        let mut log = open_log(self.dir.path(), options).unwrap();
         log.set_high_watermark(log.log_end());
         self.log = Some(log);
     }
@@ -247,25 +247,29 @@ impl World {
     fn crash(&mut self, share: f64, garbage: &[u8]) {
         let mut old = self.log.take().unwrap();
         let recovery_point = old.offsets().recovery_point;
-        let active = old.segments.len() - 1;
-        let size = old.segments[active].size();
-        let flushed = if recovery_point <= old.segments[active].base_offset {
+        let active = old.state().segments.len() - 1;
+        let size = old.state().segments[active].size();
+        let flushed = if recovery_point <= old.state().segments[active].base_offset {
             0
         } else {
-            old.segments[active]
+            old.state_mut().segments[active]
                 .locate(recovery_point, Disk::Wait)
                 .unwrap()
                 .map_or(size, |b| b.position)
         };
-        let path =
-            self.dir.path().join(segment::file_name(old.segments[active].base_offset, ".log"));
+        let path = self
+            .dir
+            .path()
+            .join(segment::file_name(old.state().segments[active].base_offset, ".log"));
         let keep = flushed + ((size - flushed) as f64 * share) as u64;
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.set_len(keep).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&file, garbage, keep).unwrap();
         for suffix in [".index", ".timeindex"] {
-            let path =
-                self.dir.path().join(segment::file_name(old.segments[active].base_offset, suffix));
+            let path = self
+                .dir
+                .path()
+                .join(segment::file_name(old.state().segments[active].base_offset, suffix));
             std::fs::write(path, garbage).unwrap();
         }
         self.reopen(&old, false);
@@ -294,7 +298,7 @@ proptest! {
     #[test]
     fn behaves_as_the_model(ops in prop::collection::vec((op(), 0.0..1.0f64), 1..40)) {
         let dir = tempfile::tempdir().unwrap();
-        let log = Log::load(dir.path(), options(config())).unwrap();
+        let log = open_log(dir.path(), options(config())).unwrap();
         let mut world = World { dir, log: Some(log), model: Vec::new(), batches: Vec::new(), end: 0 };
         for (op, from) in &ops {
             world.step(op);
@@ -305,7 +309,7 @@ proptest! {
 
 fn fresh(config: LogConfig) -> (tempfile::TempDir, Log) {
     let dir = tempfile::tempdir().unwrap();
-    let log = Log::load(dir.path(), options(config)).unwrap();
+    let log = open_log(dir.path(), options(config)).unwrap();
     (dir, log)
 }
 
@@ -399,11 +403,11 @@ fn producer_state_survives_a_crash() {
         )
         .unwrap();
     }
-    let before = log.producers.producers().clone();
+    let before = log.state().producers.producers().clone();
     drop(log);
-    let log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
-    assert_eq!(log.producers.producers().len(), 1);
-    assert_eq!(log.producers.producers()[&7].last_sequence(), before[&7].last_sequence());
+    let log = open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    assert_eq!(log.state().producers.producers().len(), 1);
+    assert_eq!(log.state().producers.producers()[&7].last_sequence(), before[&7].last_sequence());
 }
 
 #[test]
@@ -439,7 +443,7 @@ fn readers_of_committed_records_get_aborted_transactions() {
     let plan = log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap();
     assert_eq!(plan.aborted, Some(vec![want]));
     drop(log);
-    let mut log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    let mut log = open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     log.set_high_watermark(4);
     assert_eq!(
         log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap().aborted,
@@ -527,7 +531,7 @@ fn a_time_index_that_lies_is_rebuilt() {
     std::fs::write(dir.path().join(segment::file_name(0, ".timeindex")), [0; 24]).unwrap();
     let config = LogConfig { retention_ms: 1000, ..config() };
     let mut log =
-        Log::load(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
+        open_log(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
     log.set_high_watermark(end);
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
     assert_eq!(read_all(&mut log, 0, 1000).len(), 20);
@@ -564,12 +568,12 @@ fn next_roll_flushes_segments_of_a_killed_process() {
         panic!("{jobs:?}");
     };
     let files = format!("{job:?}");
-    for segment in log.segments.iter().take(segments) {
+    for segment in log.state().segments.iter().take(segments) {
         let name = format!("{:020}.log", segment.base_offset);
         assert!(files.contains(&name), "{name} is not flushed: {files}");
     }
     log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
-    assert_eq!(log.offsets().recovery_point, log.segments[segments].base_offset);
+    assert_eq!(log.offsets().recovery_point, log.state().segments[segments].base_offset);
     // from then on each segment is flushed once
     while log.segment_count() < segments + 2 {
         append(&mut log, &[vec![0; 150]], NOW);
@@ -596,7 +600,7 @@ fn a_flush_of_another_log_changes_nothing() {
 #[test]
 fn only_the_last_appends_of_this_process_are_taken_for_in_memory() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = Log::load(dir.path(), options(LogConfig::default())).unwrap();
+    let mut log = open_log(dir.path(), options(LogConfig::default())).unwrap();
     for n in 0..40 {
         append(&mut log, &[vec![n]], NOW);
     }
@@ -613,5 +617,5 @@ fn only_the_last_appends_of_this_process_are_taken_for_in_memory() {
 
 fn reload(dir: &Path) -> Log {
     let options = LoadOptions { clean: false, ..options(config()) };
-    Log::load(dir, options).unwrap()
+    open_log(dir, options).unwrap()
 }

@@ -242,7 +242,7 @@ impl SimShard {
         max_swaps: usize,
     ) -> Option<i64> {
         let hosted = self.worker.partitions.get(partition)?;
-        if !hosted.may_compact() || hosted.log.stops_compaction() {
+        if !hosted.may_compact() || hosted.log.state().stops_compaction() {
             return None;
         }
 

@@ -14,7 +14,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use broker_common::ids::LeaderEpoch;
-use broker_storage::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
+use broker_storage::log::{Disk, Isolation, LoadOptions, Log, LogConfig, open_log};
 use bytes::Bytes;
 use harness::java_or_skip;
 use harness::peers::first_or_all;
@@ -69,7 +69,7 @@ fn load(dir: &Path, clean: bool) -> Log {
         whole: false,
         now_ms: NOW,
     };
-    let mut log = Log::load(dir, options).unwrap();
+    let mut log = open_log(dir, options).unwrap();
     log.set_high_watermark(log.log_end());
     log
 }

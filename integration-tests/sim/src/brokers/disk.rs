@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::log_files::checkpoint::format_lines;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{Checkpointed, Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig};
+use broker_storage::log::{
+    Checkpointed, Disk, FlushJob, Isolation, LoadOptions, Log, LogConfig, open_log,
+    open_log_observed,
+};
 use broker_storage::shard::{DirFacts, Inventory, LogDirs, Partition};
 use proto::records::Batches;
 
@@ -295,7 +298,7 @@ impl World {
                 cleaned_to: checkpoint.cleaned_to,
                 high_watermark: checkpoint.high_watermark,
             };
-            match Log::load_observed(&dir, options, stored, &|_| true) {
+            match open_log_observed(&dir, options, stored, &|_| true) {
                 Ok(mut log) => {
                     log.set_sole_isr_epoch(checkpoint.sole_isr_epoch);
                     if let Some(process) = self.at(index) {
@@ -323,7 +326,7 @@ impl World {
         let dir = self.nodes[index].volume.folder(partition);
         let opened = fs::create_dir_all(&dir)
             .map_err(Into::into)
-            .and_then(|()| Log::load(&dir, self.load_options(index, partition)));
+            .and_then(|()| open_log(&dir, self.load_options(index, partition)));
         match opened {
             Ok(log) => {
                 let node = &mut self.nodes[index];

@@ -31,12 +31,12 @@ impl Log {
         has_room: bool,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        let offset = self.start.on_leaders_answer(leader.offset).min(self.high_watermark);
+        let offset = self.state.start.on_leaders_answer(leader.offset).min(self.high_watermark);
         if offset <= self.log_start() || !has_room {
             return self.advance_log_start(offset).map(drop);
         }
 
-        let dropped = self.segments.index_of(offset).unwrap_or(0);
+        let dropped = self.state.segments.index_of(offset).unwrap_or(0);
         let kept = self.find_unexplained(dropped, leader, now_ms)?;
         let note = self.note_for(&kept, now_ms);
         let aside = self.prepare_whole_segments(kept.clone(), note);
@@ -47,8 +47,9 @@ impl Log {
 
         // The explained segments are deleted. The unexplained ones are then the first of the log, and move into the cut.
         self.delete_first(kept.start, now_ms, "log start offset")?;
-        self.record_start(self.segments[kept.len()].base_offset)?;
-        let moved = self.segments.range(..kept.len()).try_for_each(|segment| cut.take(segment));
+        self.record_start(self.state.segments[kept.len()].base_offset)?;
+        let moved =
+            self.state.segments.range(..kept.len()).try_for_each(|segment| cut.take(segment));
         self.poison_on_error(moved)?;
         self.delete_first(kept.len(), now_ms, "log start offset")?;
         self.finish_set_aside(aside)
@@ -63,8 +64,8 @@ impl Log {
     ) -> Result<(), LogError> {
         self.check_usable()?;
         let mut aside = None;
-        if has_room && self.log_start() < self.log_end {
-            let kept = self.find_unexplained(self.segments.len(), leader, now_ms)?;
+        if has_room && self.log_start() < self.state.log_end {
+            let kept = self.find_unexplained(self.state.segments.len(), leader, now_ms)?;
             let note = self.note_for(&kept, now_ms);
             aside = self.prepare_whole_segments(kept, note);
         }
@@ -72,10 +73,13 @@ impl Log {
     }
 
     fn note_for(&self, kept: &Range<usize>, now_ms: i64) -> Note {
-        let base_of =
-            |index: usize| self.segments.get(index).map_or(self.log_end, |one| one.base_offset);
+        let base_of = |index: usize| {
+            self.state.segments.get(index).map_or(self.state.log_end, |one| one.base_offset)
+        };
         Note {
-            first_offset: base_of(kept.start).max(self.log_start()).max(self.start.requested()),
+            first_offset: base_of(kept.start)
+                .max(self.log_start())
+                .max(self.state.start.requested()),
             end_offset: base_of(kept.end),
             // The leader has deleted these offsets, so it had committed them.
             high_watermark: base_of(kept.end),
@@ -95,12 +99,12 @@ impl Log {
             return Ok(count..count);
         }
 
-        let retention_ms = self.config.retention_ms;
-        let is_aging = self.config.delete && retention_ms >= 0;
+        let retention_ms = self.state.config.retention_ms;
+        let is_aging = self.state.config.delete && retention_ms >= 0;
         let min_age_ms = retention_ms - retention_ms / 10 - MAX_CLOCK_SKEW_MS.min(retention_ms / 2);
         for index in 0..count {
-            let is_deleted =
-                self.end_of_segment(index) <= self.log_start().max(self.start.requested());
+            let is_deleted = self.state.end_of_segment(index)
+                <= self.log_start().max(self.state.start.requested());
             let is_expired =
                 is_aging && now_ms.saturating_sub(self.newest_ms(index)?) >= min_age_ms;
             if !is_deleted && !is_expired {
@@ -112,18 +116,20 @@ impl Log {
 
     /// Returns whether the leader's log is about as large as `retention.bytes` allows.
     fn is_explained_by_size(&self, leader: LeadersStart) -> bool {
-        let Ok(max_bytes) = u64::try_from(self.config.retention_bytes) else {
+        let Ok(max_bytes) = u64::try_from(self.state.config.retention_bytes) else {
             return false;
         };
 
-        let first = self.segments.index_of(leader.offset).unwrap_or(0);
-        let copied_bytes: u64 = self.segments.range(first..).map(|segment| segment.size()).sum();
-        let copied_bytes = if leader.offset < self.log_end { copied_bytes } else { 0 };
+        let first = self.state.segments.index_of(leader.offset).unwrap_or(0);
+        let copied_bytes: u64 =
+            self.state.segments.range(first..).map(|segment| segment.size()).sum();
+        let copied_bytes = if leader.offset < self.state.log_end { copied_bytes } else { 0 };
 
         // The records that this replica has not copied yet are taken to be as large as its own.
-        let own_offsets = (self.log_end - self.first_segment()).max(1);
-        let uncopied_offsets = (leader.end_offset - self.log_end.max(leader.offset)).max(0);
+        let own_offsets = (self.state.log_end - self.first_segment()).max(1);
+        let uncopied_offsets = (leader.end_offset - self.state.log_end.max(leader.offset)).max(0);
         let uncopied_bytes = self.size() as f64 * uncopied_offsets as f64 / own_offsets as f64;
-        self.config.delete && copied_bytes.saturating_add(uncopied_bytes as u64) >= max_bytes / 2
+        self.state.config.delete
+            && copied_bytes.saturating_add(uncopied_bytes as u64) >= max_bytes / 2
     }
 }

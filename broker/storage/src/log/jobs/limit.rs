@@ -26,22 +26,23 @@ impl Log {
         self.check_usable()?;
         let mut found = Vec::new();
         let last_stable = self.last_stable();
-        for i in 0..self.segments.len() {
-            let end_offset = self.segments.get(i + 1).map_or(self.log_end, |next| next.base_offset);
-            if end_offset > last_stable || self.segments.is_active_and_empty(i) {
+        for i in 0..self.state.segments.len() {
+            let end_offset =
+                self.state.segments.get(i + 1).map_or(self.state.log_end, |next| next.base_offset);
+            if end_offset > last_stable || self.state.segments.is_active_and_empty(i) {
                 break;
             }
 
             // a producer whose clock is ahead must not displace all other topics
             let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
-            let modified_ms = self.segments[i].modified_ms();
+            let modified_ms = self.state.segments[i].modified_ms();
             let newest_ms = stamped_ms.unwrap_or(modified_ms);
             found.push(StableSegment {
                 end_offset,
-                bytes: self.segments[i].size(),
+                bytes: self.state.segments[i].size(),
                 newest_ms,
                 written_ms: newest_ms.max(modified_ms),
-                stored_at_ms: self.segments[i].stored_at_ms(clock.mono_ms()),
+                stored_at_ms: self.state.segments[i].stored_at_ms(clock.mono_ms()),
             });
         }
         Ok(found)

@@ -21,11 +21,9 @@ use crate::log::files::file::{self, Disk};
 use crate::log::files::markers::{self, Marker};
 use crate::log::files::missing::describe_offsets;
 use crate::log::partition_log::Log;
-use crate::log::partition_log::full_disk::FreeSpace;
-use crate::log::partition_log::set_aside::SetAsideState;
-use crate::log::partition_log::sole_isr::SoleIsr;
 use crate::log::segment::names::{base_offset_of, segment_bases};
 use crate::log::segment::{DamageEvent, Prefix, Segment};
+use crate::log::state::LogState;
 use crate::log::state::damage::LogDamage;
 use crate::log::state::deletions::Purged;
 use crate::log::state::epoch::{EpochFile, LeaderEpochs};
@@ -64,132 +62,128 @@ pub struct Checkpointed {
 /// Gets the bytes that recovery has checked since the last call, and says whether it is to go on.
 pub type Observer<'a> = &'a dyn Fn(u64) -> bool;
 
-impl Log {
-    /// Opens the log in `dir`, which exists; an empty directory becomes an empty log.
-    pub fn load(dir: &Path, options: LoadOptions) -> Result<Self, LogError> {
-        Self::load_observed(dir, options, Checkpointed::default(), &|_| true)
+/// A log that is being opened. No other job can reach it, because it becomes a [`Log`] only when it is recovered.
+pub(super) struct Loader {
+    pub(super) state: LogState,
+    pub(super) recovery_point: i64,
+    resume: Resume,
+    pub(super) has_lost_at_load: bool,
+}
+
+/// Opens the log in `dir`, which exists; an empty directory becomes an empty log.
+pub fn open_log(dir: &Path, options: LoadOptions) -> Result<Log, LogError> {
+    open_log_observed(dir, options, Checkpointed::default(), &|_| true)
+}
+
+/// Loads a log, and fails when the observer says so.
+pub fn open_log_observed(
+    dir: &Path,
+    options: LoadOptions,
+    checkpointed: Checkpointed,
+    observer: Observer<'_>,
+) -> Result<Log, LogError> {
+    let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
+    let Checkpointed { cleaned_to, high_watermark } = checkpointed;
+
+    // The folder is listed only once, because a start opens thousands of logs.
+    let names = finish_swaps(dir)?;
+    let markers = Marker::find_all(&names);
+    let (epoch_file, epochs) = EpochFile::open(dir)?;
+    let (epochs, epochs_damaged) = match epochs {
+        Ok(epochs) => (epochs, None),
+        Err(what) => (LeaderEpochs::default(), Some(what)),
+    };
+    let stored_epochs = epochs.clone();
+
+    let resume_point = ResumePoint::find(dir, &names, recovery_point);
+    let recovery_point = match resume_point {
+        Some(point) if !clean => recovery_point.max(point.offset),
+        _ => recovery_point,
+    };
+
+    let state = LogState {
+        producers: ProducerState::new(&name, dir, &names),
+        name,
+        dir: dir.to_owned(),
+        config,
+        segments: Segments::new(),
+        epochs,
+        epoch_file,
+        log_end: 0,
+        has_rebuilt_epochs: false,
+        cleaned_to,
+        purged: Purged::new(&markers, dir),
+        start: LogStart::new(log_start, &markers),
+        damage: LogDamage::new(&markers),
+    };
+    let mut loader =
+        Loader { state, recovery_point, resume: Resume::default(), has_lost_at_load: false };
+
+    // Recovery has to know of lost segments, because it derives state from the batches after them.
+    let bases = segment_bases(&names);
+    if let Some(first_base) = bases.first() {
+        // Only the damaged file knew the start, so the other replicas have to show whether earlier segments are lost.
+        if epochs_damaged.is_some()
+            && loader.state.start.recorded().is_none()
+            && log_start <= *first_base
+        {
+            loader.state.store_start(0)?;
+        }
+        loader.find_lost_start(*first_base, stored_epochs.earliest());
+
+        // A replay from such a snapshot would miss the deleted markers, and leave their transactions open.
+        if !clean && loader.state.start.lost().is_none() {
+            loader.state.producers.remove_snapshots(|offset| offset < *first_base)?;
+        }
     }
 
-    /// Loads a log, and fails when the observer says so.
-    pub fn load_observed(
-        dir: &Path,
-        options: LoadOptions,
-        checkpointed: Checkpointed,
-        observer: Observer<'_>,
-    ) -> Result<Self, LogError> {
-        let LoadOptions { name, config, log_start, recovery_point, clean, whole, now_ms } = options;
-        let Checkpointed { cleaned_to, high_watermark } = checkpointed;
+    // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
+    let has_no_producers = clean && !loader.state.producers.has_snapshot();
 
-        // The folder is listed only once, because a start opens thousands of logs.
-        let names = finish_swaps(dir)?;
-        let markers = Marker::find_all(&names);
-        let (epoch_file, epochs) = EpochFile::open(dir)?;
-        let (epochs, epochs_damaged) = match epochs {
-            Ok(epochs) => (epochs, None),
-            Err(what) => (LeaderEpochs::default(), Some(what)),
-        };
-        let stored_epochs = epochs.clone();
-
-        let resume_point = ResumePoint::find(dir, &names, recovery_point);
-        let recovery_point = match resume_point {
-            Some(point) if !clean => recovery_point.max(point.offset),
-            _ => recovery_point,
-        };
-
-        let mut log = Self {
-            producers: ProducerState::new(&name, dir, &names),
-            name,
-            dir: dir.to_owned(),
-            config,
-            segments: Segments::new(),
-            epochs,
-            epoch_file,
-            log_end: 0,
-            high_watermark: 0,
-            recovery_point,
-            resume: Resume::default(),
-            poisoned: false,
-            free_space: FreeSpace::default(),
-            set_aside: SetAsideState::default(),
-            last_flush_ms: now_ms,
-            has_rebuilt_epochs: false,
-            dir_sync_end: 0,
-            cleaned_to,
-            purged: Purged::new(&markers, dir),
-            sole_isr: SoleIsr::default(),
-            start: LogStart::new(log_start, &markers),
-            damage: LogDamage::new(&markers),
-            has_lost_at_load: false,
-            flush_asked: 0,
-            flush_jobs: Vec::new(),
-            flush_times: None,
-        };
-
-        // Recovery has to know of lost segments, because it derives state from the batches after them.
-        let bases = segment_bases(&names);
-        if let Some(first_base) = bases.first() {
-            // Only the damaged file knew the start, so the other replicas have to show whether earlier segments are lost.
-            if epochs_damaged.is_some()
-                && log.start.recorded().is_none()
-                && log_start <= *first_base
-            {
-                log.record_start(0)?;
-            }
-            log.find_lost_start(*first_base, stored_epochs.earliest());
-
-            // A replay from such a snapshot would miss the deleted markers, and leave their transactions open.
-            if !clean && log.start.lost().is_none() {
-                log.producers.remove_snapshots(|offset| offset < *first_base)?;
-            }
-        }
-
-        // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
-        let has_no_producers = clean && !log.producers.has_snapshot();
-
-        let recovery = Recovery {
-            stored_epochs: stored_epochs.entries(),
-            stored_epochs_end: recovery_point,
-            stored_batch_ends: [recovery_point, high_watermark],
-            resume_point,
-            now_ms,
-            observer,
-        };
-        log.open_segments(&names, &bases, clean, &recovery)?;
-        if !clean {
-            remove_unfinished_cut(dir);
-            log.recover_unflushed(whole, &recovery)?;
-        }
-
-        let log_end = log.recover_log_end(clean, &recovery)?;
-        let log_start = log.log_start();
-        log.log_end = log_end;
-        log.free_space.written_end = log_end;
-
-        if clean && log_end < recovery_point {
-            tracing::warn!(
-                "[{}] The log ends at offset {log_end}, but ended at {recovery_point} when the broker was stopped: files are missing in {} or have lost their end. Put them back while the broker is stopped, or those records are lost",
-                log.name,
-                dir.display()
-            );
-        }
-
-        log.recovery_point = if clean { log_end } else { recovery_point.min(log_end) };
-        log.flush_asked = log.recovery_point;
-        log.start.raise(log.segments[0].base_offset);
-        log.high_watermark = log.log_start();
-
-        log.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
-        log.restore_resume_point(resume_point);
-        log.restore_producers(clean, has_no_producers, now_ms)?;
-        log.cut_unread(log_end);
-
-        log.segments.active_mut().create_files()?;
-        log.set_cleaned_to(cleaned_to);
-        log.find_suspects(&markers)?;
-        log.assert_layout();
-        Ok(log)
+    let recovery = Recovery {
+        stored_epochs: stored_epochs.entries(),
+        stored_epochs_end: recovery_point,
+        stored_batch_ends: [recovery_point, high_watermark],
+        resume_point,
+        now_ms,
+        observer,
+    };
+    loader.open_segments(&names, &bases, clean, &recovery)?;
+    if !clean {
+        remove_unfinished_cut(dir);
+        loader.recover_unflushed(whole, &recovery)?;
     }
 
+    let log_end = loader.recover_log_end(clean, &recovery)?;
+    let log_start = loader.state.log_start();
+    loader.state.log_end = log_end;
+
+    if clean && log_end < recovery_point {
+        tracing::warn!(
+            "[{}] The log ends at offset {log_end}, but ended at {recovery_point} when the broker was stopped: files are missing in {} or have lost their end. Put them back while the broker is stopped, or those records are lost",
+            loader.state.name,
+            dir.display()
+        );
+    }
+
+    loader.recovery_point = if clean { log_end } else { recovery_point.min(log_end) };
+    loader.state.start.raise(loader.state.segments[0].base_offset);
+
+    loader.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
+    loader.restore_resume_point(resume_point);
+    loader.restore_producers(clean, has_no_producers, now_ms)?;
+    loader.state.cut_unread(log_end);
+
+    loader.state.segments.active_mut().create_files()?;
+    loader.state.set_cleaned_to(cleaned_to);
+    loader.find_suspects(&markers)?;
+
+    let mut log = Log::new(loader.state, loader.recovery_point, loader.resume, now_ms);
+    log.note_lost_at_load(loader.has_lost_at_load);
+    Ok(log)
+}
+
+impl Loader {
     /// Trims the leader epochs to the recovered log. `parse_error` is set if their file is damaged, which is then rebuilt.
     fn restore_epochs(
         &mut self,
@@ -203,58 +197,60 @@ impl Log {
         if let Some(what) = parse_error {
             tracing::warn!(
                 "[{}] leader-epoch-checkpoint {what}; rebuilding it from the log",
-                self.name
+                self.state.name
             );
             self.rebuild_epochs()?;
         }
 
         // Recovery derives the epochs from the batches that compaction has left. The first entry must still show the log's start.
-        if let Some((first, derived)) = stored.earliest().zip(self.epochs.earliest()) {
-            if (self.segments[0].base_offset..derived.start_offset).contains(&first.start_offset) {
-                self.epochs.insert(first.epoch, first.start_offset);
+        if let Some((first, derived)) = stored.earliest().zip(self.state.epochs.earliest()) {
+            if (self.state.segments[0].base_offset..derived.start_offset)
+                .contains(&first.start_offset)
+            {
+                self.state.epochs.insert(first.epoch, first.start_offset);
             }
         }
 
-        self.epochs.truncate_from_end(self.log_end);
-        self.epochs.truncate_from_start(checkpointed_start.min(self.shared_start()));
+        self.state.epochs.truncate_from_end(self.state.log_end);
+        self.state.epochs.truncate_from_start(checkpointed_start.min(self.state.start.shared()));
 
         if parse_error.is_some() {
-            self.epoch_file.write(&self.epochs)?;
+            self.state.epoch_file.write(&self.state.epochs)?;
         } else {
             // The next flush writes any difference. Until then, recovery finds it again.
-            self.epochs.compare_with_stored(stored);
+            self.state.epochs.compare_with_stored(stored);
         }
         Ok(())
     }
 
     /// Returns whether batches may have leader epochs that recovery has not recorded.
     fn has_unread_epochs(&mut self) -> bool {
-        if self.log_start() == self.log_end {
+        if self.state.log_start() == self.state.log_end {
             return false;
         }
 
         // Of the flushed segments, recovery reads only those with damaged indexes.
-        let has_flushed = self.recovery_point > self.segments[0].base_offset;
-        if has_flushed && self.epochs.latest().is_some() {
+        let has_flushed = self.recovery_point > self.state.segments[0].base_offset;
+        if has_flushed && self.state.epochs.latest().is_some() {
             return true;
         }
 
-        let first = self.segments[0].scan(0).next_header().ok().flatten();
-        self.segments[0].close_handles();
+        let first = self.state.segments[0].scan(0).next_header().ok().flatten();
+        self.state.segments[0].close_handles();
         first.is_some_and(|(_, header)| {
-            header.leader_epoch >= 0 && self.epochs.epoch_for(header.offset).is_none()
+            header.leader_epoch >= 0 && self.state.epochs.epoch_for(header.offset).is_none()
         })
     }
 
     /// Returns whether the last batch has a format without leader epochs. Its append has cleared the earlier epochs.
     fn ends_in_old_format(&mut self) -> bool {
-        let last_offset = self.log_end - 1;
-        let Some(index) = self.segments.index_of(last_offset) else {
+        let last_offset = self.state.log_end - 1;
+        let Some(index) = self.state.segments.index_of(last_offset) else {
             return false;
         };
 
-        let last = self.segments[index].locate_header(last_offset, Disk::Wait).ok().flatten();
-        self.segments[index].close_handles();
+        let last = self.state.segments[index].locate_header(last_offset, Disk::Wait).ok().flatten();
+        self.state.segments[index].close_handles();
         last.is_some_and(|(_, header)| header.magic < 2)
     }
 
@@ -265,27 +261,27 @@ impl Log {
         has_no_producers: bool,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base_offset).collect();
+        let bases: BTreeSet<i64> = self.state.segments.iter().map(|s| s.base_offset).collect();
         // The batches that recovery has just read need not be read again, unless some of them are deleted.
         let is_built_by_recovery = !clean
-            && self.producers.map_end_offset() == self.log_end
-            && bases.last().is_some_and(|base| self.log_start() <= *base);
+            && self.state.producers.map_end_offset() == self.state.log_end
+            && bases.last().is_some_and(|base| self.state.log_start() <= *base);
         let kept = bases.iter().copied().chain(self.resume.offset);
-        self.producers.remove_stray_snapshots(&kept.collect())?;
+        self.state.producers.remove_stray_snapshots(&kept.collect())?;
 
         if !is_built_by_recovery {
-            self.producers.forget_all();
-            return self.rebuild_producers(
-                self.first_offset(),
-                self.log_end,
+            self.state.producers.forget_all();
+            return self.state.rebuild_producers(
+                self.state.first_offset(),
+                self.state.log_end,
                 has_no_producers,
                 now_ms,
             );
         }
 
-        self.producers.forget_unreplicated();
-        self.producers.truncate_and_reload(self.first_offset(), self.log_end)?;
-        self.producers.init_last_seen(now_ms, self.config.producer_id_expiration_ms);
+        self.state.producers.forget_unreplicated();
+        self.state.producers.truncate_and_reload(self.state.first_offset(), self.state.log_end)?;
+        self.state.producers.init_last_seen(now_ms, self.state.config.producer_id_expiration_ms);
         Ok(())
     }
 
@@ -302,14 +298,14 @@ impl Log {
             if is_index && base_offset_of(name).is_some_and(|base| !bases.contains(&base)) {
                 tracing::warn!(
                     "[{}] Removing index file {name}, which has no data file",
-                    self.name
+                    self.state.name
                 );
-                file::remove_if_exists(&self.dir.join(name))?;
+                file::remove_if_exists(&self.state.dir.join(name))?;
             }
         }
 
         for &base in bases {
-            let mut segment = Segment::open(&self.dir, base, recovery.now_ms)?;
+            let mut segment = Segment::open(&self.state.dir, base, recovery.now_ms)?;
             segment.forget_outdated_checksum();
 
             // A segment that reaches past the recovery point is recovered anyway, which rebuilds its indexes.
@@ -319,23 +315,23 @@ impl Log {
             if !to_recover && !is_summarized && !segment.are_indexes_sane()? {
                 tracing::warn!(
                     "[{}] Rebuilding the indexes of segment {base}, which are missing or damaged",
-                    self.name
+                    self.state.name
                 );
                 self.recover_segment(&mut segment, Written::Flushed, next.copied(), recovery)?;
                 segment.finish_reindex()?;
             }
-            self.segments.push(segment);
+            self.state.segments.push(segment);
         }
         Ok(())
     }
 
     fn rebuild_epochs(&mut self) -> Result<(), LogError> {
-        self.epochs.clear();
-        self.has_rebuilt_epochs = true;
+        self.state.epochs.clear();
+        self.state.has_rebuilt_epochs = true;
 
         // No checksum covers an epoch, so each batch waits for the next one to confirm it.
         let mut unconfirmed = None;
-        for segment in self.segments.range_mut(..) {
+        for segment in self.state.segments.range_mut(..) {
             let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
             let mut scanner = segment.scan(0);
             while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
@@ -345,26 +341,27 @@ impl Log {
                 }
                 if let Some(previous) = unconfirmed.replace(header) {
                     let epoch =
-                        self.epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
-                    self.epochs.recover(epoch, previous.offset);
+                        self.state.epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
+                    self.state.epochs.recover(epoch, previous.offset);
                 }
             }
             segment.close_handles();
         }
 
         if let Some(last) = unconfirmed {
-            self.epochs.recover(LeaderEpoch(last.leader_epoch), last.offset);
+            self.state.epochs.recover(LeaderEpoch(last.leader_epoch), last.offset);
         }
         Ok(())
     }
 
     /// Continues with the resume point that the start has found, once the segments are recovered.
     pub(super) fn restore_resume_point(&mut self, point: Option<ResumePoint>) {
-        let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
-        let bytes: u64 = self.segments.range(first..).map(Segment::size).sum();
-        let point = point.filter(|point| point.base == self.segments[first].base_offset);
+        let first = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
+        let bytes: u64 = self.state.segments.range(first..).map(Segment::size).sum();
+        let point = point.filter(|point| point.base == self.state.segments[first].base_offset);
         // The recovery may have replaced the snapshot.
-        let point = point.filter(|at| Prefix::load(&snapshot_path(&self.dir, at.offset)).is_some());
+        let point =
+            point.filter(|at| Prefix::load(&snapshot_path(&self.state.dir, at.offset)).is_some());
 
         self.resume.offset = point.map(|point| point.offset);
         self.resume.later_bytes =
@@ -375,37 +372,39 @@ impl Log {
     pub(super) fn find_suspects(&mut self, markers: &[Marker]) -> Result<(), LogError> {
         for marker in markers {
             let Marker::DamagedSegment(base) = *marker else { continue };
-            let Ok(index) = self.segments.binary_search_by_key(&base, |one| one.base_offset) else {
-                markers::discard(&self.dir, marker.clone());
+            let Ok(index) = self.state.segments.binary_search_by_key(&base, |one| one.base_offset)
+            else {
+                markers::discard(&self.state.dir, marker.clone());
                 continue;
             };
-            self.segments[index].note(DamageEvent::MarkerStored);
-            self.suspect(index);
+            self.state.segments[index].note(DamageEvent::MarkerStored);
+            self.state.suspect(index);
         }
 
-        for index in 0..self.segments.active_index() {
-            let summarized = self.segments[index].load_summary();
+        for index in 0..self.state.segments.active_index() {
+            let summarized = self.state.segments[index].load_summary();
             let end = match summarized {
-                None => self.segments[index].find_end()?.map(|end| end.offset),
+                None => self.state.segments[index].find_end()?.map(|end| end.offset),
                 known => known,
             };
-            self.segments[index].close_handles();
-            let next_base = self.end_of_segment(index);
+            self.state.segments[index].close_handles();
+            let next_base = self.state.end_of_segment(index);
             let fits = end.is_some_and(|end| {
-                end == next_base || (end < next_base && self.is_gap_expected(index, end))
+                end == next_base || (end < next_base && self.state.is_gap_expected(index, end))
             });
             if !fits {
-                self.suspect(index);
+                self.state.suspect(index);
             }
 
-            let needs_summary = summarized.is_none() && !self.segments[index].damage().is_present();
+            let needs_summary =
+                summarized.is_none() && !self.state.segments[index].damage().is_present();
             if let Some(end) = end.filter(|_| needs_summary) {
-                self.segments[index].store_summary(end);
+                self.state.segments[index].store_summary(end);
             }
         }
 
-        self.retry_repairs();
-        self.damage.ends_at_ticks = [self.log_end; 2];
+        self.state.retry_repairs();
+        self.state.damage.ends_at_ticks = [self.state.log_end; 2];
         Ok(())
     }
 
@@ -415,15 +414,15 @@ impl Log {
             return;
         }
         let first_epoch = first_epoch.map(|entry| entry.start_offset);
-        let Some(offsets) = self.start.find_lost(first_base, first_epoch) else {
+        let Some(offsets) = self.state.start.find_lost(first_base, first_epoch) else {
             return;
         };
 
-        self.report_damage(&format!(
+        self.state.report_damage(&format!(
             "This replica of {} is missing the {}: its oldest segment files are gone from {}. The broker asks the other replicas for them.",
-            self.name,
+            self.state.name,
             describe_offsets(&offsets),
-            self.dir.display()
+            self.state.dir.display()
         ));
     }
 }

@@ -11,12 +11,11 @@ use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::{Continuity, EpochEntry, Flaw, first_offset};
 use proto::records::{BatchHeader, EndTxnMarker};
 
-use super::load::Observer;
+use super::load::{Loader, Observer};
 use crate::log::files::checkpoint::PARTITION_METADATA;
 use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::files::path_error::with_path_context;
-use crate::log::partition_log::Log;
 use crate::log::segment::batches::{is_thinned, marker_of, shows_compaction};
 use crate::log::segment::header_walk::Sequences;
 use crate::log::segment::scan::{Judged, Step};
@@ -124,7 +123,7 @@ fn read_error(segment: &Segment) -> io::Error {
     with_path_context(segment.data_path(), "read", error)
 }
 
-impl Log {
+impl Loader {
     /// Takes the producers and a segment's indexes back to its resume point, or else to its start. Returns that place.
     fn begin_recovery(
         &mut self,
@@ -137,24 +136,29 @@ impl Log {
 
         // A flushed segment is recovered only for a flaw, which may be anywhere. Compaction outdates a snapshot.
         let is_usable = |point: &ResumePoint| {
-            let is_compacted = self.cleaned_to.is_some_and(|to| to > point.offset);
+            let is_compacted = self.state.cleaned_to.is_some_and(|to| to > point.offset);
             point.base == base && written != Written::Flushed && !is_compacted
         };
         if let Some(ResumePoint { offset, prefix, .. }) = recovery.resume_point.filter(is_usable) {
-            if self.producers.resume_at(offset)? {
+            if self.state.producers.resume_at(offset)? {
                 segment.cut_indexes_to(prefix)?;
                 let skipped = recovery.stored_epochs.iter();
                 for entry in skipped.filter(|entry| (base..offset).contains(&entry.start_offset)) {
-                    self.epochs.recover(entry.epoch, entry.start_offset);
+                    self.state.epochs.recover(entry.epoch, entry.start_offset);
                 }
                 return Ok(SoundEnd { position: prefix.data_bytes(), offset, ..start });
             }
         }
 
         // a power cut may have brought back snapshots that were removed
-        if written != Written::Cached || self.producers.map_end_offset() != base {
-            self.producers.forget_all();
-            self.rebuild_producers(self.first_offset(), base, false, recovery.now_ms)?;
+        if written != Written::Cached || self.state.producers.map_end_offset() != base {
+            self.state.producers.forget_all();
+            self.state.rebuild_producers(
+                self.state.first_offset(),
+                base,
+                false,
+                recovery.now_ms,
+            )?;
         }
         segment.reset_indexes()?;
         Ok(start)
@@ -208,7 +212,7 @@ impl Log {
             };
             tracing::warn!(
                 "[{}] Invalid batch in segment {base} at byte {position}: {flaw}",
-                self.name
+                self.state.name
             );
             end.flaw.get_or_insert(flaw);
 
@@ -231,7 +235,7 @@ impl Log {
 
         if written != Written::Cached {
             // So that the next segment's recovery need not read this one again.
-            self.producers.take_snapshot()?;
+            self.state.producers.take_snapshot()?;
         }
         Ok(end)
     }
@@ -250,10 +254,10 @@ impl Log {
             let is_outdated = entry.start_offset >= recovery.stored_epochs_end
                 && next_epoch.is_some_and(|next| entry.epoch.get() > next);
             if offsets.contains(&entry.start_offset) && !is_outdated {
-                self.epochs.recover(entry.epoch, entry.start_offset);
+                self.state.epochs.recover(entry.epoch, entry.start_offset);
             }
         }
-        self.note_unread(offsets);
+        self.state.note_unread(offsets);
     }
 
     /// Returns whether a segment's last batch follows a gap that nothing explains. No later batch shows a damaged offset there.
@@ -273,7 +277,9 @@ impl Log {
         if let Some(next_base) = next_base {
             return next_offset > next_base;
         }
-        if recovery.stored_batch_ends.contains(&next_offset) || self.is_gap_recorded(end.offset) {
+        if recovery.stored_batch_ends.contains(&next_offset)
+            || self.state.is_gap_recorded(end.offset)
+        {
             return false;
         }
 
@@ -290,7 +296,7 @@ impl Log {
         let gap = first_offset(&judged.header) - end.offset;
         let is_contradicted = recovery.stored_batch_ends.contains(&(next_offset - gap));
         let may_have_gaps =
-            end.has_gaps || is_thinned(&judged.header) || self.may_be_compacted(end.offset);
+            end.has_gaps || is_thinned(&judged.header) || self.state.may_be_compacted(end.offset);
         is_contradicted || !may_have_gaps
     }
 
@@ -303,13 +309,13 @@ impl Log {
         recovery: &Recovery<'_>,
     ) -> io::Result<()> {
         let header = &judged.header;
-        segment.reindex(header, judged.position, self.config.index_interval_bytes)?;
+        segment.reindex(header, judged.position, self.state.config.index_interval_bytes)?;
         if header.magic < 2 {
             return Ok(());
         }
 
-        self.epochs.recover(self.believed_epoch(judged, recovery), header.offset);
-        let completed = self.producers.apply(header, marker, 0);
+        self.state.epochs.recover(self.believed_epoch(judged, recovery), header.offset);
+        let completed = self.state.producers.apply(header, marker, 0);
         if let Some(aborted) = completed.and_then(aborted_entry) {
             segment.append_aborted(aborted)?;
         }
@@ -323,7 +329,7 @@ impl Log {
             return LeaderEpoch(judged.right_epoch.unwrap_or(epoch));
         }
 
-        self.epochs.confirm(epoch, judged.following.map(|header| header.leader_epoch))
+        self.state.epochs.confirm(epoch, judged.following.map(|header| header.leader_epoch))
     }
 
     /// Cuts off what follows a segment's sound batches, and returns how much that was. Anything more than an interrupted
@@ -343,7 +349,7 @@ impl Log {
             let kept = segment.save_tail_copy(end.position)?;
             tracing::error!(
                 "[{}] Segment {} is damaged at byte {}: the log ends there, and the {cut} bytes that followed are kept in {}",
-                self.name,
+                self.state.name,
                 segment.base_offset,
                 end.position,
                 kept.display()
@@ -368,11 +374,11 @@ impl Log {
         if cut > 0 {
             tracing::warn!(
                 "[{}] Segment {base} ended in {cut} bytes that are not a whole batch or follow a damaged one; the log now ends at offset {}",
-                self.name,
+                self.state.name,
                 end.offset
             );
         }
-        self.segments.push(segment);
+        self.state.segments.push(segment);
         Ok(())
     }
 
@@ -381,15 +387,15 @@ impl Log {
         // A disk that reads nothing has failed, and its logs stay as they are.
         let mut works = false;
         for name in [PARTITION_METADATA, epoch::FILE] {
-            works |= file::read_if_exists(&self.dir.join(name))?.is_some();
+            works |= file::read_if_exists(&self.state.dir.join(name))?.is_some();
         }
         if !works {
             return Err(read_error(&last));
         }
 
         last.note(DamageEvent::Suspected);
-        self.segments.push(last);
-        self.segments.push(Segment::open(&self.dir, self.recovery_point, now_ms)?);
+        self.state.segments.push(last);
+        self.state.segments.push(Segment::open(&self.state.dir, self.recovery_point, now_ms)?);
         Ok(self.recovery_point)
     }
 
@@ -401,11 +407,13 @@ impl Log {
         recovery: &Recovery<'_>,
     ) -> Result<(), LogError> {
         let written = if whole { Written::Cached } else { Written::Unflushed };
-        let mut rest =
-            self.segments.take_from(self.segments.index_of(self.recovery_point).unwrap_or(0));
+        let mut rest = self
+            .state
+            .segments
+            .take_from(self.state.segments.index_of(self.recovery_point).unwrap_or(0));
         if let Some(first) = rest.front() {
             // The file of epochs may be outdated for these segments, so their epochs are read from the batches.
-            self.epochs.truncate_from_end(first.base_offset);
+            self.state.epochs.truncate_from_end(first.base_offset);
         }
 
         let confirmed_base = recovery.find_confirmed_base(&mut rest).unwrap_or(0);
@@ -419,13 +427,13 @@ impl Log {
             if segment.size() >= LOGGED_RECOVERY_BYTES || total > 1 {
                 tracing::info!(
                     "[{}] Recovering unflushed segment {}. {done}/{total} recovered.",
-                    self.name,
+                    self.state.name,
                     segment.base_offset
                 );
             }
             if done > 0 {
-                self.producers.set_map_end_offset(segment.base_offset);
-                self.producers.take_snapshot()?;
+                self.state.producers.set_map_end_offset(segment.base_offset);
+                self.state.producers.take_snapshot()?;
             }
 
             let next_base = rest.front().map(|next| next.base_offset);
@@ -442,13 +450,14 @@ impl Log {
                 && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
                 let gap = end.offset..next_base;
-                let is_hidden = end.flaw.is_some() || self.is_end_lost(&segment, gap.clone())?;
+                let is_hidden =
+                    end.flaw.is_some() || self.state.is_end_lost(&segment, gap.clone())?;
                 if is_hidden && !gap.is_empty() {
                     let next_epoch = rest[0].epoch_of_batch(next_base);
                     self.pass_hidden(gap, next_epoch, recovery);
                     segment.note(DamageEvent::Suspected);
                 }
-                self.segments.push(segment);
+                self.state.segments.push(segment);
                 continue;
             }
 
@@ -457,7 +466,7 @@ impl Log {
             if has_lost_end {
                 tracing::warn!(
                     "[{}] The offsets {} to {} had not reached the disk; the log now ends before them",
-                    self.name,
+                    self.state.name,
                     end.offset,
                     next_base - 1
                 );
@@ -474,8 +483,9 @@ impl Log {
         end: &SoundEnd,
         has_later_records: bool,
     ) -> io::Result<bool> {
-        let is_unflushed = end.offset >= self.recovery_point.max(self.cleaned_to.unwrap_or(0));
-        let is_deleted = next_base <= self.log_start();
+        let is_unflushed =
+            end.offset >= self.recovery_point.max(self.state.cleaned_to.unwrap_or(0));
+        let is_deleted = next_base <= self.state.log_start();
         if end.offset >= next_base || !is_unflushed || is_deleted {
             return Ok(false);
         }
@@ -492,8 +502,8 @@ impl Log {
         }
 
         // The settings may have changed since. Only signs after the gap show that a compaction has passed it.
-        let is_compacted =
-            self.may_be_compacted(end.offset) || shows_compaction(&self.dir, next_base)?;
+        let is_compacted = self.state.may_be_compacted(end.offset)
+            || shows_compaction(&self.state.dir, next_base)?;
         Ok(!is_compacted)
     }
 
@@ -507,7 +517,7 @@ impl Log {
         let kept = segment.keep_as_damaged()?;
         tracing::warn!(
             "[{}] Removing segment {base}, which follows the gap; its batches are kept in {}",
-            self.name,
+            self.state.name,
             kept.display()
         );
         Ok(())
@@ -528,7 +538,7 @@ impl Log {
 
             // After a crash, recovery has just judged this segment.
             if !clean || is_as_left {
-                self.segments.push(last);
+                self.state.segments.push(last);
                 return Ok(offset);
             }
         }
@@ -537,7 +547,7 @@ impl Log {
         if end.is_none() {
             tracing::error!(
                 "[{}] Segment {} does not end in a whole batch; recovering it",
-                self.name,
+                self.state.name,
                 last.base_offset
             );
         }
@@ -552,22 +562,22 @@ impl Log {
 
     /// Removes all segments of a log that ends before its checkpointed start.
     fn remove_segments_before_start(&mut self, end: i64) -> io::Result<()> {
-        let mut segments = self.segments.take_from(0).into_iter();
+        let mut segments = self.state.segments.take_from(0).into_iter();
 
         // Premise: the log's own marker confirms that these records were deleted. A checkpoint alone may be wrong.
-        if self.start.recorded() >= Some(self.log_start()) {
+        if self.state.start.recorded() >= Some(self.state.log_start()) {
             tracing::info!(
                 "[{}] The log continues at offset {}, after its deleted records",
-                self.name,
-                self.log_start()
+                self.state.name,
+                self.state.log_start()
             );
             return segments.try_for_each(Segment::remove);
         }
 
         tracing::warn!(
             "[{}] Removing all segments, since the log ends at {end}, before its start {} in log-start-offset-checkpoint (were files deleted by hand?); their batches are kept in files that end in .damaged",
-            self.name,
-            self.log_start()
+            self.state.name,
+            self.state.log_start()
         );
         segments.try_for_each(|segment| segment.keep_as_damaged().map(drop))
     }
@@ -578,10 +588,10 @@ impl Log {
         clean: bool,
         recovery: &Recovery<'_>,
     ) -> Result<i64, LogError> {
-        let last_index = self.segments.len().saturating_sub(1);
-        if let Some(last) = self.segments.take_from(last_index).pop_back() {
+        let last_index = self.state.segments.len().saturating_sub(1);
+        if let Some(last) = self.state.segments.take_from(last_index).pop_back() {
             let end = self.recover_last_segment(last, clean, recovery)?;
-            if end >= self.log_start() {
+            if end >= self.state.log_start() {
                 return Ok(end);
             }
 
@@ -589,18 +599,22 @@ impl Log {
                 // Nothing was lost, so it is the checkpoint that is wrong.
                 tracing::warn!(
                     "[{}] The log ends at {end}, before its start {} in log-start-offset-checkpoint, which cannot be right: the log starts at its first segment",
-                    self.name,
-                    self.log_start()
+                    self.state.name,
+                    self.state.log_start()
                 );
-                self.start.reset(self.segments[0].base_offset);
+                self.state.start.reset(self.state.segments[0].base_offset);
                 return Ok(end);
             }
 
             self.remove_segments_before_start(end)?;
-            self.epochs.clear();
+            self.state.epochs.clear();
         }
 
-        self.segments.push(Segment::open(&self.dir, self.log_start(), recovery.now_ms)?);
-        Ok(self.log_start())
+        self.state.segments.push(Segment::open(
+            &self.state.dir,
+            self.state.log_start(),
+            recovery.now_ms,
+        )?);
+        Ok(self.state.log_start())
     }
 }

@@ -46,15 +46,15 @@ impl Log {
     /// Premise: the log starts at its end, so no reader can get any of these records.
     pub fn delete_emptied_segments(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
-        if self.log_start() == self.log_end && self.segments.active().size() > 0 {
-            self.delete_first(self.segments.len(), now_ms, "log start offset")?;
+        if self.log_start() == self.state.log_end && self.state.segments.active().size() > 0 {
+            self.delete_first(self.state.segments.len(), now_ms, "log start offset")?;
         }
         Ok(())
     }
 
     /// Limits in force, in the order in which they are applied.
     pub(super) fn retention_limits(&self) -> Vec<Limit> {
-        let config = &self.config;
+        let config = &self.state.config;
         let mut limits = vec![Limit::LogStart];
         if config.delete {
             limits.extend(u64::try_from(config.retention_bytes).ok().map(Limit::Bytes));
@@ -74,11 +74,11 @@ impl Log {
         self.check_usable()?;
         let mut count = 0;
         let mut size = self.size();
-        while count < self.segments.len()
+        while count < self.state.segments.len()
             && self.is_replicated(count)
             && self.is_beyond_limit(limit, count, size, clock)?
         {
-            size -= self.segments[count].size();
+            size -= self.state.segments[count].size();
             count += 1;
         }
 
@@ -99,15 +99,16 @@ impl Log {
         clock: &AgeClock,
     ) -> Result<bool, LogError> {
         Ok(match limit {
-            _ if self.segments.is_active_and_empty(i) => false,
+            _ if self.state.segments.is_active_and_empty(i) => false,
             Limit::LogStart => {
-                let next = self.segments.get(i + 1);
+                let next = self.state.segments.get(i + 1);
                 next.is_some_and(|next| next.base_offset <= self.log_start())
             }
-            Limit::Bytes(max) => size - self.segments[i].size() >= max,
+            Limit::Bytes(max) => size - self.state.segments[i].size() >= max,
             Limit::Age(ms) => {
                 let newest_ms = self.newest_ms(i)?;
-                clock.stored_age_ms(newest_ms, self.segments[i].stored_at_ms(clock.mono_ms())) > ms
+                clock.stored_age_ms(newest_ms, self.state.segments[i].stored_at_ms(clock.mono_ms()))
+                    > ms
             }
         })
     }
@@ -122,11 +123,11 @@ impl Log {
             }
         }
 
-        Ok(if self.segments.is_active_and_empty(0) {
+        Ok(if self.state.segments.is_active_and_empty(0) {
             Kept::Empty
-        } else if !self.config.delete {
+        } else if !self.state.config.delete {
             Kept::Policy
-        } else if self.config.retention_ms < 0 {
+        } else if self.state.config.retention_ms < 0 {
             Kept::Unlimited
         } else {
             let newest_ms = self.newest_ms(0)?;

@@ -87,8 +87,8 @@ impl Log {
     pub fn explain_kept(&mut self, clock: &AgeClock) -> Result<String, LogError> {
         let kept = self.retention_reason(clock)?;
         let now_ms = clock.wall_ms();
-        let name = &self.name;
-        let config = &self.config;
+        let name = &self.state.name;
+        let config = &self.state.config;
         let by_size = match config.retention_bytes {
             ..0 => "retention.bytes sets no limit".to_owned(),
             bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
@@ -119,7 +119,7 @@ impl Log {
                     ". The clock of this machine has jumped forward since that record, and the jump does not count"
                 } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
                     ". That timestamp is in the future: check the producer's clock, or set message.timestamp.type=LogAppendTime"
-                } else if self.segments.len() == 1 {
+                } else if self.state.segments.len() == 1 {
                     ". Each new record postpones that, until segment.bytes or segment.ms begins another segment"
                 } else {
                     ""
@@ -137,8 +137,8 @@ impl Log {
     pub(crate) fn describe_kept(&self, why: &str) -> String {
         format!(
             "{} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
-            self.name,
-            text::format_count(self.segments.len(), "segment"),
+            self.state.name,
+            text::format_count(self.state.segments.len(), "segment"),
             self.size(),
             self.log_start()
         )

@@ -40,8 +40,8 @@ impl Log {
         now_ms: i64,
     ) -> Result<Option<Prepared>, LogError> {
         // Premise: records below the log's start are deleted, and the copy of a move has only records of its original.
-        let has_nothing_to_keep = offset.max(self.log_start()) >= self.log_end
-            || self.dir.to_string_lossy().ends_with("-future");
+        let has_nothing_to_keep = offset.max(self.log_start()) >= self.state.log_end
+            || self.state.dir.to_string_lossy().ends_with("-future");
         if has_nothing_to_keep
             || self.set_aside.is_off
             || mutants::is_active(Mutant::CutWithoutCopy)
@@ -53,7 +53,7 @@ impl Log {
         let scope = self.poison_on_error(scope)?;
         let note = Note {
             first_offset: scope.first_offset.max(self.log_start()),
-            end_offset: self.log_end,
+            end_offset: self.state.log_end,
             high_watermark: self.read_acknowledged_end(),
             time_ms: now_ms,
             cause,
@@ -63,7 +63,7 @@ impl Log {
             Ok(prepared) => return Ok(Some(prepared)),
             Err(error) => error,
         };
-        remove_unfinished_cut(&self.dir);
+        remove_unfinished_cut(&self.state.dir);
         self.check_cut_without_copy(note, error)?;
         Ok(None)
     }
@@ -74,7 +74,7 @@ impl Log {
         whole: Range<usize>,
         note: Note,
     ) -> Option<Prepared> {
-        let has_bytes = self.segments.range(whole.clone()).any(|segment| segment.size() > 0);
+        let has_bytes = self.state.segments.range(whole.clone()).any(|segment| segment.size() > 0);
         if !has_bytes || self.set_aside.is_off {
             return None;
         }
@@ -83,11 +83,11 @@ impl Log {
         match self.write_cut(&scope, note) {
             Ok(prepared) => Some(prepared),
             Err(error) => {
-                remove_unfinished_cut(&self.dir);
+                remove_unfinished_cut(&self.state.dir);
                 let last = note.end_offset - 1;
                 tracing::warn!(
                     "[{}] The offsets {} to {last} are not set aside: {error}",
-                    self.name,
+                    self.state.name,
                     note.first_offset
                 );
                 None
@@ -97,23 +97,23 @@ impl Log {
 
     /// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
     fn write_cut(&mut self, scope: &Scope, note: Note) -> io::Result<Prepared> {
-        let parent = self.dir.join(FOLDER);
-        let last = set_aside::numbered_folders(&self.dir)?.pop();
+        let parent = self.state.dir.join(FOLDER);
+        let last = set_aside::numbered_folders(&self.state.dir)?.pop();
         let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
         let dir = parent.join(number.to_string());
         let unfinished = parent.join(UNFINISHED);
-        remove_unfinished_cut(&self.dir);
-        file::require_space(&self.dir, CUT_OVERHEAD_BYTES)?;
+        remove_unfinished_cut(&self.state.dir);
+        file::require_space(&self.state.dir, CUT_OVERHEAD_BYTES)?;
         file::create_dir(&unfinished)?;
 
         let mut written = vec![unfinished.join(NOTE_FILE)];
         let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
         let mut first_moved = scope.whole.start;
         if let Some(position) = scope.tail_position {
-            let segment = &mut self.segments[scope.whole.start - 1];
+            let segment = &mut self.state.segments[scope.whole.start - 1];
             let name = file_name(segment.base_offset, ".log");
             let copied = choose_part(segment.size(), position, &unfinished)?;
-            file::require_space(&self.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
+            file::require_space(&self.state.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
 
             // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
             let is_head_copied = copied.end < segment.size();
@@ -126,7 +126,7 @@ impl Log {
             written.push(unfinished.join(name));
         }
 
-        for segment in self.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
+        for segment in self.state.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
             // A rename over this empty file needs no room in the folder.
             file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
             prepared.whole.push(segment.base_offset);
@@ -136,9 +136,9 @@ impl Log {
         file::write_plain(&written[0], note.to_text().as_bytes())?;
 
         // No flush of the log covers a file that has moved into the cut, so those files are synced now.
-        let first_unflushed = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let first_unflushed = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
         let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
-        for segment in self.segments.range_mut(unflushed) {
+        for segment in self.state.segments.range_mut(unflushed) {
             // A failed sync has lost data even on a full disk, so the error must not keep that kind.
             file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
         }
@@ -151,7 +151,7 @@ impl Log {
 
         file::sync_dir(&parent)?;
         if last.is_none() {
-            file::sync_dir(&self.dir)?;
+            file::sync_dir(&self.state.dir)?;
         }
         Ok(prepared)
     }

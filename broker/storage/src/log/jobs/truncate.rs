@@ -12,12 +12,12 @@ impl Log {
     /// Sets everything from `offset` on aside, and removes it; true if that changed the log.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool, LogError> {
         self.check_usable()?;
-        if offset >= self.log_end {
+        if offset >= self.state.log_end {
             // A leader that wrote nothing in its epoch may still have left an entry.
-            self.epochs.truncate_from_end(self.log_end);
+            self.state.epochs.truncate_from_end(self.state.log_end);
             return Ok(false);
         }
-        if self.segments[0].base_offset > offset {
+        if self.state.segments[0].base_offset > offset {
             self.truncate_fully(offset, now_ms)?;
             return Ok(true);
         }
@@ -61,16 +61,17 @@ impl Log {
         };
 
         let first = first_offset(&batch.header);
-        let overlaps = first < self.log_end && batch.header.last_offset() >= self.log_end;
+        let overlaps =
+            first < self.state.log_end && batch.header.last_offset() >= self.state.log_end;
         if !overlaps {
             return Ok(true);
         }
 
-        if self.log_start() == self.log_end {
+        if self.log_start() == self.state.log_end {
             self.truncate_fully(first, now_ms)?;
         } else {
             self.truncate_to(first, now_ms)?;
         }
-        Ok(self.log_end == first)
+        Ok(self.state.log_end == first)
     }
 }

@@ -163,7 +163,7 @@ impl Served {
             return Ok(Some(indexed.aborted));
         };
 
-        let is_overdue = log.segments[doubted].damage().needs_aborts();
+        let is_overdue = log.state.segments[doubted].damage().needs_aborts();
         let lookahead = if is_overdue { MAX_FAR_LOOKAHEAD_BYTES } else { MAX_LOOKAHEAD_BYTES };
         if let Some(aborted) = self.search_markers(log, lookahead)? {
             return Ok(Some(aborted));
@@ -176,13 +176,13 @@ impl Served {
     fn read_indexes(&self, log: &mut Log) -> io::Result<Indexed> {
         let Range { start, end } = self.offsets;
         let mut indexed = Indexed::default();
-        for index in self.segment..log.segments.len() {
-            let read = log.segments[index].txns.read(self.disk)?;
+        for index in self.segment..log.state.segments.len() {
+            let read = log.state.segments[index].txns.read(self.disk)?;
             let is_verified = matches!(read, Aborts::Verified(_));
             let entries = match read {
                 Aborts::Verified(entries) | Aborts::Unverified(entries) => entries,
                 Aborts::Damaged => {
-                    log.report_wrong_aborts(index);
+                    log.state.report_wrong_aborts(index);
                     Vec::new()
                 }
             };
@@ -196,7 +196,7 @@ impl Served {
             let touches = |txn: &&AbortedTxn| txn.last_offset >= start && txn.first_offset < end;
             indexed.aborted.extend(entries.iter().filter(touches));
             let stable_end = entries.last().map_or(0, |txn| txn.last_stable_offset);
-            if stable_end.max(log.segments[index].txns.stable_end) >= end {
+            if stable_end.max(log.state.segments[index].txns.stable_end) >= end {
                 break;
             }
         }
@@ -210,9 +210,9 @@ impl Served {
     ) -> Result<Option<Vec<AbortedTxn>>, LogError> {
         let mut search = MarkerSearch::new(self.bytes.end - self.bytes.start, Some(lookahead));
         let mut position = self.bytes.start;
-        for index in self.segment..log.segments.len() {
-            let end_offset = log.end_of_segment(index);
-            let segment = &mut log.segments[index];
+        for index in self.segment..log.state.segments.len() {
+            let end_offset = log.state.end_of_segment(index);
+            let segment = &mut log.state.segments[index];
             let offsets = self.first_offset.max(segment.base_offset)..end_offset;
             let scanner = segment.scan_with(position, self.disk).refusing_unconfirmed_sizes();
             let searched = search.walk(scanner, offsets).map_err(|mut error| {
@@ -223,7 +223,7 @@ impl Served {
             match searched {
                 Searched::Done => return Ok(Some(search.aborted)),
                 Searched::GaveUp => break,
-                Searched::End(offset) if log.may_pass_end(index, offset) => position = 0,
+                Searched::End(offset) if log.state.may_pass_end(index, offset) => position = 0,
                 Searched::End(offset) | Searched::Flawed(offset) => {
                     log.check_not_missing(offset)?;
                     return Err(log.suspect_error(index, self.offsets.start));

@@ -83,8 +83,8 @@ impl Log {
         scratch: &mut Vec<u8>,
     ) -> Result<AppendInfo, LogError> {
         self.check_usable()?;
-        let rules = self.config.validator(&self.name, origin, leader_epoch, now_ms);
-        let checked = validate_within_memory(rules, records, self.log_end, scratch)?;
+        let rules = self.state.config.validator(&self.state.name, origin, leader_epoch, now_ms);
+        let checked = validate_within_memory(rules, records, self.state.log_end, scratch)?;
         self.stage_validated(checked, origin, leader_epoch, now_ms)
     }
 
@@ -110,8 +110,8 @@ impl Log {
             });
         };
 
-        batch.assign_offset(self.log_end, leader_epoch.get());
-        let log_append_time = match self.config.timestamp_type {
+        batch.assign_offset(self.state.log_end, leader_epoch.get());
+        let log_append_time = match self.state.config.timestamp_type {
             TimestampType::LogAppendTime => batch.header.max_timestamp,
             TimestampType::CreateTime => NO_TIMESTAMP,
         };
@@ -158,10 +158,10 @@ impl Log {
     pub(crate) fn ended_txn_error(&self, producer_id: i64, records: &[u8]) -> LogError {
         let message = format!(
             "Record of producer {producer_id} was not part of an ongoing transaction in {}",
-            self.name
+            self.state.name
         );
         let batch = BatchHeader::parse(records).ok().flatten();
-        match (batch, self.producers.producers().get(&producer_id)) {
+        match (batch, self.state.producers.producers().get(&producer_id)) {
             (Some(batch), Some(known)) if batch.producer_epoch < known.epoch => {
                 LogError::InvalidProducerEpoch(message)
             }
@@ -171,16 +171,16 @@ impl Log {
 
     /// Copies the staged batches, if they are few enough to be sent from memory.
     pub fn copy_staged(&mut self) -> Option<LastWrite> {
-        self.segments.active_mut().copy_unwritten()
+        self.state.segments.active_mut().copy_unwritten()
     }
 
     /// Writes the staged batches with one call. After an error nothing of it is in the log.
     pub fn write_staged(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
-        let written = self.segments.active_mut().write_buffered();
+        let written = self.state.segments.active_mut().write_buffered();
         self.check_append_result(written, now_ms)?;
-        self.free_space.written_end = self.log_end;
+        self.free_space.written_end = self.state.log_end;
         self.assert_offsets();
         Ok(())
     }
@@ -192,7 +192,7 @@ impl Log {
         self.check_usable()?;
         self.check_room()?;
         if !self.truncate_overlap(records, now_ms)? {
-            return Ok(self.log_end);
+            return Ok(self.state.log_end);
         }
         self.check_fetched(records)?;
 
@@ -208,7 +208,7 @@ impl Log {
         }
 
         self.write_staged(now_ms)?;
-        Ok(self.log_end)
+        Ok(self.state.log_end)
     }
 
     /// Continues a follower's log after offsets that its leader is missing. They become a hole of this log too.
@@ -220,28 +220,28 @@ impl Log {
     ) -> Result<(), LogError> {
         self.check_usable()?;
         self.check_room()?;
-        let offsets = self.log_end..end_offset;
+        let offsets = self.state.log_end..end_offset;
         if offsets.is_empty() {
             return Ok(());
         }
 
         // The note shows a later start that the gap is not due to compaction.
-        let index = self.segments.active_index();
-        self.segments[index].write_end_note();
+        let index = self.state.segments.active_index();
+        self.state.segments[index].write_end_note();
         for entry in epochs {
-            self.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
+            self.state.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
         }
-        self.note_unread(offsets.clone());
+        self.state.note_unread(offsets.clone());
 
         // No batch shows the epochs of the gap to the recovery after a crash, so they are stored before the gap exists.
-        let stored = self.epoch_file.write(&self.epochs);
+        let stored = self.state.epoch_file.write(&self.state.epochs);
         let rolled = stored.and_then(|()| self.roll(end_offset, now_ms));
-        if self.segments.active_index() > index {
-            self.log_end = end_offset;
+        if self.state.segments.active_index() > index {
+            self.state.log_end = end_offset;
             self.free_space.written_end = end_offset;
-            self.add_gap(index, offsets);
+            self.state.add_gap(index, offsets);
         }
-        self.cut_unread(self.log_end);
+        self.state.cut_unread(self.state.log_end);
         self.assert_layout();
         self.check_append_result(rolled, now_ms)
     }
@@ -249,13 +249,13 @@ impl Log {
     /// Checks that the offsets of fetched batches rise from the log's end on. Their sizes have no limit, because the leader
     /// may have accepted them under other settings.
     fn check_fetched(&self, records: &Bytes) -> Result<(), LogError> {
-        let mut next = self.log_end;
+        let mut next = self.state.log_end;
         for batch in Batches::new(records) {
             let header = batch?.header;
             let first = first_offset(&header);
             if first < next || header.last_offset() < first {
                 return Err(LogError::UnexpectedOffset {
-                    partition: self.name.clone(),
+                    partition: self.state.name.clone(),
                     offset: first,
                     next,
                 });
@@ -266,9 +266,13 @@ impl Log {
     }
 
     fn check_fits(&self, size: usize) -> Result<(), LogError> {
-        let max = self.config.segment_bytes;
+        let max = self.state.config.segment_bytes;
         if size as u64 > max {
-            return Err(LogError::LargerThanSegment { partition: self.name.clone(), size, max });
+            return Err(LogError::LargerThanSegment {
+                partition: self.state.name.clone(),
+                size,
+                max,
+            });
         }
         Ok(())
     }
@@ -283,39 +287,40 @@ impl Log {
     ) -> io::Result<()> {
         if header.magic < 2 {
             // Where older batches come in, their epochs are of no use: followers truncate to the high watermark.
-            if self.epochs.latest().is_some() {
+            if self.state.epochs.latest().is_some() {
                 tracing::warn!(
                     "[{}] Clearing leader epochs after an append in format v{}",
-                    self.name,
+                    self.state.name,
                     header.magic
                 );
-                self.epochs.clear();
+                self.state.epochs.clear();
             }
         } else if let Some(epoch) = LeaderEpoch(header.leader_epoch).known() {
-            self.epochs.assign(epoch, header.offset);
+            self.state.epochs.assign(epoch, header.offset);
         }
 
         // A new segment begins where the log ends, also before a gap. So a gap between two segments shows that one was lost.
         let roll_at = header.last_offset() - i64::from(i32::MAX);
         self.maybe_roll(header.size, roll_at, header.last_offset(), header.max_timestamp, now_ms)?;
-        let interval = self.config.index_interval_bytes;
-        self.segments.active_mut().append(header, content, interval)?;
+        let interval = self.state.config.index_interval_bytes;
+        self.state.segments.active_mut().append(header, content, interval)?;
         self.resume.later_bytes += header.size as u64;
-        self.log_end = header.next_offset();
-        if let Some(aborted) = self.producers.apply(header, marker, now_ms).and_then(aborted_entry)
+        self.state.log_end = header.next_offset();
+        if let Some(aborted) =
+            self.state.producers.apply(header, marker, now_ms).and_then(aborted_entry)
         {
-            self.segments.active_mut().append_aborted(aborted)?;
+            self.state.segments.active_mut().append_aborted(aborted)?;
         }
         Ok(())
     }
 
     /// Returns whether `flush.messages` asks for a sync before the records below `end` are acknowledged. The owner runs it.
     pub fn needs_sync_before(&self, end: i64) -> bool {
-        end - self.recovery_point >= self.config.flush_messages
+        end - self.recovery_point >= self.state.config.flush_messages
     }
 
     pub(crate) fn knows_producer(&self, id: i64) -> bool {
-        self.producers.producers().contains_key(&id)
+        self.state.producers.producers().contains_key(&id)
     }
 
     /// Checks a leader's batch against its producer's state. Returns the original if the batch is a retry.
@@ -326,24 +331,24 @@ impl Log {
         origin: Origin,
         now_ms: i64,
     ) -> Result<Option<BatchMeta>, LogError> {
-        let checked = self.producers.check(batch, marker, origin);
+        let checked = self.state.producers.check(batch, marker, origin);
         if !matches!(checked, Err(LogError::OutOfOrderSequence(_))) {
             return checked;
         }
 
         // A read first writes the staged batches, so it can fail like an append.
-        let searched = self.find_original(batch);
+        let searched = self.state.find_original(batch);
         let is_uncertain = match self.check_append_result(searched, now_ms)? {
             Original::Found(original) => return Ok(Some(original)),
-            Original::Absent => self.may_have_missed_batch(batch),
+            Original::Absent => self.state.may_have_missed_batch(batch),
             Original::MayBeDamaged => true,
         };
 
         // Damage may hide the original, or the batches before this one. The producer retries until the repair shows that.
-        if is_uncertain && self.expects_repair() {
+        if is_uncertain && self.state.expects_repair() {
             return Err(LogError::Damaged(format!(
                 "This replica of {} is damaged, and can check the sequence number of producer {} only after its repair",
-                self.name, batch.producer_id
+                self.state.name, batch.producer_id
             )));
         }
         checked

@@ -132,34 +132,36 @@ impl From<ScanError> for NoSpan {
 impl Log {
     /// Lets some seconds pass for the batches that reads do not check. The owner calls it at a fixed interval.
     pub(crate) fn age_checks(&mut self) {
-        self.damage.ticks += 1;
-        self.damage.ends_at_ticks = [self.damage.ends_at_ticks[1], self.log_end];
+        self.state.damage.ticks += 1;
+        self.state.damage.ends_at_ticks = [self.state.damage.ends_at_ticks[1], self.state.log_end];
     }
 
     /// Has reads check all present batches, as if these had left the memory.
     pub fn forget_checks(&mut self) {
-        self.damage.ends_at_ticks = [self.log_end; 2];
-        self.segments.range_mut(..).for_each(|segment| segment.checked = Vec::new());
+        self.state.damage.ends_at_ticks = [self.state.log_end; 2];
+        self.state.segments.range_mut(..).for_each(|segment| segment.checked = Vec::new());
     }
 
     /// Returns whether a read from this offset finds its batches without a look at the files.
     pub fn remembers_position_of(&self, offset: i64) -> bool {
-        let first_recent = self.segments.back().and_then(|active| active.first_recent_offset());
-        let first_fresh = first_recent.unwrap_or(self.log_end).max(self.damage.ends_at_ticks[0]);
-        offset >= first_fresh.min(self.log_end)
+        let first_recent =
+            self.state.segments.back().and_then(|active| active.first_recent_offset());
+        let first_fresh =
+            first_recent.unwrap_or(self.state.log_end).max(self.state.damage.ends_at_ticks[0]);
+        offset >= first_fresh.min(self.state.log_end)
     }
 
     /// Fails if an offset lies in a known hole.
     pub(in crate::log) fn check_not_missing(&self, offset: i64) -> Result<(), LogError> {
         let contains = |range: &&DamagedRange| range.offsets.contains(&offset);
-        if let Some(range) = self.start.lost().filter(contains) {
+        if let Some(range) = self.state.start.lost().filter(contains) {
             return Err(self.missing_error(range));
         }
 
-        let Some(index) = self.segments.index_of(offset) else {
+        let Some(index) = self.state.segments.index_of(offset) else {
             return Ok(());
         };
-        let holes = self.segments[index].damage().holes();
+        let holes = self.state.segments[index].damage().holes();
         match holes.iter().map(|hole| &hole.range).find(contains) {
             Some(range) if offset >= self.log_start() => Err(self.missing_error(range)),
             _ => Ok(()),
@@ -173,12 +175,12 @@ impl Log {
         limits: &mut ReadLimits<'_>,
     ) -> Result<Option<Span>, LogError> {
         // A lawful gap may lead to a hole at the start of this segment.
-        let offset = limits.offset.max(self.segments[index].base_offset);
+        let offset = limits.offset.max(self.state.segments[index].base_offset);
         self.check_not_missing(offset)?;
 
         match self.check_span(index, offset, limits) {
             Ok(span) => Ok(Some(span)),
-            Err(NoSpan::EndsAt(end)) if self.may_pass_end(index, end) => Ok(None),
+            Err(NoSpan::EndsAt(end)) if self.state.may_pass_end(index, end) => Ok(None),
             Err(NoSpan::EndsAt(_) | NoSpan::Flawed) => Err(self.suspect_error(index, offset)),
             Err(NoSpan::Failed(mut error)) => {
                 // One trip to the disk is to bring all that this read will check.
@@ -191,7 +193,7 @@ impl Log {
 
     /// Marks a segment as suspect, and returns the error for the read that has met its flaw.
     pub(super) fn suspect_error(&mut self, index: usize, offset: i64) -> LogError {
-        self.suspect(index);
+        self.state.suspect(index);
         self.uninspected_error(offset)
     }
 
@@ -214,12 +216,12 @@ impl Log {
         offset: i64,
         limits: &mut ReadLimits<'_>,
     ) -> Result<Span, NoSpan> {
-        let is_active = index + 1 == self.segments.len();
+        let is_active = index + 1 == self.state.segments.len();
         if is_active && self.remembers_position_of(offset) {
-            let first = self.segments[index].locate(offset, limits.disk)?;
+            let first = self.state.segments[index].locate(offset, limits.disk)?;
             let first = first.ok_or(NoSpan::EndsAt(offset))?;
-            let may_have_transactions = self.segments[index].has_new_transactions;
-            let may_have_empty_row = self.segments[index].has_recent_empty_batch();
+            let may_have_transactions = self.state.segments[index].has_new_transactions;
+            let may_have_empty_row = self.state.segments[index].has_recent_empty_batch();
             return Ok(Span {
                 segment: index,
                 first,
@@ -229,8 +231,8 @@ impl Log {
             });
         }
 
-        let tick = self.damage.ticks;
-        let segment = &mut self.segments[index];
+        let tick = self.state.damage.ticks;
+        let segment = &mut self.state.segments[index];
         let modified_ns = segment.modified_ns(limits.disk)?;
         segment.checked.retain(|checked| {
             checked.modified_ns == modified_ns && tick - checked.tick <= MAX_CHECK_AGE_TICKS
@@ -240,7 +242,7 @@ impl Log {
         }
 
         let walked = self.walk(index, offset, limits.max_bytes, limits)?;
-        let ranges = &mut self.segments[index].checked;
+        let ranges = &mut self.state.segments[index].checked;
         let mut range =
             match ranges.iter().position(|former| former.end_position == walked.first.position) {
                 Some(at) => ranges.remove(at),
@@ -275,8 +277,8 @@ impl Log {
     ) -> Result<Span, NoSpan> {
         let bound = self.visible_end(limits.isolation);
 
-        let located = match self.segments[index].checked[at].remembered_batch(offset) {
-            None => self.segments[index].locate(offset, limits.disk)?,
+        let located = match self.state.segments[index].checked[at].remembered_batch(offset) {
+            None => self.state.segments[index].locate(offset, limits.disk)?,
             remembered => remembered,
         };
 
@@ -285,7 +287,7 @@ impl Log {
             Some(first) if first.first_offset <= offset => first,
             _ => self.walk(index, offset, 1, limits)?.first,
         };
-        let segment = &self.segments[index];
+        let segment = &self.state.segments[index];
         let range = segment.checked[at].clone();
         let checked_bytes = range.end_position.saturating_sub(first.position) as usize;
         let lacking = limits.max_bytes.saturating_sub(checked_bytes);
@@ -297,13 +299,13 @@ impl Log {
 
         match self.walk(index, range.offsets.end, lacking, limits) {
             Ok(walked) if walked.first.position == range.end_position => {
-                self.segments[index].checked[at].add(walked);
+                self.state.segments[index].checked[at].add(walked);
             }
             Err(NoSpan::Failed(error)) => return Err(NoSpan::Failed(error)),
             // The reader gets the batches so far. Its next read begins at the obstacle.
             _ => {}
         }
-        Ok(self.segments[index].checked[at].span_from(index, first))
+        Ok(self.state.segments[index].checked[at].span_from(index, first))
     }
 
     /// Judges the batches that `max_bytes` from an offset on touch, up to the first flaw.
@@ -315,8 +317,8 @@ impl Log {
         limits: &mut ReadLimits<'_>,
     ) -> Result<Walked, NoSpan> {
         let bound = self.visible_end(limits.isolation);
-        let end_offset = self.end_of_segment(index);
-        let segment = &mut self.segments[index];
+        let end_offset = self.state.end_of_segment(index);
+        let segment = &mut self.state.segments[index];
         let part = segment.intact_part(offset, end_offset);
 
         // The walk begins before the wanted batch, because only its predecessor can confirm its offset.
@@ -327,7 +329,7 @@ impl Log {
         }
 
         let mut continuity = Continuity::new(part.offsets.start, part.offsets.end)
-            .with_epochs(self.epochs.entries());
+            .with_epochs(self.state.epochs.entries());
         let read_size = (max_bytes.min(*limits.budget) + INDEX_SLACK_BYTES).min(READ_BYTES);
         let scanner = segment.scan_with(start, limits.disk).up_to(part.bytes.end);
         let mut scanner = scanner.with_read_size(read_size).refusing_unconfirmed_sizes();

@@ -60,12 +60,16 @@ impl Log {
 
     fn write_commit_note(&self, stamp: CheckpointStamp) -> bool {
         let value = [stamp.0.to_be_bytes(), self.high_watermark.to_be_bytes()];
-        file::set_attribute(self.segments.active().data_path(), ATTRIBUTE, value.as_flattened())
-            .is_ok()
+        file::set_attribute(
+            self.state.segments.active().data_path(),
+            ATTRIBUTE,
+            value.as_flattened(),
+        )
+        .is_ok()
     }
 
     pub(super) fn commit_note(&self) -> Option<CommitNote> {
-        CommitNote::read(self.segments.active().data_path())
+        CommitNote::read(self.state.segments.active().data_path())
     }
 
     /// Writes the note again after a roll or a truncation. The checkpoint still holds if that fails.

@@ -52,34 +52,39 @@ pub struct CleanedSegment {
 impl Log {
     /// Describes the log for the cleaner's choice of what to compact.
     pub fn summary(&self) -> LogSummary {
-        let sealed = self.segments.active_index();
-        let segments = self.segments.iter().take(sealed);
+        let sealed = self.state.segments.active_index();
+        let segments = self.state.segments.iter().take(sealed);
         LogSummary {
-            dir: self.dir.clone(),
-            config: self.config.clone(),
+            dir: self.state.dir.clone(),
+            config: self.state.config.clone(),
             log_start: self.log_start(),
             first_dirty: self.first_dirty(),
             last_stable: self.stable_end(),
             recovery_point: self.recovery_point,
-            active: self.segments[sealed].base_offset,
+            active: self.state.segments[sealed].base_offset,
             segments: segments.map(|segment| segment.describe()).collect(),
-            deletion_bytes: self.purged.kept_bytes,
-            txn_checksums: self.segments.iter().map(|segment| segment.txns.checksum()).collect(),
-            lineage: self.segments.lineage(),
+            deletion_bytes: self.state.purged.kept_bytes,
+            txn_checksums: self
+                .state
+                .segments
+                .iter()
+                .map(|segment| segment.txns.checksum())
+                .collect(),
+            lineage: self.state.segments.lineage(),
             copy_count: self.copy_count(),
         }
     }
 
     /// Returns whether the log was neither truncated nor copied again since the summary.
     fn continues(&self, summary: &LogSummary) -> bool {
-        self.segments.lineage() == summary.lineage && self.copy_count() == summary.copy_count
+        self.state.segments.lineage() == summary.lineage && self.copy_count() == summary.copy_count
     }
 
     /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
     /// marker among them may still be truncated. The transaction's records would then be unreadable, and the older values
     /// that they replaced would be gone.
     fn stable_end(&self) -> i64 {
-        if self.high_watermark < self.producers.ends_known_from() {
+        if self.high_watermark < self.state.producers.ends_known_from() {
             self.first_dirty()
         } else {
             self.last_stable()
@@ -88,32 +93,32 @@ impl Log {
 
     /// Everything below was compacted once.
     pub fn first_dirty(&self) -> i64 {
-        let cleaned = self.cleaned_to.filter(|to| *to <= self.log_end);
+        let cleaned = self.state.cleaned_to.filter(|to| *to <= self.state.log_end);
         cleaned.map_or(self.log_start(), |to| to.max(self.log_start()))
     }
 
     /// Where `cleaner-offset-checkpoint` says that compaction is; `None` where it has no entry.
     pub fn cleaned_to(&self) -> Option<i64> {
-        self.cleaned_to
+        self.state.cleaned_to
     }
 
     /// Returns the offset after the last tombstone or marker that was purged.
     pub(crate) fn purged_end(&self) -> i64 {
-        self.purged.end()
+        self.state.purged.end()
     }
 
     /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
     pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, stats: Stats) {
         if self.continues(summary) {
-            self.purged.note_kept(stats.deletion_bytes, &self.dir);
-            self.cleaned_to = Some(offset);
+            self.state.purged.note_kept(stats.deletion_bytes, &self.state.dir);
+            self.state.cleaned_to = Some(offset);
         }
     }
 
     /// Prepares for the segments of a copy. Its source may have compacted these offsets less than this replica had, or more.
     pub(in crate::log) fn note_copied(&mut self, offsets: &Range<i64>) {
-        self.cleaned_to = self.cleaned_to.map(|to| to.min(offsets.start));
-        self.purged.raise(offsets.end, &self.dir);
+        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offsets.start));
+        self.state.purged.raise(offsets.end, &self.state.dir);
     }
 
     /// Replaces segments by their compacted version. Returns false if they have changed since the summary, or if the log was
@@ -131,7 +136,7 @@ impl Log {
         };
 
         if cleaned.purges_held {
-            let stored = self.purged.raise_durably(cleaned.purged_end, &self.dir);
+            let stored = self.state.purged.raise_durably(cleaned.purged_end, &self.state.dir);
             if self.is_out_of_room(&stored) {
                 return Ok(false);
             }
@@ -139,13 +144,18 @@ impl Log {
         }
 
         for base in cleaned.segments.iter().map(|segment| segment.base_offset) {
-            if !self.producers.outlasts_compaction(base)? {
-                self.producers.remove_snapshot(base)?;
+            if !self.state.producers.outlasts_compaction(base)? {
+                self.state.producers.remove_snapshot(base)?;
             }
         }
 
-        self.purged.raise(cleaned.purged_end, &self.dir);
-        let done = self.segments.replace(replaced, cleaned.segments, None, &mut self.producers);
+        self.state.purged.raise(cleaned.purged_end, &self.state.dir);
+        let done = self.state.segments.replace(
+            replaced,
+            cleaned.segments,
+            None,
+            &mut self.state.producers,
+        );
         self.poison_on_error(done)?;
         self.assert_layout();
         Ok(true)
@@ -157,19 +167,19 @@ impl Log {
         cleaned: &CleanedSegment,
     ) -> Option<Range<usize>> {
         // Damage that was found meanwhile must stay visible.
-        if !self.continues(summary) || self.stops_compaction() {
+        if !self.continues(summary) || self.state.stops_compaction() {
             return None;
         }
 
         let base = cleaned.segments.first()?.base_offset;
-        let first = self.segments.iter().position(|s| s.base_offset == base)?;
+        let first = self.state.segments.iter().position(|s| s.base_offset == base)?;
         let replaced = first..first + cleaned.replaces.len();
         // the active one is never among them
-        if replaced.end >= self.segments.len() {
+        if replaced.end >= self.state.segments.len() {
             return None;
         }
 
-        let segments = self.segments.range(replaced.clone());
+        let segments = self.state.segments.range(replaced.clone());
         let mut pairs = segments.zip(&cleaned.replaces);
         pairs.all(|(is, was)| is_same_segment(is, was)).then_some(replaced)
     }
@@ -177,9 +187,13 @@ impl Log {
     /// Whether everything that the summary names from this offset on is still there.
     pub fn matches_summary(&self, summary: &LogSummary, from: i64) -> bool {
         let is_there =
-            |was: &SealedSegment| self.segments.iter().any(|is| is_same_segment(is, was));
+            |was: &SealedSegment| self.state.segments.iter().any(|is| is_same_segment(is, was));
         let mut named = summary.segments.iter().filter(|s| s.base_offset >= from);
         self.continues(summary) && named.all(is_there)
+    }
+
+    pub fn set_cleaned_to(&mut self, offset: Option<i64>) {
+        self.state.set_cleaned_to(offset);
     }
 }
 

@@ -9,25 +9,27 @@ use super::Log;
 use crate::log::files::error::LogError;
 use crate::log::files::missing::{DamagedRange, MissingRecords, RepairState, describe_ranges};
 use crate::log::segment::DamageEvent;
+use crate::log::state::damage::DamageReport;
+use crate::log::state::damage::findings::Findings;
 use crate::log::state::deletions::DeletionNotes;
 
 impl Log {
     /// Returns whether damage has appeared since the last call.
     pub(crate) fn take_damage_news(&mut self) -> bool {
-        std::mem::take(&mut self.damage.has_new_work)
+        std::mem::take(&mut self.state.damage.has_new_work)
     }
 
     /// Has the segment with this offset inspected.
     pub fn suspect_offset(&mut self, offset: i64) {
-        if let Some(index) = self.segments.index_of(offset) {
-            self.suspect(index);
+        if let Some(index) = self.state.segments.index_of(offset) {
+            self.state.suspect(index);
         }
     }
 
     /// Gives up the ranges that no replica has supplied, and returns them.
     pub fn accept_loss(&mut self) -> Vec<Range<i64>> {
         let mut accepted = Vec::new();
-        for range in self.ranges_mut() {
+        for range in self.state.ranges_mut() {
             if matches!(range.state, RepairState::Lost | RepairState::WaitsForReplica) {
                 range.state = RepairState::Accepted;
                 accepted.push(range.offsets.clone());
@@ -35,11 +37,11 @@ impl Log {
         }
 
         if !accepted.is_empty() {
-            self.damage.has_new_work = true;
-            self.report_damage(&format!(
+            self.state.damage.has_new_work = true;
+            self.state.report_damage(&format!(
                 "The operator has accepted the loss of the {} of {}. Consumers continue after them.",
                 describe_ranges(&accepted),
-                self.name
+                self.state.name
             ));
         }
         accepted
@@ -52,18 +54,18 @@ impl Log {
         index: usize,
         read_offset: i64,
     ) -> Result<(), LogError> {
-        let damage = self.segments[index].damage();
-        let end_offset = self.end_of_segment(index);
+        let damage = self.state.segments[index].damage();
+        let end_offset = self.state.end_of_segment(index);
         let hides_markers = |range: &DamagedRange| {
             let is_unindexed = damage.is_unindexed(range, end_offset)
-                || self.damage.unread.overlaps(&range.offsets);
+                || self.state.damage.unread.overlaps(&range.offsets);
             is_unindexed && range.offsets.start > read_offset
         };
         if let Some(hole) = damage.holes().iter().find(|hole| hides_markers(&hole.range)) {
             return Err(self.missing_error(&hole.range));
         }
 
-        let is_index_outdated = self.damage.unread.overlaps(&(read_offset..end_offset));
+        let is_index_outdated = self.state.damage.unread.overlaps(&(read_offset..end_offset));
         if damage.is_suspect() || is_index_outdated {
             return Err(self.uninspected_error(read_offset));
         }
@@ -76,9 +78,13 @@ impl Log {
         index: usize,
         read_offset: i64,
     ) -> Result<(), LogError> {
-        self.damage.has_new_work |= !self.segments[index].damage().needs_aborts();
-        self.segments[index].note(DamageEvent::AbortsDoubted);
-        if self.has_damaged_files() { Err(self.uninspected_error(read_offset)) } else { Ok(()) }
+        self.state.damage.has_new_work |= !self.state.segments[index].damage().needs_aborts();
+        self.state.segments[index].note(DamageEvent::AbortsDoubted);
+        if self.state.has_damaged_files() {
+            Err(self.uninspected_error(read_offset))
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the error for a read that has met damage of unknown extent.
@@ -93,11 +99,12 @@ impl Log {
         // confirm uncommitted records that it never had.
         let is_stalled = !matches!(range.state, RepairState::Pending | RepairState::Accepted);
         let may_skip = is_stalled && range.offsets.end <= self.high_watermark;
-        let epochs_to_skip = may_skip.then(|| self.epochs.entries_for(&range.offsets).to_vec());
+        let epochs_to_skip =
+            may_skip.then(|| self.state.epochs.entries_for(&range.offsets).to_vec());
 
         let missing =
             MissingRecords { offsets: range.offsets.clone(), state: range.state, epochs_to_skip };
-        LogError::Missing { partition: self.name.clone(), missing: Box::new(missing) }
+        LogError::Missing { partition: self.state.name.clone(), missing: Box::new(missing) }
     }
 
     /// Takes a leader's notes, before this follower appends the batches that came with them.
@@ -106,18 +113,18 @@ impl Log {
         leader: BrokerId,
         notes: &DeletionNotes,
     ) -> Result<(), LogError> {
-        let own = self.first_offset()..self.log_end;
-        let purged = self.purged.on_fetched(leader, notes.purged_end, own, &self.dir);
-        let inherited = notes.missed.clone().filter(|missed| self.log_end < missed.end);
+        let own = self.first_offset()..self.state.log_end;
+        let purged = self.state.purged.on_fetched(leader, notes.purged_end, own, &self.state.dir);
+        let inherited = notes.missed.clone().filter(|missed| self.state.log_end < missed.end);
 
         for offsets in purged.iter().chain(&inherited) {
-            let stored = self.damage.missed.add(offsets, &self.dir);
+            let stored = self.state.damage.missed.add(offsets, &self.state.dir);
             if self.is_out_of_room(&stored) {
                 self.free_space.is_full = true;
                 return self.check_room();
             }
             self.poison_on_error(stored)?;
-            self.damage.has_new_work = true;
+            self.state.damage.has_new_work = true;
         }
         Ok(())
     }
@@ -128,7 +135,7 @@ impl Log {
         offset: i64,
         is_leader: bool,
     ) -> Result<(), LogError> {
-        let missed = &self.damage.missed;
+        let missed = &self.state.damage.missed;
         let is_concerned = missed.offsets().is_some_and(|offsets| offset < offsets.end);
         let is_last_resort = is_leader && missed.obstacle == Some(RepairState::WaitsForReplica);
         if is_concerned && !is_last_resort { Err(self.uninspected_error(offset)) } else { Ok(()) }
@@ -137,8 +144,29 @@ impl Log {
     /// Has the gaps that the scrub has found compared with another replica. One comparison serves all of them.
     /// A copy that waits begins again, because its source may have become smaller.
     pub fn on_scrubbed(&mut self) {
-        self.damage.are_gaps_due = !self.damage.unconfirmed_gaps.is_empty();
-        self.damage.pending_copy = None;
-        self.damage.has_new_work |= self.has_damage();
+        self.state.damage.are_gaps_due = !self.state.damage.unconfirmed_gaps.is_empty();
+        self.state.damage.pending_copy = None;
+        self.state.damage.has_new_work |= self.has_damage();
+    }
+
+    /// Returns whether any part of the log is damaged or suspect, or waits for a check.
+    pub fn has_damage(&self) -> bool {
+        self.state.has_damage()
+    }
+
+    pub fn damage_report(&self) -> DamageReport {
+        self.state.damage_report()
+    }
+
+    /// Has the repairs look at this log at once.
+    pub(crate) fn retry_repairs(&mut self) {
+        self.state.retry_repairs();
+    }
+
+    /// Records the result of an inspection, and returns the number of new findings.
+    pub(crate) fn apply_findings(&mut self, findings: Findings) -> usize {
+        let count = self.state.apply_findings(findings);
+        self.assert_layout();
+        count
     }
 }

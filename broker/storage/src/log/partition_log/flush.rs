@@ -92,13 +92,13 @@ impl Log {
 
     /// Returns the part of the active segment that is due to be written back.
     pub fn take_write_back(&mut self) -> Option<WriteBack> {
-        self.segments.active_mut().take_write_back()
+        self.state.segments.active_mut().take_write_back()
     }
 
     /// A job for everything that is not yet on stable storage; `None` if all is.
     pub fn flush_job(&mut self) -> Result<Option<FlushJob>, LogError> {
         self.check_usable()?;
-        if self.recovery_point >= self.log_end {
+        if self.recovery_point >= self.state.log_end {
             return Ok(None);
         }
 
@@ -108,24 +108,24 @@ impl Log {
     }
 
     pub(super) fn job_up_to_end(&mut self) -> io::Result<FlushJob> {
-        let first = self.segments.index_of(self.recovery_point).unwrap_or(0);
+        let first = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
         let mut files = Vec::new();
-        for index in first..self.segments.active_index() {
-            files.extend(self.segments[index].files_to_sync()?);
+        for index in first..self.state.segments.active_index() {
+            files.extend(self.state.segments[index].files_to_sync()?);
         }
 
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
-        files.push(self.segments.active_mut().data_to_sync()?);
+        files.push(self.state.segments.active_mut().data_to_sync()?);
 
-        let ticket = self.flush_ticket(self.log_end);
-        if self.segments.take_dir_changed() {
-            self.dir_sync_end = self.log_end;
+        let ticket = self.flush_ticket(self.state.log_end);
+        if self.state.segments.take_dir_changed() {
+            self.dir_sync_end = self.state.log_end;
         }
 
-        let dir = (self.recovery_point < self.dir_sync_end).then(|| self.dir.clone());
+        let dir = (self.recovery_point < self.dir_sync_end).then(|| self.state.dir.clone());
         Ok(FlushJob {
             files,
-            epochs: self.epoch_file.to_write(&self.epochs),
+            epochs: self.state.epoch_file.to_write(&self.state.epochs),
             paths: Vec::new(),
             dir,
             ticket,
@@ -134,7 +134,7 @@ impl Log {
     }
 
     pub(super) fn flush_ticket(&self, up_to: i64) -> FlushTicket {
-        FlushTicket { lineage: self.segments.lineage(), up_to, resume_point: None }
+        FlushTicket { lineage: self.state.segments.lineage(), up_to, resume_point: None }
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
@@ -144,7 +144,7 @@ impl Log {
         result: io::Result<()>,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        if !ticket.lineage.is_same_log(&self.segments.lineage()) {
+        if !ticket.lineage.is_same_log(&self.state.segments.lineage()) {
             // of a log that was deleted, and whose files may be gone
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl Log {
 
         self.poison_on_error(result)?;
         self.check_usable()?;
-        if ticket.lineage != self.segments.lineage() {
+        if ticket.lineage != self.state.segments.lineage() {
             return Ok(());
         }
         self.recovery_point = self.recovery_point.max(ticket.up_to);
@@ -177,7 +177,8 @@ impl Log {
     /// otherwise wait until it has caught up.
     pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let waited = now_ms - self.last_flush_ms;
-        self.recovery_point < self.log_end && !(0..self.config.flush_ms).contains(&waited)
+        self.recovery_point < self.state.log_end
+            && !(0..self.state.config.flush_ms).contains(&waited)
     }
 
     /// Queues a job for [`Self::take_flush_jobs`] if `flush.ms` has passed.
@@ -201,21 +202,23 @@ impl Log {
         self.check_usable()?;
         let closed = self.close_files();
         self.poison_on_error(closed)?;
-        self.recovery_point = self.log_end;
+        self.recovery_point = self.state.log_end;
         self.last_flush_ms = now_ms;
         Ok(())
     }
 
     fn close_files(&mut self) -> io::Result<()> {
-        if let Some(path) = self.producers.take_snapshot()? {
+        if let Some(path) = self.state.producers.take_snapshot()? {
             file::sync_path(&path)?;
         }
-        self.segments.active_mut().seal()?;
-        for i in self.segments.index_of(self.recovery_point).unwrap_or(0)..self.segments.len() {
-            self.segments[i].files_to_sync()?.iter().try_for_each(UnsyncedFile::sync)?;
+        self.state.segments.active_mut().seal()?;
+        for i in self.state.segments.index_of(self.recovery_point).unwrap_or(0)
+            ..self.state.segments.len()
+        {
+            self.state.segments[i].files_to_sync()?.iter().try_for_each(UnsyncedFile::sync)?;
         }
-        self.segments.range_mut(..).for_each(Segment::close_handles);
-        self.epoch_file.write(&self.epochs)?;
-        file::sync_dir(&self.dir)
+        self.state.segments.range_mut(..).for_each(Segment::close_handles);
+        self.state.epoch_file.write(&self.state.epochs)?;
+        file::sync_dir(&self.state.dir)
     }
 }

@@ -16,7 +16,7 @@ pub(in crate::log) struct FreeSpace {
     /// no appends are taken for now
     pub(in crate::log) is_full: bool,
     /// the file of leader epochs may name records that were cut off
-    is_epoch_file_stale: bool,
+    pub(super) is_epoch_file_stale: bool,
     /// the log's end without what is not written yet
     pub(in crate::log) written_end: i64,
 }
@@ -43,7 +43,7 @@ impl Log {
     /// Writes the file of leader epochs after a truncation. Without room no append is taken until that has succeeded: a
     /// start drops entries beyond the log's end, but would apply them to new records.
     pub(super) fn write_epochs_after_cut(&mut self) -> Result<(), LogError> {
-        let written = self.epoch_file.write(&self.epochs);
+        let written = self.state.epoch_file.write(&self.state.epochs);
         self.free_space.is_epoch_file_stale = self.is_out_of_room(&written);
         if self.free_space.is_epoch_file_stale {
             self.free_space.is_full = true;
@@ -75,7 +75,7 @@ impl Log {
             _ => return self.poison_on_error(result),
         };
         self.free_space.is_full = true;
-        self.segments.active_mut().drop_unwritten();
+        self.state.segments.active_mut().drop_unwritten();
         // a segment may have been rolled without its flush
         self.flush_asked = self.flush_asked.min(self.recovery_point);
         self.discard_unwritten(now_ms)?;

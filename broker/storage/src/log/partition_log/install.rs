@@ -26,19 +26,19 @@ pub(in crate::log) struct Target {
 impl Log {
     /// Returns the indexes of the segments that a repair replaces, if the log is still as the repair has found it.
     pub(in crate::log) fn find_target(&self, target: &Target) -> Option<Range<usize>> {
-        if target.lineage != self.segments.lineage() {
+        if target.lineage != self.state.segments.lineage() {
             return None;
         }
 
-        let index_of = |offset| self.segments.partition_point(|one| one.base_offset < offset);
+        let index_of = |offset| self.state.segments.partition_point(|one| one.base_offset < offset);
         let replaced = index_of(target.offsets.start)..index_of(target.offsets.end);
-        let serials = self.segments.range(replaced.clone()).map(|segment| segment.serial);
+        let serials = self.state.segments.range(replaced.clone()).map(|segment| segment.serial);
         let is_same = serials.eq(target.replaces.iter().copied())
-            && self.segments.get(replaced.end)?.base_offset == target.offsets.end;
+            && self.state.segments.get(replaced.end)?.base_offset == target.offsets.end;
 
         // A repair must not bring back records that were deleted while it ran.
-        let is_before_first_segment = target.offsets.start < self.segments[0].base_offset;
-        let is_deleted = is_before_first_segment && self.start.lost().is_none();
+        let is_before_first_segment = target.offsets.start < self.state.segments[0].base_offset;
+        let is_deleted = is_before_first_segment && self.state.start.lost().is_none();
         (is_same && !is_deleted).then_some(replaced)
     }
 
@@ -50,7 +50,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<bool, LogError> {
         let mut changed = Vec::new();
-        for range in self.ranges_mut() {
+        for range in self.state.ranges_mut() {
             let is_concerned = unsupplied.iter().any(|one| overlap(one, &range.offsets));
             if is_concerned && range.state != state && range.state != RepairState::Accepted {
                 range.state = state;
@@ -72,32 +72,33 @@ impl Log {
         let first_offset = self.first_offset();
         let is_given_up =
             |range: &DamagedRange| matches!(range.state, RepairState::Lost | RepairState::Accepted);
-        if self.start.lost().is_some_and(|lost| !is_given_up(lost)) {
+        if self.state.start.lost().is_some_and(|lost| !is_given_up(lost)) {
             return Ok(false);
         }
         self.give_up_lost_start()?;
 
         // Premise: the file has no byte left, and each other replica has answered that it has none of its offsets.
         let is_gone = |index: &usize| {
-            let segment = &self.segments[*index];
+            let segment = &self.state.segments[*index];
             let [hole] = segment.damage().holes() else { return false };
             let is_whole_file = hole.range.flaw == Flaw::Missing
                 && hole.bytes == (0..segment.size())
-                && hole.range.offsets.end == self.end_of_segment(*index);
+                && hole.range.offsets.end == self.state.end_of_segment(*index);
             is_whole_file
                 && hole.range.state == RepairState::Lost
                 && hole.range.offsets.end <= self.high_watermark
         };
-        let count = (0..self.segments.active_index()).take_while(is_gone).count();
+        let count = (0..self.state.segments.active_index()).take_while(is_gone).count();
         if count > 0 {
-            self.report_lost_start(&(self.log_start()..self.segments[count].base_offset));
+            self.state
+                .report_lost_start(&(self.log_start()..self.state.segments[count].base_offset));
             self.delete_first(count, now_ms, "the loss of its file")?;
         }
         Ok(self.first_offset() > first_offset)
     }
 
     fn report_unsupplied(&self, offsets: &str, state: RepairState) {
-        let name = &self.name;
+        let name = &self.state.name;
         match state {
             RepairState::Lost => {
                 let sentence = format!(
@@ -105,16 +106,16 @@ impl Log {
                      records stay readable. kafka-log-dirs.sh --accept-loss gives these offsets up."
                 );
                 tracing::error!("{sentence}");
-                self.record_damage_event(&sentence);
+                self.state.record_damage_event(&sentence);
             }
-            RepairState::WaitsForReplica => self.report_damage(&format!(
+            RepairState::WaitsForReplica => self.state.report_damage(&format!(
                 "The repair of the {offsets} of {name} waits for a replica that does not answer. Consumers wait there too."
             )),
-            RepairState::WaitsForRoom => self.report_damage(&format!(
+            RepairState::WaitsForRoom => self.state.report_damage(&format!(
                 "The repair of the {offsets} of {name} waits for free space in {}.",
-                self.dir.display()
+                self.state.dir.display()
             )),
-            RepairState::Failed => self.report_damage(&format!(
+            RepairState::Failed => self.state.report_damage(&format!(
                 "The broker cannot write the repair of the {offsets} of {name}. Consumers wait there, unless another replica leads."
             )),
             RepairState::Pending | RepairState::Accepted => {}
@@ -124,18 +125,18 @@ impl Log {
     /// Adds and stores the leader epochs that a repair has found in its batches.
     pub(in crate::log) fn adopt_epochs(&mut self, entries: &[EpochEntry]) -> Result<(), LogError> {
         for entry in entries {
-            self.epochs.insert(entry.epoch, entry.start_offset);
+            self.state.epochs.insert(entry.epoch, entry.start_offset);
         }
-        let stored = self.epoch_file.write(&self.epochs);
+        let stored = self.state.epoch_file.write(&self.state.epochs);
         self.poison_on_error(stored)
     }
 
     /// Takes the gap at this offset for damage, because another replica has records there that compaction would have kept.
     pub(in crate::log) fn confirm_lost_gap(&mut self, offset: i64) {
-        let Some(index) = self.segments.index_of(offset) else { return };
-        self.segments[index].write_end_note();
-        self.segments[index].note(DamageEvent::GapLost);
-        self.suspect(index);
+        let Some(index) = self.state.segments.index_of(offset) else { return };
+        self.state.segments[index].write_end_note();
+        self.state.segments[index].note(DamageEvent::GapLost);
+        self.state.suspect(index);
     }
 
     /// Reads the producer state again from the segment `first` on, and corrects the indexes of aborted transactions. Returns
@@ -145,26 +146,26 @@ impl Log {
         first: usize,
         now_ms: i64,
     ) -> Result<bool, LogError> {
-        self.producers.forget_all();
-        let base = self.segments[first].base_offset;
-        self.rebuild_producers(self.log_start().min(base), base, false, now_ms)?;
+        self.state.producers.forget_all();
+        let base = self.state.segments[first].base_offset;
+        self.state.rebuild_producers(self.log_start().min(base), base, false, now_ms)?;
 
         let mut are_indexes_stored = true;
-        for index in first..self.segments.len() {
-            let offsets = self.segments[index].base_offset..self.end_of_segment(index);
-            let aborted = self.replay_segment(index, offsets.clone(), now_ms)?;
+        for index in first..self.state.segments.len() {
+            let offsets = self.state.segments[index].base_offset..self.state.end_of_segment(index);
+            let aborted = self.state.replay_segment(index, offsets.clone(), now_ms)?;
             are_indexes_stored &= self.store_aborted(index, &aborted)?;
 
-            self.producers.set_map_end_offset(offsets.end);
-            if index + 1 < self.segments.len() {
-                self.segments[index].close_handles();
-                self.producers.take_snapshot()?;
+            self.state.producers.set_map_end_offset(offsets.end);
+            if index + 1 < self.state.segments.len() {
+                self.state.segments[index].close_handles();
+                self.state.producers.take_snapshot()?;
             }
         }
 
-        let expiration_ms = self.config.producer_id_expiration_ms;
-        self.producers.init_last_seen(now_ms, expiration_ms);
-        self.producers.on_high_watermark(self.high_watermark);
+        let expiration_ms = self.state.config.producer_id_expiration_ms;
+        self.state.producers.init_last_seen(now_ms, expiration_ms);
+        self.state.producers.on_high_watermark(self.high_watermark);
         Ok(are_indexes_stored)
     }
 
@@ -174,7 +175,7 @@ impl Log {
         index: usize,
         aborted: &[AbortedTxn],
     ) -> io::Result<bool> {
-        let stored = self.segments[index].replace_aborted(aborted);
+        let stored = self.state.segments[index].replace_aborted(aborted);
         if self.is_out_of_room(&stored) {
             self.free_space.is_full = true;
             return Ok(false);

@@ -35,7 +35,7 @@ fn backdate(segment: &mut Segment) -> io::Result<()> {
 impl Log {
     /// The offset below which all replicas have to delete their records.
     pub fn shared_start(&self) -> i64 {
-        self.start.shared()
+        self.state.start.shared()
     }
 
     /// Whether the limit of a disk has made this log start later than other replicas may.
@@ -46,7 +46,7 @@ impl Log {
     /// Returns an end below this log's start, if a follower's last record is older than all epochs that this shortened log
     /// knows. That follower would otherwise keep records that no leader has compared.
     pub(crate) fn find_uncompared(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
-        let first = self.epochs.earliest().filter(|first| epoch < first.epoch)?;
+        let first = self.state.epochs.earliest().filter(|first| epoch < first.epoch)?;
         let is_unknown =
             self.shared_start() < first.start_offset && first.start_offset <= self.log_start();
         is_unknown.then_some(EpochEnd { epoch, end_offset: first.start_offset - 1 })
@@ -57,13 +57,13 @@ impl Log {
         &mut self,
         offset: Option<i64>,
     ) -> Result<bool, LogError> {
-        let former = self.start.stored_shared();
+        let former = self.state.start.stored_shared();
         if former == offset {
             return Ok(true);
         }
 
         let stored = markers::replace(
-            &self.dir,
+            &self.state.dir,
             former.map(Marker::SharedStart),
             offset.map(Marker::SharedStart),
         );
@@ -72,8 +72,8 @@ impl Log {
         }
 
         self.poison_on_error(stored)?;
-        self.start.on_shared_stored(offset);
-        self.segments.note_dir_changed();
+        self.state.start.on_shared_stored(offset);
+        self.state.segments.note_dir_changed();
         Ok(true)
     }
 
@@ -88,7 +88,7 @@ impl Log {
         let shared = Some(self.shared_start()).filter(|shared| *shared < offset);
         self.store_shared_start(shared)?;
         self.remove_all(offset, aside, now_ms)?;
-        self.start.on_begun_at_leaders_start();
+        self.state.start.on_begun_at_leaders_start();
         self.store_shared_start(shared).map(drop)
     }
 
@@ -98,14 +98,14 @@ impl Log {
     /// The first segment of a catch-up would hold back all later ones, so it counts as a whole.
     pub(crate) fn note_catch_up(&mut self, first: i64) {
         // The limit spares compacted logs, and their files' times decide about old tombstones.
-        if self.config.compact {
+        if self.state.config.compact {
             return;
         }
 
-        let first = self.segments.index_of(first).unwrap_or(0);
-        for segment in self.segments.range_mut(first..) {
+        let first = self.state.segments.index_of(first).unwrap_or(0);
+        for segment in self.state.segments.range_mut(first..) {
             if let Err(e) = backdate(segment) {
-                tracing::debug!("[{}] Copied records count as new: {e}", self.name);
+                tracing::debug!("[{}] Copied records count as new: {e}", self.state.name);
             }
         }
     }
@@ -113,7 +113,7 @@ impl Log {
     /// Begins a new segment, if the disk has room for it.
     pub(crate) fn roll_for_limit(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.check_usable()?;
-        let rolled = self.roll(self.log_end, now_ms);
+        let rolled = self.roll(self.state.log_end, now_ms);
         if self.is_out_of_room(&rolled) {
             // the segment may have been rolled without its flush
             self.flush_asked = self.flush_asked.min(self.recovery_point);
@@ -123,11 +123,11 @@ impl Log {
     }
 
     pub(crate) fn active_bytes(&self) -> u64 {
-        self.segments.back().map_or(0, |active| active.size())
+        self.state.segments.back().map_or(0, |active| active.size())
     }
 
     /// The data file of the first segment.
     pub(crate) fn first_file(&self) -> PathBuf {
-        self.dir.join(file_name(self.first_segment(), ".log"))
+        self.state.dir.join(file_name(self.first_segment(), ".log"))
     }
 }

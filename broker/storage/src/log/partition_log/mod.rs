@@ -11,7 +11,7 @@ pub(super) mod commit_note;
 pub(super) mod compaction;
 mod damage;
 pub(super) mod flush;
-pub(super) mod full_disk;
+mod full_disk;
 pub(super) mod install;
 mod invariants;
 mod limit;
@@ -20,12 +20,12 @@ pub(super) mod read;
 mod resume;
 mod retention;
 pub(super) mod set_aside;
-pub(super) mod sole_isr;
+mod sole_isr;
 mod start;
 mod truncate;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
@@ -37,14 +37,10 @@ use super::files::config::LogConfig;
 use super::files::error::LogError;
 use super::files::file;
 use super::segment::{Segment, damaged_path, file_name};
-use super::state::damage::LogDamage;
-use super::state::deletions::Purged;
-use super::state::epoch::{EpochFile, LeaderEpochs};
+use super::state::LogState;
 use super::state::known_producers::KnownProducers;
-use super::state::producer::{Producer, ProducerState};
+use super::state::producer::Producer;
 use super::state::resume::Resume;
-use super::state::segments::Segments;
-use super::state::start::LogStart;
 use crate::mutants::{self, Mutant};
 use flush::FlushJob;
 use full_disk::FreeSpace;
@@ -63,14 +59,7 @@ pub struct Offsets {
 
 #[derive(Debug)]
 pub struct Log {
-    pub(super) name: String,
-    pub(super) dir: PathBuf,
-    pub(super) config: LogConfig,
-    pub(super) segments: Segments,
-    pub(super) producers: ProducerState,
-    pub(super) epochs: LeaderEpochs,
-    pub(super) epoch_file: EpochFile,
-    pub(super) log_end: i64,
+    pub(super) state: LogState,
     pub(super) high_watermark: i64,
     /// everything below is on stable storage
     pub(super) recovery_point: i64,
@@ -79,18 +68,11 @@ pub struct Log {
     pub(super) free_space: FreeSpace,
     pub(super) set_aside: SetAsideState,
     pub(super) last_flush_ms: i64,
-    /// The start has rebuilt the leader epochs from the batches, so they have none that lies in a hole.
-    pub(super) has_rebuilt_epochs: bool,
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
     pub(super) dir_sync_end: i64,
-    /// everything below was compacted once
-    pub(super) cleaned_to: Option<i64>,
-    pub(super) purged: Purged,
     pub(super) sole_isr: SoleIsr,
-    pub(super) start: LogStart,
     /// The load has cut or hidden more than an interrupted write.
     pub(crate) has_lost_at_load: bool,
-    pub(super) damage: LogDamage,
     /// a flush of everything below this offset was requested
     pub(super) flush_asked: i64,
     /// flushes that rolling and `flush.ms` asked for
@@ -108,21 +90,55 @@ pub enum ProducerTxnStatus {
 }
 
 impl Log {
+    /// Takes a recovered state into service. Nothing in it counts as committed yet.
+    pub(super) fn new(state: LogState, recovery_point: i64, resume: Resume, now_ms: i64) -> Self {
+        debug_assert!(recovery_point <= state.log_end, "{}: {recovery_point}", state.name);
+
+        let log = Self {
+            high_watermark: state.log_start(),
+            free_space: FreeSpace { written_end: state.log_end, ..FreeSpace::default() },
+            state,
+            recovery_point,
+            resume,
+            poisoned: false,
+            set_aside: SetAsideState::default(),
+            last_flush_ms: now_ms,
+            dir_sync_end: 0,
+            sole_isr: SoleIsr::default(),
+            has_lost_at_load: false,
+            flush_asked: recovery_point,
+            flush_jobs: Vec::new(),
+            flush_times: None,
+        };
+        log.assert_layout();
+        log
+    }
+
+    /// Returns the view from which jobs plan their work.
+    pub(crate) fn state(&self) -> &LogState {
+        &self.state
+    }
+
+    #[cfg(test)]
+    pub(super) fn state_mut(&mut self) -> &mut LogState {
+        &mut self.state
+    }
+
     /// `topic-partition`.
     pub fn name(&self) -> &str {
-        &self.name
+        &self.state.name
     }
 
     pub fn dir(&self) -> &Path {
-        &self.dir
+        &self.state.dir
     }
 
     pub fn config(&self) -> &LogConfig {
-        &self.config
+        &self.state.config
     }
 
     pub fn set_config(&mut self, config: LogConfig) {
-        self.config = config;
+        self.state.config = config;
     }
 
     pub fn is_poisoned(&self) -> bool {
@@ -130,11 +146,11 @@ impl Log {
     }
 
     pub fn log_end(&self) -> i64 {
-        self.log_end
+        self.state.log_end
     }
 
     pub fn log_start(&self) -> i64 {
-        self.start.own()
+        self.state.start.own()
     }
 
     pub fn high_watermark(&self) -> i64 {
@@ -143,7 +159,7 @@ impl Log {
 
     /// End of the records that read_committed consumers may read.
     pub fn last_stable(&self) -> i64 {
-        match self.producers.first_unstable_offset() {
+        match self.state.producers.first_unstable_offset() {
             Some(_) if mutants::is_active(Mutant::ReadUndecided) => self.high_watermark,
             Some(first) => first.max(self.log_start()).min(self.high_watermark),
             None => self.high_watermark,
@@ -155,51 +171,52 @@ impl Log {
             log_start: self.log_start(),
             last_stable: self.last_stable(),
             high_watermark: self.high_watermark,
-            log_end: self.log_end,
+            log_end: self.state.log_end,
             recovery_point: self.recovery_point,
         }
     }
 
     /// Bytes in all segments.
     pub fn size(&self) -> u64 {
-        self.segments.iter().map(Segment::size).sum()
+        self.state.segments.iter().map(Segment::size).sum()
     }
 
     /// Base offset of the first segment.
     pub fn first_segment(&self) -> i64 {
-        self.segments.front().map_or(self.log_start(), |s| s.base_offset)
+        self.state.first_segment()
     }
 
     pub fn segment_count(&self) -> usize {
-        self.segments.len()
+        self.state.segments.len()
     }
 
     pub fn leader_epochs(&self) -> &[EpochEntry] {
-        self.epochs.entries()
+        self.state.epochs.entries()
     }
 
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.epochs.latest().map(|e| e.epoch)
+        self.state.epochs.latest().map(|e| e.epoch)
     }
 
     /// The epoch that wrote the last record: a leader that has written nothing leaves none here.
     pub fn last_record_epoch(&self) -> Option<LeaderEpoch> {
-        (self.log_end > self.log_start()).then(|| self.epochs.epoch_for(self.log_end - 1))?
+        (self.state.log_end > self.log_start())
+            .then(|| self.state.epochs.epoch_for(self.state.log_end - 1))?
     }
 
     /// OffsetForLeaderEpoch: the largest epoch at or below this one, and the offset it ends at.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, i64)> {
-        self.epochs.end_offset_for(epoch, self.log_end)
+        self.state.epochs.end_offset_for(epoch, self.state.log_end)
     }
 
     /// Producers with state here (DescribeProducers).
     pub fn active_producers(&self) -> impl Iterator<Item = (i64, &Producer)> {
-        self.producers.producers().iter().map(|(id, p)| (*id, p))
+        self.state.producers.producers().iter().map(|(id, p)| (*id, p))
     }
 
     /// Transaction status of a producer in this log.
     pub fn txn_status(&self, producer_id: i64) -> ProducerTxnStatus {
-        let producer = self.producers.producers().get(&producer_id);
+        let producer = self.state.producers.producers().get(&producer_id);
         match producer.and_then(|producer| producer.txn_first_offset) {
             Some(_) => ProducerTxnStatus::InTransaction,
             None => ProducerTxnStatus::Outside(producer.and_then(|producer| producer.last_marker)),
@@ -214,7 +231,7 @@ impl Log {
         if status != ProducerTxnStatus::InTransaction {
             let epoch = header.producer_epoch;
             let first = header.base_sequence;
-            self.producers.begin_verification(id, epoch, first);
+            self.state.producers.begin_verification(id, epoch, first);
         }
         status
     }
@@ -222,25 +239,25 @@ impl Log {
     /// A new leader records where its epoch begins.
     pub fn start_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.check_usable()?;
-        self.epochs.assign(epoch, self.log_end);
+        self.state.epochs.assign(epoch, self.state.log_end);
         Ok(())
     }
 
     /// Sets the high watermark, within the log; returns it.
     pub fn set_high_watermark(&mut self, offset: i64) -> i64 {
-        self.high_watermark = offset.clamp(self.log_start(), self.log_end);
-        self.producers.on_high_watermark(self.high_watermark);
+        self.high_watermark = offset.clamp(self.log_start(), self.state.log_end);
+        self.state.producers.on_high_watermark(self.high_watermark);
         self.assert_offsets();
         self.high_watermark
     }
 
     /// Adjusts to a wall clock that was set forward by `by_ms`.
     pub fn on_clock_jump(&mut self, by_ms: i64, now_ms: i64) {
-        self.producers.on_clock_jump(by_ms, now_ms);
+        self.state.producers.on_clock_jump(by_ms, now_ms);
     }
 
     pub fn expire_producers(&mut self, now_ms: i64) {
-        self.producers.expire(now_ms, self.config.producer_id_expiration_ms);
+        self.state.producers.expire(now_ms, self.state.config.producer_id_expiration_ms);
     }
 
     /// Passes a result on; an I/O error stops all further appends.
@@ -249,8 +266,8 @@ impl Log {
             self.poisoned = true;
             tracing::error!(
                 "{} in {}: it takes no further appends: {e}",
-                self.name,
-                self.dir.display()
+                self.state.name,
+                self.state.dir.display()
             );
             LogError::Io(e)
         })
@@ -264,20 +281,20 @@ impl Log {
     /// Whether appends are still taken.
     pub fn check_usable(&self) -> Result<(), LogError> {
         if self.poisoned {
-            let dir = self.dir.display().to_string();
-            return Err(LogError::Poisoned { partition: self.name.clone(), dir });
+            let dir = self.state.dir.display().to_string();
+            return Err(LogError::Poisoned { partition: self.state.name.clone(), dir });
         }
         Ok(())
     }
 
     /// Spreads time-based rolls: a fixed share of `segment.jitter.ms` for each segment.
     fn roll_jitter_ms(&self, base_offset: i64) -> i64 {
-        let max = self.config.segment_jitter_ms.min(self.config.segment_ms);
+        let max = self.state.config.segment_jitter_ms.min(self.state.config.segment_ms);
         if max <= 0 {
             return 0;
         }
         let seed = proto::checksum::crc32c_append(
-            proto::checksum::crc32c(self.name.as_bytes()),
+            proto::checksum::crc32c(self.state.name.as_bytes()),
             &base_offset.to_be_bytes(),
         );
         i64::from(seed) % max
@@ -292,12 +309,12 @@ impl Log {
         max_timestamp: i64,
         now_ms: i64,
     ) -> io::Result<()> {
-        let max_bytes = self.config.segment_bytes;
-        let max_index = self.config.segment_index_bytes;
-        let max_ms = self.config.max_segment_ms();
-        let jitter = self.roll_jitter_ms(self.segments.active().base_offset);
+        let max_bytes = self.state.config.segment_bytes;
+        let max_index = self.state.config.segment_index_bytes;
+        let max_ms = self.state.config.max_segment_ms();
+        let jitter = self.roll_jitter_ms(self.state.segments.active().base_offset);
 
-        let active = self.segments.active_mut();
+        let active = self.state.segments.active_mut();
         let has_batches = active.size() > 0;
         let is_full = has_batches && active.size() + size as u64 > max_bytes;
         let is_old = has_batches
@@ -311,8 +328,8 @@ impl Log {
     /// Closes the active segment and starts a new one at `offset`, or at the log's end if that is
     /// higher.
     pub(super) fn roll(&mut self, offset: i64, now_ms: i64) -> io::Result<()> {
-        let base = offset.max(self.log_end);
-        let old_base = self.segments.active().base_offset;
+        let base = offset.max(self.state.log_end);
+        let old_base = self.state.segments.active().base_offset;
         if base == old_base {
             // Only an empty segment ends where it began: its indexes are too small to hold an
             // entry. It is good enough as it is.
@@ -320,11 +337,11 @@ impl Log {
         }
 
         // After a kill, a start takes the new segment's name as proof that all earlier offsets were written.
-        self.segments.active_mut().write_buffered()?;
+        self.state.segments.active_mut().write_buffered()?;
 
         self.free_segment_names(base)?;
-        let next = Segment::create(&self.dir, base, now_ms)?;
-        let files = match self.segments.seal(self.flush_asked) {
+        let next = Segment::create(&self.state.dir, base, now_ms)?;
+        let files = match self.state.segments.seal(self.flush_asked) {
             Ok(files) => files,
             // the active segment may grow beyond `base`, and a start would take the empty file for the log's end
             Err(error) => return next.remove().and(Err(error)),
@@ -333,40 +350,41 @@ impl Log {
         self.flush_asked = base;
         // A truncation in a gap of compaction leaves the log's end above its last batch.
         if self
+            .state
             .segments
             .active_mut()
             .find_end()
             .is_ok_and(|end| end.is_some_and(|end| end.offset == base))
         {
-            self.segments.active_mut().write_end_note();
-            self.segments.active_mut().store_summary(base);
+            self.state.segments.active_mut().write_end_note();
+            self.state.segments.active_mut().store_summary(base);
         }
 
         let note = self.commit_note();
-        self.segments.active_mut().close_handles();
-        self.segments.push(next);
+        self.state.segments.active_mut().close_handles();
+        self.state.segments.push(next);
         self.renew_commit_note(note);
-        self.producers.set_map_end_offset(base);
+        self.state.producers.set_map_end_offset(base);
 
-        let snapshot = self.producers.take_snapshot()?;
+        let snapshot = self.state.producers.take_snapshot()?;
         let ticket = self.flush_ticket(base);
         self.flush_jobs.push(FlushJob {
             files,
-            epochs: self.epoch_file.to_write(&self.epochs),
+            epochs: self.state.epoch_file.to_write(&self.state.epochs),
             paths: Vec::from_iter(snapshot),
-            dir: Some(self.dir.clone()),
+            dir: Some(self.state.dir.clone()),
             ticket,
             times: self.flush_times.clone(),
         });
 
-        tracing::info!("[{}] Rolled new log segment at offset {base}", self.name);
+        tracing::info!("[{}] Rolled new log segment at offset {base}", self.state.name);
         Ok(())
     }
 
     /// Removes the files that have the names of a new segment at `base`. A data file with records is renamed instead.
     fn free_segment_names(&self, base: i64) -> io::Result<()> {
         // Premise: a file with the name of the new segment has no records. Other records are kept.
-        let data = self.dir.join(file_name(base, ".log"));
+        let data = self.state.dir.join(file_name(base, ".log"));
         if file::DataFile::at_path(data.clone())?.len() > 0 {
             let kept = damaged_path(&data, base, 0);
             tracing::warn!(
@@ -378,7 +396,7 @@ impl Log {
         }
 
         for suffix in [".log", ".index", ".timeindex", ".txnindex"] {
-            let path = self.dir.join(file_name(base, suffix));
+            let path = self.state.dir.join(file_name(base, suffix));
             if file::remove_if_exists(&path)? {
                 tracing::warn!(
                     "Newly rolled segment file {} already exists; deleting it first",
@@ -391,34 +409,34 @@ impl Log {
 
     /// Counts this log's producers together with those of other logs.
     pub fn set_producer_counter(&mut self, all: Arc<KnownProducers>) {
-        self.producers.count_with(all);
+        self.state.producers.count_with(all);
     }
 
     /// Returns how often a copy has replaced records since the log was opened.
     pub(crate) fn copy_count(&self) -> u32 {
-        self.damage.copy_count
+        self.state.damage.copy_count
     }
 
     /// Copies the state that is not in the records from `other`, which this log replaces at the end of a move.
     pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
-        self.config = other.config.clone();
+        self.state.config = other.state.config.clone();
         self.flush_times = other.flush_times.clone();
         self.sole_isr = other.sole_isr;
         self.set_aside = other.set_aside;
-        self.start.on_requested(other.start.requested());
-        self.producers.count_as(&other.producers);
+        self.state.start.on_requested(other.state.start.requested());
+        self.state.producers.count_as(&other.state.producers);
 
-        for entry in other.epochs.entries() {
+        for entry in other.state.epochs.entries() {
             // a leader that wrote nothing in its epoch has left an entry
             if self.latest_epoch().is_none_or(|own| own < entry.epoch) {
-                self.epochs.assign(entry.epoch, entry.start_offset);
+                self.state.epochs.assign(entry.epoch, entry.start_offset);
             }
         }
 
-        self.purged.note_kept(other.purged.kept_bytes, &self.dir);
-        self.purged.raise(other.purged.end(), &self.dir);
-        if let Some(missed) = other.damage.missed.offsets() {
-            self.damage.missed.add(&missed, &self.dir)?;
+        self.state.purged.note_kept(other.state.purged.kept_bytes, &self.state.dir);
+        self.state.purged.raise(other.state.purged.end(), &self.state.dir);
+        if let Some(missed) = other.state.damage.missed.offsets() {
+            self.state.damage.missed.add(&missed, &self.state.dir)?;
         }
 
         self.free_space.broker = other.free_space.broker;
@@ -432,14 +450,14 @@ impl Log {
 
     /// Updates all paths after the log's folder was renamed to `dir`.
     pub fn set_dir(&mut self, dir: &Path) {
-        self.dir = dir.to_owned();
-        self.segments.set_dir(dir);
-        self.producers.set_dir(dir);
-        self.epoch_file.set_dir(dir);
+        self.state.dir = dir.to_owned();
+        self.state.segments.set_dir(dir);
+        self.state.producers.set_dir(dir);
+        self.state.epoch_file.set_dir(dir);
 
         // Queued flushes have the former paths, so one new job replaces them.
         if !std::mem::take(&mut self.flush_jobs).is_empty() {
-            self.segments.note_dir_changed();
+            self.state.segments.note_dir_changed();
             // where that fails, the log takes nothing more and says so
             let job = self.flush_job().ok().flatten();
             self.flush_jobs.extend(job);
@@ -449,5 +467,10 @@ impl Log {
     /// Returns whether the load has cut or hidden more than an interrupted write. Other replicas may have those records.
     pub fn has_lost_at_load(&self) -> bool {
         self.has_lost_at_load
+    }
+
+    /// Notes whether the start has found a loss. An earlier finding stays.
+    pub(crate) fn note_lost_at_load(&mut self, has_lost: bool) {
+        self.has_lost_at_load |= has_lost;
     }
 }

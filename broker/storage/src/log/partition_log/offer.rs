@@ -37,14 +37,14 @@ impl Log {
             return Ok(None);
         }
 
-        let index = self.segments.index_of(offset).unwrap_or(0);
+        let index = self.state.segments.index_of(offset).unwrap_or(0);
         let measured = self.measure(index, offset, bound, gauge);
         let (first_batch_len, available) =
             measured.unwrap_or_else(|| (1, self.estimate(index, offset, bound)));
 
         let mut plan = self.empty_plan(isolation);
         plan.len = first_batch_len.max(available.min(max_bytes as u64) as usize);
-        plan.more_segments = self.end_of_segment(index) < bound;
+        plan.more_segments = self.state.end_of_segment(index) < bound;
         Ok(Some(plan))
     }
 
@@ -60,7 +60,7 @@ impl Log {
             return None;
         }
 
-        let segment = &mut self.segments[index];
+        let segment = &mut self.state.segments[index];
         let first = match gauge.start {
             Some((serial, first)) if serial == segment.serial => first,
             _ => segment.locate(offset, Disk::Never).ok()??,
@@ -72,8 +72,8 @@ impl Log {
     }
 
     fn estimate(&self, index: usize, offset: i64, bound: i64) -> u64 {
-        let segment = &self.segments[index];
-        let end = self.end_of_segment(index);
+        let segment = &self.state.segments[index];
+        let end = self.state.end_of_segment(index);
         let visible = end.min(bound) - offset.max(segment.base_offset);
         let share = visible as f64 / (end - segment.base_offset).max(1) as f64;
         (segment.size() as f64 * share).ceil() as u64

@@ -104,7 +104,7 @@ pub struct EpochEnd {
 impl Log {
     pub(super) fn visible_end(&self, isolation: Isolation) -> i64 {
         match isolation {
-            Isolation::LogEnd => self.log_end,
+            Isolation::LogEnd => self.state.log_end,
             Isolation::HighWatermark | Isolation::Repair => self.high_watermark,
             Isolation::TxnCommitted => self.last_stable(),
         }
@@ -112,11 +112,11 @@ impl Log {
 
     pub(super) fn out_of_range_error(&self, offset: i64) -> LogError {
         LogError::OffsetOutOfRange {
-            partition: self.name.clone(),
+            partition: self.state.name.clone(),
             offset,
             start: self.first_offset(),
-            end: self.log_end,
-            requested_start: self.start.requested(),
+            end: self.state.log_end,
+            requested_start: self.state.start.requested(),
         }
     }
 
@@ -133,15 +133,15 @@ impl Log {
             offsets_per_byte: 0.0,
             aborted: (isolation == Isolation::TxnCommitted).then(Vec::new),
             more_segments: false,
-            down_conversion: self.config.down_conversion,
-            zstd: self.config.compression == Some(Compression::Zstd),
+            down_conversion: self.state.config.down_conversion,
+            zstd: self.state.config.compression == Some(Compression::Zstd),
             diverging: None,
             nearest: None,
-            requested_start: self.start.requested(),
+            requested_start: self.state.start.requested(),
             deletions: DeletionNotes {
                 are_held: false,
-                purged_end: Some(self.purged.end().min(self.log_end)),
-                missed: self.damage.missed.offsets(),
+                purged_end: Some(self.state.purged.end().min(self.state.log_end)),
+                missed: self.state.damage.missed.offsets(),
             },
             offsets: self.offsets(),
         }
@@ -187,7 +187,7 @@ impl Log {
     ) -> Result<ReadPlan, LogError> {
         let offset = limits.offset;
         self.check_not_missing(offset)?;
-        if offset < self.log_start() || offset > self.log_end {
+        if offset < self.log_start() || offset > self.state.log_end {
             return Err(self.out_of_range_error(offset));
         }
 
@@ -260,7 +260,7 @@ impl Log {
         let start = span.first.position;
         let checked_end = span.checked.map_or(u64::MAX, |checked| checked.position);
         let mut scanner =
-            self.segments[span.segment].scan_with(start, limits.disk).up_to(checked_end);
+            self.state.segments[span.segment].scan_with(start, limits.disk).up_to(checked_end);
 
         let is_row = |[first, last]: &[BatchPosition; 2]| first != last;
         let mut empty: Option<[BatchPosition; 2]> = None;
@@ -289,8 +289,10 @@ impl Log {
             return Ok(None);
         }
 
-        for at in self.segments.index_of(limits.offset).unwrap_or(0)..self.segments.len() {
-            if self.segments[at].base_offset >= bound {
+        for at in
+            self.state.segments.index_of(limits.offset).unwrap_or(0)..self.state.segments.len()
+        {
+            if self.state.segments[at].base_offset >= bound {
                 break;
             }
             if let Some(span) = self.find_intact(at, limits)? {
@@ -327,12 +329,12 @@ impl Log {
         plan.first_entry_incomplete = wanted < first.size;
         plan.first_batch_len = first.size;
 
-        let segment_end = self.end_of_segment(at).min(bound);
+        let segment_end = self.state.end_of_segment(at).min(bound);
         let end_offset = span.checked.map_or(segment_end, |checked| checked.next_offset.min(bound));
         plan.more_segments = end_offset < bound && (plan.len < wanted || segment_end < bound);
         plan.offsets_per_byte = (end_offset - offset) as f32 / available.max(1) as f32;
 
-        let segment = &mut self.segments[at];
+        let segment = &mut self.state.segments[at];
         plan.in_memory = segment.is_in_recent_appends(first.position);
         if plan.len > 0 {
             plan.file = Some(segment.handle()?);
@@ -368,8 +370,8 @@ impl Log {
         span: Span,
         disk: Disk,
     ) -> io::Result<i64> {
-        let segment_end = self.end_of_segment(at);
-        let segment = &mut self.segments[at];
+        let segment_end = self.state.end_of_segment(at);
+        let segment = &mut self.state.segments[at];
         let Some(checked) = span.checked else {
             return Ok(segment_end);
         };
@@ -392,12 +394,13 @@ impl Log {
         bound: i64,
         disk: Disk,
     ) -> Result<u64, ScanError> {
-        let size = self.segments[at].size();
-        let segment_end = self.segments.get(at + 1).map_or(self.log_end, |next| next.base_offset);
+        let size = self.state.segments[at].size();
+        let segment_end =
+            self.state.segments.get(at + 1).map_or(self.state.log_end, |next| next.base_offset);
         if segment_end <= bound {
             return Ok(size);
         }
-        Ok(self.segments[at].locate(bound, disk)?.map_or(size, |b| b.position))
+        Ok(self.state.segments[at].locate(bound, disk)?.map_or(size, |b| b.position))
     }
 
     pub fn earliest_offset(&self) -> TimestampAndOffset {
@@ -413,7 +416,7 @@ impl Log {
 
     /// The leader epoch that wrote an offset.
     pub fn epoch_for(&self, offset: i64) -> Option<LeaderEpoch> {
-        self.epochs.epoch_for(offset)
+        self.state.epochs.epoch_for(offset)
     }
 
     /// The record with the newest timestamp (KIP-734).
@@ -423,8 +426,8 @@ impl Log {
         disk: Disk,
     ) -> Result<Option<TimestampAndOffset>, LogError> {
         let mut newest: Option<(usize, i64, i64)> = None;
-        for i in 0..self.segments.len() {
-            let (timestamp, offset) = self.segments[i].newest_timestamp(disk)?;
+        for i in 0..self.state.segments.len() {
+            let (timestamp, offset) = self.state.segments[i].newest_timestamp(disk)?;
             if timestamp >= 0 && newest.is_none_or(|(_, t, _)| timestamp > t) {
                 newest = Some((i, timestamp, offset));
             }
@@ -442,9 +445,9 @@ impl Log {
         scratch: &mut Vec<u8>,
         disk: Disk,
     ) -> Result<Option<TimestampAndOffset>, LogError> {
-        for i in 0..self.segments.len() {
-            if self.segments[i].largest_timestamp(disk)? >= timestamp {
-                let from = self.segments[i].base_offset;
+        for i in 0..self.state.segments.len() {
+            if self.state.segments[i].largest_timestamp(disk)? >= timestamp {
+                let from = self.state.segments[i].base_offset;
                 let found = self.search_segment(i, timestamp, from, scratch, disk)?;
                 // its newest record may have gone by compaction
                 if let Some(found) = found {
@@ -477,7 +480,7 @@ impl Log {
         match self.scan_for_timestamp(segment, timestamp, hint, self.log_start(), scratch, disk) {
             Err(LogError::Io(error)) => Err(self.classify_error(segment, hint, error.into())),
             Err(LogError::Records(RecordsError::Corrupt(_)))
-                if !self.segments[segment].damage().is_present() =>
+                if !self.state.segments[segment].damage().is_present() =>
             {
                 Err(self.suspect_error(segment, hint))
             }
@@ -494,8 +497,8 @@ impl Log {
         scratch: &mut Vec<u8>,
         disk: Disk,
     ) -> Result<Option<TimestampAndOffset>, LogError> {
-        let limit = self.config.decompressed_max;
-        let mut scanner = self.segments[segment].scan_from_timestamp(
+        let limit = self.state.config.decompressed_max;
+        let mut scanner = self.state.segments[segment].scan_from_timestamp(
             timestamp.saturating_sub(1),
             from_offset.min(hint),
             disk,
@@ -511,7 +514,7 @@ impl Log {
             if disk == Disk::Never && header.offset >= from_offset && is_slow_to_decompress(&header)
             {
                 return Err(LogError::DeferredSearch(Box::new(Search {
-                    file: self.segments[segment].handle()?,
+                    file: self.state.segments[segment].handle()?,
                     position,
                     len: header.size,
                     timestamp,
@@ -542,12 +545,13 @@ impl Log {
     ) -> Result<Vec<i64>, LogError> {
         self.check_usable()?;
         let mut times: Vec<(i64, i64)> = self
+            .state
             .segments
             .iter()
             .map(|s| (s.base_offset.max(self.log_start()), s.modified_ms()))
             .collect();
-        if self.segments.active().size() > 0 {
-            times.push((self.log_end, now_ms));
+        if self.state.segments.active().size() > 0 {
+            times.push((self.state.log_end, now_ms));
         }
 
         let count = match timestamp {

@@ -13,12 +13,13 @@ use crate::log::state::resume::PendingPoint;
 impl Log {
     /// Returns the bytes that a new resume point would spare the next recovery.
     pub(crate) fn bytes_to_recover(&self) -> u64 {
-        let active_bytes = self.segments.active().size();
+        let active_bytes = self.state.segments.active().size();
         if active_bytes == 0 {
             return 0;
         }
 
-        let has_point = self.resume.offset.is_some_and(|at| self.producers.has_snapshot_at(at));
+        let has_point =
+            self.resume.offset.is_some_and(|at| self.state.producers.has_snapshot_at(at));
         if has_point { self.resume.later_bytes } else { self.resume.later_bytes.max(active_bytes) }
     }
 
@@ -41,25 +42,26 @@ impl Log {
     }
 
     fn queue_resume_flush(&mut self) -> io::Result<()> {
-        let end = self.log_end;
-        self.segments.active_mut().complete_files()?;
-        let Some(prefix) = self.segments.active_mut().prefix(end) else {
+        let end = self.state.log_end;
+        self.state.segments.active_mut().complete_files()?;
+        let Some(prefix) = self.state.segments.active_mut().prefix(end) else {
             return Ok(());
         };
 
         // Other logs find the original of a retry among their records, but compaction may remove it.
-        let stored = if self.config.compact { StoredBatches::All } else { StoredBatches::Last };
-        self.producers.ensure_snapshot(stored)?;
-        if !self.producers.has_snapshot_at(end) {
+        let stored =
+            if self.state.config.compact { StoredBatches::All } else { StoredBatches::Last };
+        self.state.producers.ensure_snapshot(stored)?;
+        if !self.state.producers.has_snapshot_at(end) {
             return Ok(());
         }
 
-        self.segments.note_dir_changed();
+        self.state.segments.note_dir_changed();
         let mut job = self.job_up_to_end()?;
-        let base = self.segments.active().base_offset;
+        let base = self.state.segments.active().base_offset;
         let names = [".index", ".timeindex", ".txnindex"].map(|suffix| file_name(base, suffix));
-        job.paths.extend(names.map(|name| self.dir.join(name)));
-        job.paths.push(snapshot_path(&self.dir, end));
+        job.paths.extend(names.map(|name| self.state.dir.join(name)));
+        job.paths.push(snapshot_path(&self.state.dir, end));
 
         let pending = Arc::new(PendingPoint { prefix, covered_bytes: self.resume.later_bytes });
         self.resume.pending = Arc::downgrade(&pending);
@@ -74,14 +76,15 @@ impl Log {
         offset: i64,
         point: &PendingPoint,
     ) -> io::Result<()> {
-        point.prefix.store(&snapshot_path(&self.dir, offset));
+        point.prefix.store(&snapshot_path(&self.state.dir, offset));
         self.resume.later_bytes -= point.covered_bytes;
 
         // The snapshot at the start of a segment stays with that segment.
         let former = self.resume.offset.replace(offset).filter(|former| *former != offset);
-        let is_base = |at: &i64| self.segments.binary_search_by_key(at, |s| s.base_offset).is_ok();
+        let is_base =
+            |at: &i64| self.state.segments.binary_search_by_key(at, |s| s.base_offset).is_ok();
         match former.filter(|former| !is_base(former)) {
-            Some(former) => self.producers.remove_snapshot(former),
+            Some(former) => self.state.producers.remove_snapshot(former),
             None => Ok(()),
         }
     }

@@ -18,41 +18,41 @@ impl Log {
             let start = self.log_start();
             let end = self.high_watermark;
             return Err(LogError::OffsetOutOfRange {
-                partition: self.name.clone(),
+                partition: self.state.name.clone(),
                 offset,
                 start,
                 end,
-                requested_start: self.start.requested(),
+                requested_start: self.state.start.requested(),
             });
         }
 
-        if let Some(first) = self.start.shorten_lost(offset) {
+        if let Some(first) = self.state.start.shorten_lost(offset) {
             self.record_start(first)?;
         }
         // A power cut can take the records below this start. Recovery then needs to know that the checkpoint is right.
         if offset > self.log_start().max(self.recovery_point) {
             self.record_start(offset)?;
         }
-        if self.start.stored_shared().is_some_and(|shared| shared < offset) {
+        if self.state.start.stored_shared().is_some_and(|shared| shared < offset) {
             self.store_shared_start((offset < self.log_start()).then_some(offset))?;
-            self.epochs.truncate_from_start(self.shared_start());
+            self.state.epochs.truncate_from_start(self.shared_start());
         }
         Ok(self.raise_own_start(offset))
     }
 
     fn raise_own_start(&mut self, offset: i64) -> bool {
-        if !self.start.raise(offset) {
+        if !self.state.start.raise(offset) {
             return false;
         }
-        self.epochs.truncate_from_start(self.shared_start());
-        self.producers.on_log_start_offset(offset);
+        self.state.epochs.truncate_from_start(self.shared_start());
+        self.state.producers.on_log_start_offset(offset);
         self.assert_offsets();
         true
     }
 
     /// Notes that the segments have had their latest records since this monotonic time.
     pub(crate) fn note_stored(&mut self, mono_ms: i64) {
-        let newest_first = self.segments.range_mut(..).rev();
+        let newest_first = self.state.segments.range_mut(..).rev();
         for segment in newest_first.take_while(|segment| segment.stored_at_ms.is_none()) {
             segment.stored_at_ms = Some(mono_ms);
         }
@@ -60,16 +60,17 @@ impl Log {
 
     /// Returns the timestamp from which the age of segment `i` counts.
     pub(in crate::log) fn newest_ms(&mut self, i: usize) -> Result<i64, LogError> {
-        let newest = self.segments[i].largest_timestamp(Disk::Wait);
+        let newest = self.state.segments[i].largest_timestamp(Disk::Wait);
         let newest = self.poison_on_error(newest)?;
-        if !self.segments[i].damage().is_present() {
+        if !self.state.segments[i].damage().is_present() {
             return Ok(newest);
         }
 
         // The missing records go with this segment, and may be as new as the next one.
-        let Some(next) = self.segments.range_mut(i + 1..).next().filter(|next| next.size() > 0)
+        let Some(next) =
+            self.state.segments.range_mut(i + 1..).next().filter(|next| next.size() > 0)
         else {
-            let last = self.segments.get(i + 1).unwrap_or(&self.segments[i]);
+            let last = self.state.segments.get(i + 1).unwrap_or(&self.state.segments[i]);
             return Ok(newest.max(last.modified_ms()));
         };
         let next_newest = next.largest_timestamp(Disk::Wait);
@@ -78,7 +79,7 @@ impl Log {
 
     /// Whether segment `i` lies below the high watermark as a whole.
     pub(in crate::log) fn is_replicated(&self, i: usize) -> bool {
-        self.high_watermark >= self.end_of_segment(i)
+        self.high_watermark >= self.state.end_of_segment(i)
     }
 
     /// Deletes the oldest `count` segments, and raises the log start. Returns the number of deleted segments, which is one less
@@ -93,33 +94,33 @@ impl Log {
             return Ok(0);
         }
 
-        debug_assert!(self.is_replicated(count - 1), "{}: uncommitted", self.name);
-        if count == self.segments.len() {
+        debug_assert!(self.is_replicated(count - 1), "{}: uncommitted", self.state.name);
+        if count == self.state.segments.len() {
             self.roll_for_deletion(now_ms)?;
         }
 
-        let count = count.min(self.segments.active_index());
-        let Some(next) = self.segments.get(count) else {
+        let count = count.min(self.state.segments.active_index());
+        let Some(next) = self.state.segments.get(count) else {
             return Ok(0);
         };
 
         // The new start is recorded first. After a crash, the deleted segments would otherwise count as lost.
         let start = next.base_offset.min(self.high_watermark);
         // A request may have recorded a later start, within the next segment.
-        let confirmed = self.start.recorded().unwrap_or(0).min(self.log_start());
+        let confirmed = self.state.start.recorded().unwrap_or(0).min(self.log_start());
         self.record_start(start.max(confirmed))?;
-        self.start.give_up_lost();
+        self.state.start.give_up_lost();
         self.raise_own_start(start);
 
-        for segment in self.segments.range(..count) {
+        for segment in self.state.segments.range(..count) {
             let base = segment.base_offset;
             tracing::info!(
                 "[{}] Deleting segment {base} of {} bytes due to {reason}",
-                self.name,
+                self.state.name,
                 segment.size()
             );
         }
-        let removed = self.segments.remove_first(count, &mut self.producers);
+        let removed = self.state.segments.remove_first(count, &mut self.state.producers);
         self.poison_on_error(removed)?;
         Ok(count)
     }
@@ -127,22 +128,22 @@ impl Log {
     /// Starts a new segment, so that the active one can be deleted. On a full disk that one is not sealed, which would write
     /// its indexes. It stays if even empty files find no room.
     fn roll_for_deletion(&mut self, now_ms: i64) -> Result<(), LogError> {
-        let rolled = self.roll(self.log_end, now_ms);
+        let rolled = self.roll(self.state.log_end, now_ms);
         if !self.is_out_of_room(&rolled) {
             return self.poison_on_error(rolled);
         }
 
-        let created = Segment::create(&self.dir, self.log_end, now_ms);
+        let created = Segment::create(&self.state.dir, self.state.log_end, now_ms);
         if !self.is_out_of_room(&created) {
             let next = self.poison_on_error(created)?;
-            self.segments.push(next);
-            self.producers.set_map_end_offset(self.log_end);
+            self.state.segments.push(next);
+            self.state.producers.set_map_end_offset(self.state.log_end);
         }
         Ok(())
     }
 
     /// Files to be removed when their delay is over.
     pub fn take_files_to_delete(&mut self) -> Vec<FileToDelete> {
-        self.segments.take_files_to_delete(self.config.file_delete_delay_ms)
+        self.state.segments.take_files_to_delete(self.state.config.file_delete_delay_ms)
     }
 }

@@ -49,20 +49,20 @@ impl Log {
 
         // After an error, the next append tries again.
         let text = self.high_watermark.to_string();
-        if file::write_plain(&self.dir.join(ACKNOWLEDGED_ALONE), text.as_bytes()).is_ok() {
+        if file::write_plain(&self.state.dir.join(ACKNOWLEDGED_ALONE), text.as_bytes()).is_ok() {
             self.set_aside.alone_at = Some(self.high_watermark);
         }
     }
 
     /// Returns the offset below which clients rely on the records.
     pub(in crate::log) fn read_acknowledged_end(&self) -> i64 {
-        let alone_at = match file::read_if_exists(&self.dir.join(ACKNOWLEDGED_ALONE)) {
+        let alone_at = match file::read_if_exists(&self.state.dir.join(ACKNOWLEDGED_ALONE)) {
             Ok(None) => return self.high_watermark,
             Ok(Some(bytes)) => String::from_utf8_lossy(&bytes).parse::<i64>().ok(),
             Err(_) => None,
         };
         let has_committed_since = alone_at.is_some_and(|offset| offset < self.high_watermark);
-        if has_committed_since { self.high_watermark } else { self.log_end }
+        if has_committed_since { self.high_watermark } else { self.state.log_end }
     }
 
     /// Succeeds if the records of `note` may be removed although `error` has prevented their copy. Committed records wait for
@@ -76,7 +76,7 @@ impl Log {
             return self.poison_on_error(Err(error));
         }
 
-        let name = &self.name;
+        let name = &self.state.name;
         let first = note.first_offset;
         let last = note.end_offset - 1;
 
@@ -107,19 +107,19 @@ impl Log {
         offset: i64,
         is_full_cut: bool,
     ) -> io::Result<Scope> {
-        let index = match self.segments.index_of(offset) {
+        let index = match self.state.segments.index_of(offset) {
             Some(index) if !is_full_cut => index,
             index => {
-                let whole = index.unwrap_or(0)..self.segments.len();
+                let whole = index.unwrap_or(0)..self.state.segments.len();
                 return Ok(Scope { first_offset: offset, whole, tail_position: None });
             }
         };
 
-        self.segments[index].check_index_before_cut(offset)?;
-        let batch = self.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
+        self.state.segments[index].check_index_before_cut(offset)?;
+        let batch = self.state.segments[index].locate(offset, Disk::Wait).map_err(to_io_error)?;
         Ok(Scope {
             first_offset: batch.map_or(offset, |batch| batch.first_offset.min(offset)),
-            whole: index + 1..self.segments.len(),
+            whole: index + 1..self.state.segments.len(),
             tail_position: batch.map(|batch| batch.position),
         })
     }
@@ -134,9 +134,9 @@ impl Log {
             return Ok(());
         };
 
-        let synced = prepared.sync_renames(&self.dir);
+        let synced = prepared.sync_renames(&self.state.dir);
         self.poison_on_error(synced)?;
-        let name = &self.name;
+        let name = &self.state.name;
         let note = prepared.note;
         let place = prepared.dir.display();
         let size = format_size(prepared.bytes);

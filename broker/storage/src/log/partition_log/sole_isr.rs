@@ -25,7 +25,7 @@ pub(super) struct PendingEpoch {
 impl Log {
     /// Notes that no other replica is in sync from this leader epoch on.
     pub fn mark_sole_isr(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
-        let pending = Some(PendingEpoch { epoch, log_end: self.log_end });
+        let pending = Some(PendingEpoch { epoch, log_end: self.state.log_end });
         self.sole_isr = SoleIsr { epoch: self.sole_isr_epoch(), pending };
 
         let job = self.flush_job()?;
@@ -50,7 +50,7 @@ impl Log {
     /// checkpoint. Other replicas may be missing what it committed then. Returns -1 if no epoch is known. A log that syncs
     /// each write has everything.
     pub fn last_active_epoch(&self) -> LeaderEpoch {
-        match self.config.flush_messages {
+        match self.state.config.flush_messages {
             1 => LeaderEpoch::MAX,
             _ => self.last_record_epoch().max(self.sole_isr_epoch()).unwrap_or(LeaderEpoch::NONE),
         }

@@ -6,12 +6,11 @@
 
 use super::Log;
 use crate::log::files::error::LogError;
-use crate::log::files::markers::{self, Marker};
 
 impl Log {
     /// Returns the first offset that the log has, or is missing.
     pub fn first_offset(&self) -> i64 {
-        self.start.first()
+        self.state.start.first()
     }
 
     /// Deletes the records below an offset for a user.
@@ -23,32 +22,28 @@ impl Log {
 
     /// Notes that users have asked to delete the records below an offset.
     pub fn note_requested(&mut self, offset: i64) {
-        self.start.on_requested(offset);
+        self.state.start.on_requested(offset);
     }
 
     /// Records that the segments below an offset are deleted on purpose.
     pub(in crate::log) fn record_start(&mut self, offset: i64) -> Result<(), LogError> {
-        let former = self.start.recorded().map(Marker::LogStart);
-        let stored = markers::replace(&self.dir, former, Some(Marker::LogStart(offset)));
+        let stored = self.state.store_start(offset);
 
         // A deletion has to free a full disk. After a crash the other replicas then show that the records are deleted.
         if self.is_out_of_room(&stored) {
             return Ok(());
         }
-        self.poison_on_error(stored)?;
-        self.start.on_recorded(offset);
-        self.segments.note_dir_changed();
-        Ok(())
+        self.poison_on_error(stored)
     }
 
     /// Gives up the lost start of a log, because no other replica has it.
     pub(crate) fn give_up_lost_start(&mut self) -> Result<(), LogError> {
-        let Some(offsets) = self.start.give_up_lost() else {
+        let Some(offsets) = self.state.start.give_up_lost() else {
             return Ok(());
         };
 
-        self.report_lost_start(&offsets);
-        self.epochs.truncate_from_start(self.shared_start());
+        self.state.report_lost_start(&offsets);
+        self.state.epochs.truncate_from_start(self.shared_start());
         self.record_start(offsets.end)
     }
 }

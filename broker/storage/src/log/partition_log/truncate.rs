@@ -26,7 +26,7 @@ impl Log {
         self.check_usable()?;
         // Premise: no client and no leader was sent an acknowledgement beyond `written_end`.
         let offset = self.free_space.written_end;
-        if offset >= self.log_end {
+        if offset >= self.state.log_end {
             return self.truncate_to(offset, now_ms).map(drop);
         }
         self.remove_from(offset, None, now_ms)
@@ -39,38 +39,40 @@ impl Log {
         aside: Option<Prepared>,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        tracing::info!("[{}] Truncating to offset {offset}", self.name);
+        tracing::info!("[{}] Truncating to offset {offset}", self.state.name);
         let note = self.commit_note();
-        let removed = self.segments.remove_after(offset, aside.as_ref(), &mut self.producers);
+        let removed =
+            self.state.segments.remove_after(offset, aside.as_ref(), &mut self.state.producers);
         self.poison_on_error(removed)?;
 
         // A power cut must not bring later segments back behind a shortened one.
-        let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.dir));
+        let synced = aside.as_ref().map_or(Ok(()), |aside| aside.sync_renames(&self.state.dir));
         self.poison_on_error(synced)?;
         let head = aside.as_ref().and_then(Prepared::head);
-        let cut = self.segments.active_mut().truncate_to(offset, head, now_ms).map_err(to_io_error);
+        let cut =
+            self.state.segments.active_mut().truncate_to(offset, head, now_ms).map_err(to_io_error);
 
         // A batch that holds the offset went as a whole, so the log ends where it began: it is
         // fetched again as a whole.
         let cut = self.poison_on_error(cut)?;
         let end = self.find_end_after_cut(cut);
         let offset = self.poison_on_error(end)?;
-        let active = self.segments.active_mut().create_files();
+        let active = self.state.segments.active_mut().create_files();
         self.poison_on_error(active)?;
 
-        self.log_end = offset;
+        self.state.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
-        self.start.on_truncated(offset);
+        self.state.start.on_truncated(offset);
         self.retry_repairs();
-        self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
-        self.epochs.truncate_from_end(offset);
+        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offset));
+        self.state.epochs.truncate_from_end(offset);
 
         // The next records may have an earlier epoch. An outdated file would assign them to the epoch that was cut off.
         self.write_epochs_after_cut()?;
         self.free_space.written_end = offset;
-        self.rebuild_producers(self.first_offset(), offset, false, now_ms)?;
-        self.cut_unread(offset);
+        self.state.rebuild_producers(self.first_offset(), offset, false, now_ms)?;
+        self.state.cut_unread(offset);
 
         // The replay counts each transaction that it ends as unreplicated. This clears those below the high watermark.
         self.set_high_watermark(self.high_watermark.min(offset));
@@ -84,14 +86,14 @@ impl Log {
     /// A gap before the cut is fetched again if only a removed batch has shown it. The offset of that batch may have been damaged.
     fn find_end_after_cut(&mut self, cut: i64) -> io::Result<i64> {
         let log_start = self.log_start();
-        let active = self.segments.active_mut();
+        let active = self.state.segments.active_mut();
         let Some(batches) = active.find_end()? else {
             return Ok(cut);
         };
 
         let holes_end = active.damage().holes().last().map_or(0, |hole| hole.range.offsets.end);
         let known_end = batches.offset.max(holes_end).max(log_start);
-        if known_end >= cut || self.is_gap_recorded(known_end) {
+        if known_end >= cut || self.state.is_gap_recorded(known_end) {
             return Ok(cut);
         }
         Ok(known_end)
@@ -105,17 +107,17 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), LogError> {
         self.record_start(offset)?;
-        self.damage.on_emptied(offset);
-        tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.name);
+        self.state.damage.on_emptied(offset);
+        tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.state.name);
 
-        let opened = self.segments.remove_all(aside.as_ref()).and_then(|()| {
-            let created = Segment::create(&self.dir, offset, now_ms);
+        let opened = self.state.segments.remove_all(aside.as_ref()).and_then(|()| {
+            let created = Segment::create(&self.state.dir, offset, now_ms);
             if !self.is_out_of_room(&created) {
                 return created;
             }
             // the old files have the inodes that the new ones need
-            self.segments.free_space();
-            Segment::create(&self.dir, offset, now_ms)
+            self.state.segments.free_space();
+            Segment::create(&self.state.dir, offset, now_ms)
         });
 
         let segment = match opened {
@@ -123,30 +125,30 @@ impl Log {
             Err(e) => {
                 // The log serves no further requests, but still reports its size.
                 self.poisoned = true;
-                if let Ok(unopened) = Segment::open(&self.dir, offset, now_ms) {
-                    self.segments.push(unopened);
+                if let Ok(unopened) = Segment::open(&self.state.dir, offset, now_ms) {
+                    self.state.segments.push(unopened);
                 }
                 return Err(e.into());
             }
         };
 
-        self.segments.push(segment);
-        self.start.reset(offset);
-        self.cleaned_to = self.cleaned_to.map(|to| to.min(offset));
-        self.log_end = offset;
+        self.state.segments.push(segment);
+        self.state.start.reset(offset);
+        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offset));
+        self.state.log_end = offset;
         self.free_space.written_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.high_watermark = offset;
-        self.epochs.clear();
+        self.state.epochs.clear();
         self.assert_offsets();
         self.write_epochs_after_cut()?;
 
-        let done = self.producers.truncate_fully(offset);
+        let done = self.state.producers.truncate_fully(offset);
         self.poison_on_error(done)?;
-        self.cut_unread(0);
-        self.purged.cut(0, &self.dir);
-        self.damage.missed.clear(&self.dir);
+        self.state.cut_unread(0);
+        self.state.purged.cut(0, &self.state.dir);
+        self.state.damage.missed.clear(&self.state.dir);
         self.finish_set_aside(aside)
     }
 }

@@ -12,10 +12,40 @@ pub(super) mod retries;
 pub(super) mod segments;
 pub(super) mod start;
 
-use super::partition_log::Log;
+use std::io;
+use std::path::PathBuf;
 
-impl Log {
-    pub fn set_cleaned_to(&mut self, offset: Option<i64>) {
+use super::files::config::LogConfig;
+use super::files::markers::{self, Marker};
+use damage::LogDamage;
+use deletions::Purged;
+use epoch::{EpochFile, LeaderEpochs};
+use producer::ProducerState;
+use segments::Segments;
+use start::LogStart;
+
+/// The contents of a log. Recovery builds this value, and from then on only its log changes it. Jobs read it as their view.
+#[derive(Debug)]
+pub(crate) struct LogState {
+    pub(super) name: String,
+    pub(super) dir: PathBuf,
+    pub(super) config: LogConfig,
+    pub(super) segments: Segments,
+    pub(super) producers: ProducerState,
+    pub(super) epochs: LeaderEpochs,
+    pub(super) epoch_file: EpochFile,
+    pub(super) log_end: i64,
+    /// The start has rebuilt the leader epochs from the batches, so they have none that lies in a hole.
+    pub(super) has_rebuilt_epochs: bool,
+    /// everything below was compacted once
+    pub(super) cleaned_to: Option<i64>,
+    pub(super) purged: Purged,
+    pub(super) start: LogStart,
+    pub(super) damage: LogDamage,
+}
+
+impl LogState {
+    pub(crate) fn set_cleaned_to(&mut self, offset: Option<i64>) {
         if offset.is_some_and(|to| to > self.log_end) {
             tracing::warn!(
                 "[{}] cleaner-offset-checkpoint has offset {}, but the log ends at {}: all of it is compacted again",
@@ -25,5 +55,26 @@ impl Log {
             );
         }
         self.cleaned_to = offset.filter(|to| *to <= self.log_end);
+    }
+
+    pub(super) fn log_start(&self) -> i64 {
+        self.start.own()
+    }
+
+    pub(super) fn first_offset(&self) -> i64 {
+        self.start.first()
+    }
+
+    pub(super) fn first_segment(&self) -> i64 {
+        self.segments.front().map_or(self.log_start(), |first| first.base_offset)
+    }
+
+    /// Stores that the segments below an offset are deleted on purpose.
+    pub(super) fn store_start(&mut self, offset: i64) -> io::Result<()> {
+        let former = self.start.recorded().map(Marker::LogStart);
+        markers::replace(&self.dir, former, Some(Marker::LogStart(offset)))?;
+        self.start.on_recorded(offset);
+        self.segments.note_dir_changed();
+        Ok(())
     }
 }

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use broker_common::log_files::AbortedTxn;
 
+use super::LogState;
 use super::producer::CompletedTxn;
 use crate::log::files::error::LogError;
-use crate::log::partition_log::Log;
 use crate::log::segment::batches::marker_of;
 use crate::log::segment::header_walk::HeaderWalk;
 
@@ -21,7 +21,7 @@ pub(in crate::log) fn aborted_entry(txn: CompletedTxn) -> Option<AbortedTxn> {
     })
 }
 
-impl Log {
+impl LogState {
     /// Brings the producer state to `end`: from the newest snapshot, then from the log. Writes
     /// snapshots at the last two segments and at the end, where Java looks for them.
     pub(in crate::log) fn rebuild_producers(

@@ -12,9 +12,9 @@ use std::ops::Range;
 use broker_common::log_files::BatchMeta;
 use proto::records::BatchHeader;
 
+use super::LogState;
 use super::producer::Producer;
 use crate::log::files::file::Disk;
-use crate::log::partition_log::Log;
 use crate::partition::refused::sequence_distance;
 
 /// Headers that one search reads at most. It skips most of a producer's own batches, so only other producers use this up.
@@ -48,7 +48,7 @@ pub(in crate::log) enum Original {
     MayBeDamaged,
 }
 
-impl Log {
+impl LogState {
     /// Returns whether the state of the producers may lack the original of this batch, or its predecessor.
     pub(in crate::log) fn may_have_missed_batch(&self, batch: &BatchHeader) -> bool {
         let Some(unread_end) = self.unread_end() else {

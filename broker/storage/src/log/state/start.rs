@@ -149,7 +149,7 @@ impl LogStart {
         self.requested = self.requested.max(offset);
     }
 
-    pub(in crate::log) fn on_recorded(&mut self, offset: i64) {
+    pub(super) fn on_recorded(&mut self, offset: i64) {
         self.recorded = Some(offset);
     }
 

@@ -309,14 +309,14 @@ impl World {
     }
 
     fn is_open(&self, producer: u8) -> bool {
-        let of = self.log.producers.producers().get(&producer.into());
+        let of = self.log.state().producers.producers().get(&producer.into());
         of.is_some_and(|p| p.txn_first_offset.is_some())
     }
 
     fn produce(&mut self, producer: u8, in_transaction: bool, records: &[(u8, Option<u8>)]) {
         let transactional = in_transaction || self.is_open(producer);
         let rows = self.next_rows(records);
-        let known = self.log.producers.producers().get(&producer.into());
+        let known = self.log.state().producers.producers().get(&producer.into());
         let last = known.map_or(-1, producer::Producer::last_sequence);
         let mut batch = BatchBuilder::new(BatchOptions {
             producer_id: producer.into(),
@@ -387,12 +387,12 @@ impl World {
             now_ms: self.now,
             ..options(compacted())
         };
-        self.log = Log::load(self.dir.path(), options).unwrap();
+        self.log = open_log(self.dir.path(), options).unwrap();
         self.log.set_cleaned_to(cleaned_to);
         self.log.set_high_watermark(offsets.high_watermark);
         assert_eq!(self.log.log_end(), offsets.log_end);
         for (producer, sequence) in &self.sequences {
-            let known = self.log.producers.producers().get(&i64::from(*producer));
+            let known = self.log.state().producers.producers().get(&i64::from(*producer));
             let known = known.map(producer::Producer::last_sequence);
             assert!(known.is_none_or(|known| known <= *sequence));
         }

@@ -32,7 +32,7 @@ fn twenty(config: LogConfig) -> (tempfile::TempDir, usize) {
 
 fn load(dir: &Path, clean: bool, recovery_point: i64) -> Log {
     let options = LoadOptions { clean, recovery_point, ..options(config()) };
-    let mut log = Log::load(dir, options).unwrap();
+    let mut log = open_log(dir, options).unwrap();
     log.set_high_watermark(log.log_end());
     inspect_suspects(&mut log);
     log
@@ -132,7 +132,7 @@ fn valid_batches_that_recovery_truncates_are_saved() {
     let before = std::fs::read(&data).unwrap();
     let second = {
         let log = load(dir.path(), true, 20);
-        log.segments[1].base_offset
+        log.state().segments[1].base_offset
     };
     let second = std::fs::read(dir.path().join(segment::file_name(second, ".log"))).unwrap();
     let mut log = load(dir.path(), false, 0);
@@ -166,7 +166,7 @@ fn a_start_beyond_the_end_deletes_nothing_after_a_clean_stop() {
         let (dir, _) = twenty(config());
         let options =
             LoadOptions { clean, log_start: 1000, recovery_point: 20, ..options(config()) };
-        let mut log = Log::load(dir.path(), options).unwrap();
+        let mut log = open_log(dir.path(), options).unwrap();
         log.set_high_watermark(log.log_end());
         assert_eq!((log.log_start(), log.log_end()), want);
         assert_eq!(offsets(&mut log, want.0).len() as i64, want.1 - want.0);
@@ -189,7 +189,7 @@ fn power_cut_that_takes_only_deleted_records_is_no_damage() {
     data.set_len(10 * size as u64).unwrap();
     let options =
         LoadOptions { clean: false, log_start: 20, recovery_point: 10, ..options(config()) };
-    let log = Log::load(dir.path(), options).unwrap();
+    let log = open_log(dir.path(), options).unwrap();
     assert_eq!((log.log_start(), log.log_end()), (20, 20));
     assert!(kept(dir.path()).is_empty() && !log.has_damage());
 }
@@ -220,7 +220,7 @@ fn wrong_index_misplaces_no_truncation() {
 
     // A follower's truncation waits for the new index. The removal of a failed append cannot wait.
     assert!(matches!(log.truncate_to(5, NOW), Err(LogError::Missing { .. })));
-    log.segments.active_mut().truncate_to(5, None, NOW).unwrap();
+    log.state_mut().segments.active_mut().truncate_to(5, None, NOW).unwrap();
     assert_eq!(std::fs::read(path(dir.path(), ".log")).unwrap().len(), 5 * size);
 }
 

@@ -20,7 +20,7 @@ fn linked_segments_are_read() {
         std::os::unix::fs::symlink(there, here).unwrap();
     }
     std::os::unix::fs::symlink("nowhere", dir.path().join("dangling.log")).unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(read_all(&mut log, 0, 4000), records);
 }
@@ -98,7 +98,7 @@ fn whether_a_log_has_everything_after_a_power_cut() {
 #[test]
 fn flush_that_overtakes_another_syncs_the_folder_too() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
     let next_job = |log: &mut Log| {
         append(log, &[vec![0]], NOW);
         log.flush_job().unwrap().unwrap()
@@ -120,8 +120,8 @@ fn lost_epochs_are_rebuilt_whichever_index_is_lost_with_them() {
         let bytes = batch(&[vec![0; 200]], NOW, BatchOptions::default());
         log.append_as_leader(&bytes, Origin::Client, epoch, NOW, &mut Vec::new()).unwrap();
     }
-    let epochs = log.epochs.entries().to_vec();
-    let bases: Vec<i64> = log.segments.iter().map(|segment| segment.base_offset).collect();
+    let epochs = log.state().epochs.entries().to_vec();
+    let bases: Vec<i64> = log.state().segments.iter().map(|segment| segment.base_offset).collect();
     let recovery_point = log.log_end();
     log.close(NOW).unwrap();
 
@@ -131,8 +131,8 @@ fn lost_epochs_are_rebuilt_whichever_index_is_lost_with_them() {
             std::fs::remove_file(dir.path().join("leader-epoch-checkpoint")).unwrap();
 
             let stopped = LoadOptions { clean, recovery_point, ..options(config()) };
-            let log = Log::load(dir.path(), stopped).unwrap();
-            assert_eq!(log.epochs.entries(), epochs, "segment {base}, clean: {clean}");
+            let log = open_log(dir.path(), stopped).unwrap();
+            assert_eq!(log.state().epochs.entries(), epochs, "segment {base}, clean: {clean}");
         }
     }
 }
@@ -140,11 +140,11 @@ fn lost_epochs_are_rebuilt_whichever_index_is_lost_with_them() {
 #[test]
 fn raised_epoch_of_one_batch_does_not_enter_the_rebuilt_epochs() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
     while log.segment_count() < 3 {
         append(&mut log, &[vec![0; 200]], NOW);
     }
-    let epochs = log.epochs.entries().to_vec();
+    let epochs = log.state().epochs.entries().to_vec();
     let recovery_point = log.log_end();
     log.close(NOW).unwrap();
 
@@ -158,7 +158,11 @@ fn raised_epoch_of_one_batch_does_not_enter_the_rebuilt_epochs() {
         std::fs::write(dir.path().join("leader-epoch-checkpoint"), "damaged").unwrap();
 
         let stopped = LoadOptions { clean: true, recovery_point, ..options(config()) };
-        assert_eq!(Log::load(dir.path(), stopped).unwrap().epochs.entries(), epochs, "{position}");
+        assert_eq!(
+            open_log(dir.path(), stopped).unwrap().state().epochs.entries(),
+            epochs,
+            "{position}"
+        );
     }
 }
 
@@ -168,7 +172,7 @@ fn renamed_log_syncs_and_removes_its_files() {
     let home = tempfile::tempdir().unwrap();
     let [before, after] = ["t-0-future", "t-0"].map(|name| home.path().join(name));
     std::fs::create_dir(&before).unwrap();
-    let mut log = Log::load(&before, options(config())).unwrap();
+    let mut log = open_log(&before, options(config())).unwrap();
     while log.segment_count() < 3 {
         append(&mut log, &[vec![0; 200]], NOW);
     }
@@ -194,7 +198,7 @@ fn batches_that_cannot_be_written_together_fail_together() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join(segment::file_name(0, ".log"));
     std::os::unix::fs::symlink("/dev/full", data).unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
     for offset in 0..2 {
         let taken =
@@ -215,7 +219,7 @@ fn epochs_that_an_old_format_has_cleared_are_not_rebuilt() {
     log.append_as_follower(&Bytes::from(old), NOW).unwrap();
     log.close(NOW).unwrap();
 
-    let log = Log::load(dir.path(), options(config())).unwrap();
+    let log = open_log(dir.path(), options(config())).unwrap();
     assert_eq!((log.log_end(), log.latest_epoch()), (2, None));
 }
 
@@ -226,7 +230,7 @@ fn search_by_time_skips_no_record_whichever_bit_of_the_time_index_flips() {
         append(&mut log, &[vec![0]], NOW + offset);
     }
     log.close(NOW).unwrap();
-    let mut log = Log::load(dir.path(), options(config())).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
 
     let path = dir.path().join("00000000000000000000.timeindex");
     let whole = std::fs::read(&path).unwrap();
@@ -255,10 +259,10 @@ fn queued_flushes_hold_no_descriptor_and_outlast_their_segments() {
     let paths = descriptors.filter_map(|entry| std::fs::read_link(entry.path()).ok());
     assert_eq!(paths.filter(|path| path.starts_with(dir.path())).count(), 1);
 
-    log.advance_log_start(log.segments[2].base_offset).unwrap();
+    log.advance_log_start(log.state().segments[2].base_offset).unwrap();
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 2);
     for job in jobs {
         log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }
-    assert_eq!(log.offsets().recovery_point, log.segments.active().base_offset);
+    assert_eq!(log.offsets().recovery_point, log.state().segments.active().base_offset);
 }

@@ -148,12 +148,12 @@ impl Replica {
             ..options(self.log.config().clone())
         };
         let stored = Checkpointed { cleaned_to: self.log.cleaned_to(), high_watermark: 0 };
-        self.log = Log::load_observed(self.dir.path(), options, stored, &|_| true).unwrap();
+        self.log = open_log_observed(self.dir.path(), options, stored, &|_| true).unwrap();
         self.log.set_high_watermark(offsets.high_watermark);
     }
 
     fn base_of(&self, segment: usize) -> i64 {
-        self.log.segments[segment].base_offset
+        self.log.state().segments[segment].base_offset
     }
 
     fn path(&self, segment: usize, suffix: &str) -> PathBuf {
@@ -168,8 +168,9 @@ impl Replica {
 
     /// Flips a bit in the batch with this offset.
     fn flip(&mut self, offset: i64, byte: u64) {
-        let index = self.log.segments.index_of(offset).unwrap();
-        let batch = self.log.segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
+        let index = self.log.state().segments.index_of(offset).unwrap();
+        let batch =
+            self.log.state_mut().segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
         flip_bit(&self.path(index, ".log"), batch.position + byte, 0);
         self.log.forget_checks();
     }
@@ -343,12 +344,12 @@ fn flipped_bit_in_any_field_is_not_served_and_is_repaired() {
 fn unreadable_end_of_a_log_gives_out_no_offset_again() {
     let history = History::plain(19);
     let [mut replica, mut peer] = pair(&history);
-    let last = replica.path(replica.log.segments.active_index(), ".log");
+    let last = replica.path(replica.log.state().segments.active_index(), ".log");
     simulated_sectors::set_unreadable(&last, 0).unwrap();
 
     // After a crash, nothing shows where the log has ended.
     let after_crash = LoadOptions { clean: false, ..options(config()) };
-    assert!(Log::load(replica.dir.path(), after_crash).is_err());
+    assert!(open_log(replica.dir.path(), after_crash).is_err());
 
     replica.restart(|_| {});
     assert_eq!(replica.log.log_end(), history.end);
@@ -418,7 +419,7 @@ fn aborted_records_stay_hidden_while_their_marker_is_missing() {
     (0..12).for_each(|_| history.add_records(None));
     let [mut replica, mut peer] = pair(&history);
     let expected = peer.rows();
-    assert_eq!(replica.log.segments.index_of(18), Some(1));
+    assert_eq!(replica.log.state().segments.index_of(18), Some(1));
 
     replica.restart(|replica| replica.remove_segment(1));
     inspect_suspects(&mut replica.log);

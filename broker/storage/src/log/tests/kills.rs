@@ -19,14 +19,14 @@ fn after_a_kill(offsets: Offsets, config: LogConfig) -> LoadOptions {
 /// Of the write that it was at, this share is in the file.
 fn kill(world: &mut World, share: f64) {
     let old = world.log.take().unwrap();
-    let last = old.segments.len() - 1;
-    let name = segment::file_name(old.segments[last].base_offset, ".log");
+    let last = old.state().segments.len() - 1;
+    let name = segment::file_name(old.state().segments[last].base_offset, ".log");
     let torn = batch(&[vec![1; 200]], NOW, BatchOptions::default());
     let torn = &torn[..(torn.len() as f64 * share) as usize];
     let file = OpenOptions::new().append(true).open(world.dir.path().join(name));
     file.unwrap().write_all(torn).unwrap();
     let options = after_a_kill(old.offsets(), config());
-    let mut log = Log::load(world.dir.path(), options).unwrap();
+    let mut log = open_log(world.dir.path(), options).unwrap();
     log.set_high_watermark(log.log_end());
     world.log = Some(log);
 }
@@ -36,7 +36,7 @@ proptest! {
     #[test]
     fn everything_is_there(rounds in prop::collection::vec((prop::collection::vec(op(), 1..10), 0.0..1.0f64), 1..4)) {
         let dir = tempfile::tempdir().unwrap();
-        let log = Log::load(dir.path(), options(config())).unwrap();
+        let log = open_log(dir.path(), options(config())).unwrap();
         let mut world = World { dir, log: Some(log), model: Vec::new(), batches: Vec::new(), end: 0 };
         for (ops, share) in &rounds {
             ops.iter().for_each(|op| world.step(op));
@@ -49,13 +49,13 @@ proptest! {
 /// Returns the log of the next start, if the kill comes just after `roll` has created the segment at `base`.
 fn kill_in_roll(log: &mut Log, base: i64, roll: impl FnOnce(&mut Log)) -> Log {
     // A folder stops the roll at the new segment's files.
-    let obstacle = log.dir.join(segment::file_name(base, ".index"));
+    let obstacle = log.dir().join(segment::file_name(base, ".index"));
     std::fs::create_dir(&obstacle).unwrap();
     roll(log);
     std::fs::remove_dir(&obstacle).unwrap();
     std::fs::write(obstacle.with_extension("log"), "").unwrap();
 
-    Log::load(&log.dir, after_a_kill(log.offsets(), config())).unwrap()
+    open_log(log.dir(), after_a_kill(log.offsets(), config())).unwrap()
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn nothing_is_written_for_a_log_that_is_as_it_was() {
     };
     let before = files();
     let options = after_a_kill(offsets, LogConfig::default());
-    let mut log = Log::load(dir.path(), options).unwrap();
+    let mut log = open_log(dir.path(), options).unwrap();
     assert_eq!(files(), before);
     assert_eq!((log.log_end(), log.latest_epoch()), (30, Some(LeaderEpoch(3))));
     // and yet all is known

@@ -64,14 +64,14 @@ fn snapshot_below_the_first_segment_opens_no_transaction() {
     let (dir, mut log) = fresh(config());
     log.append_as_leader(&in_transaction(0), Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
         .unwrap();
-    let snapshot = log.producers.take_snapshot().unwrap().unwrap();
+    let snapshot = log.state_mut().producers.take_snapshot().unwrap().unwrap();
     let content = std::fs::read(&snapshot).unwrap();
     log.truncate_fully(1000, NOW).unwrap();
     append(&mut log, &[vec![3]], NOW);
     std::fs::write(snapshot, content).unwrap();
 
     let killed = LoadOptions { clean: false, whole: true, ..options(config()) };
-    let mut log = Log::load(dir.path(), killed).unwrap();
+    let mut log = open_log(dir.path(), killed).unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(log.last_stable(), 1001);
 }
@@ -112,7 +112,7 @@ fn retry_of_any_batch_in_the_log_gets_its_offset_before_and_after_a_restart() {
         }
         assert_eq!(log.log_end(), end);
 
-        log.producers.take_snapshot().unwrap();
+        log.state_mut().producers.take_snapshot().unwrap();
         drop(log);
         log = reload(dir.path());
     }
@@ -147,7 +147,7 @@ fn earlier_batch_that_is_not_in_the_log_is_refused() {
         }
         assert!(send_numbered(&mut log, 7, 14, 2).unwrap().duplicate);
 
-        log.producers.take_snapshot().unwrap();
+        log.state_mut().producers.take_snapshot().unwrap();
         drop(log);
         log = reload(dir.path());
     }

@@ -20,12 +20,12 @@ proptest! {
         for age in ages {
             append(&mut log, &[vec![1; 800]], NOW - age);
         }
-        log.high_watermark = high_watermark.min(log.log_end());
-        log.advance_log_start(start.min(log.high_watermark)).unwrap();
+        log.set_high_watermark(high_watermark.min(log.log_end()));
+        log.advance_log_start(start.min(log.high_watermark())).unwrap();
         let kept = log.retention_reason(&AgeClock::trusted(NOW)).unwrap();
         prop_assert_eq!(kept == Kept::Due, log.delete_old_segments(NOW).unwrap() > 0);
         if kept == Kept::Unreplicated {
-            log.high_watermark = log.log_end();
+            log.set_high_watermark(log.log_end());
             prop_assert!(log.delete_old_segments(NOW).unwrap() > 0);
         }
     }
@@ -38,7 +38,7 @@ fn kept_segment_names_the_setting_that_keeps_it() {
     append(&mut log, &[vec![1; 10]], NOW - 1000);
     let mut assert_reason = |delete, retention_ms, high_watermark, reason: &str| {
         log.set_config(LogConfig { delete, retention_ms, ..config() });
-        log.high_watermark = high_watermark;
+        log.set_high_watermark(high_watermark);
         let sentence = log.explain_kept(&AgeClock::trusted(NOW)).unwrap();
         assert!(sentence.contains(reason), "{sentence}");
     };

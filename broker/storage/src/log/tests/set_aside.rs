@@ -50,7 +50,7 @@ fn truncation_sets_aside_exactly_what_it_removes() {
         append(&mut log, &[vec![99; size]], NOW);
         assert_eq!(offsets_in(&mut log), Vec::from_iter(0..=to));
         log.close(NOW).unwrap();
-        let mut log = Log::load(dir.path(), options(sized(size))).unwrap();
+        let mut log = open_log(dir.path(), options(sized(size))).unwrap();
         assert_eq!(offsets_in(&mut log), Vec::from_iter(0..=to));
         assert_eq!(all_set_aside(dir.path()), Vec::from_iter(to..18));
     }
@@ -82,7 +82,7 @@ fn crash_at_any_rename_of_a_truncation_loses_no_record() {
             file::crash::at_rename(None);
             drop(log);
             let options = LoadOptions { clean: false, ..options(sized(size)) };
-            let mut found = offsets_in(&mut Log::load(dir.path(), options).unwrap());
+            let mut found = offsets_in(&mut open_log(dir.path(), options).unwrap());
             assert!(found.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{step}: {found:?}");
             assert!(is_full_cut || found.len() >= 6, "{step}: {found:?}");
             assert!(!dir.path().join("set-aside/unfinished").exists());
@@ -145,7 +145,7 @@ fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
     let other = tempfile::tempdir().unwrap();
     let folder = other.path().join("t-0.1-future");
     file::create_dir(&folder).unwrap();
-    let mut copy = Log::load(&folder, options(config())).unwrap();
+    let mut copy = open_log(&folder, options(config())).unwrap();
     append(&mut copy, &[vec![0; 100]], NOW);
     copy.truncate_to(0, NOW).unwrap();
     for _ in 0..2 {
@@ -158,7 +158,7 @@ fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
 fn second_recovery_at_the_same_position_overwrites_no_kept_file() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join(segment::file_name(0, ".log"));
-    let load = || Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    let load = || open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     for count in [3, 2] {
         let mut log = load();
         for i in 0..count {
@@ -194,7 +194,7 @@ fn start_removes_only_leftovers_of_a_broker() {
     for name in foreign.into_iter().chain(own.iter().map(String::as_str)) {
         std::fs::write(dir.path().join(name), "text").unwrap();
     }
-    Log::load(dir.path(), options(sized(100))).unwrap();
+    open_log(dir.path(), options(sized(100))).unwrap();
     assert!(foreign.iter().all(|name| dir.path().join(name).exists()));
     assert!(!own.iter().any(|name| dir.path().join(name).exists()));
 }
@@ -206,6 +206,6 @@ fn swap_file_that_has_lost_its_end_destroys_no_segment() {
     let bytes = std::fs::read(dir.path().join(segment::file_name(0, ".log"))).unwrap();
     let swap = dir.path().join(segment::file_name(0, ".log.swap"));
     std::fs::write(swap, &bytes[..bytes.len() / 2]).unwrap();
-    Log::load(dir.path(), options(sized(100))).unwrap();
+    open_log(dir.path(), options(sized(100))).unwrap();
     assert_eq!(all_set_aside(dir.path()), Vec::from_iter(0..5));
 }

@@ -148,11 +148,12 @@ mod tests {
     use proto::records::{BatchBuilder, BatchOptions, set_leader_epoch};
 
     use super::*;
+    use crate::log::open_log;
 
     /// Returns a log with one record for each of these leader epochs.
     fn log_with(dir: &Path, epochs: &[i32]) -> Log {
         let options = empty_log_options(&TopicPartition::new("t", 0), LogConfig::default());
-        let mut log = Log::load(dir, options).unwrap();
+        let mut log = open_log(dir, options).unwrap();
         for (base_offset, epoch) in (0..).zip(epochs) {
             let mut builder = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
             builder.append(1, None, Some(b"value"), std::iter::empty());

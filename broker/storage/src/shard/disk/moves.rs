@@ -22,7 +22,7 @@ use super::future_log::{
     swap_on_shard,
 };
 use super::retirement::Fate;
-use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file};
+use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file, open_log};
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::dirs::{delete_name, future_name, stray_name};
@@ -478,7 +478,7 @@ impl Shared {
             checkpoint::write_partition_metadata(folder, &topic_id)?;
         }
 
-        let mut copy = Log::load(folder, empty_log_options(partition, config))?;
+        let mut copy = open_log(folder, empty_log_options(partition, config))?;
         copy.truncate_fully(original.start, now_ms())?;
         Ok((copy, original))
     }

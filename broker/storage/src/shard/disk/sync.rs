@@ -66,7 +66,7 @@ mod tests {
     use proto::records::{BatchBuilder, BatchOptions, Origin};
 
     use super::*;
-    use crate::log::{LoadOptions, Log, LogConfig};
+    use crate::log::{LoadOptions, LogConfig, open_log};
     use crate::partition::Assignment;
     use crate::shard::SimShard;
     use crate::shard::partition::Partition;
@@ -88,7 +88,7 @@ mod tests {
             whole: false,
             now_ms: 0,
         };
-        shard.add_partition(name.clone(), Log::load(dir, options).unwrap(), 0);
+        shard.add_partition(name.clone(), open_log(dir, options).unwrap(), 0);
         let alone = Assignment {
             leader: BrokerId(1),
             leader_epoch: LeaderEpoch(1),

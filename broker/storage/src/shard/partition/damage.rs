@@ -75,7 +75,7 @@ impl Partition {
         if is_whole {
             self.context.damage.remove(&self.name);
         }
-        if !self.log.stops_compaction() {
+        if !self.log.state().stops_compaction() {
             self.context.cleaner.retry(&self.name);
         }
         is_whole
@@ -88,8 +88,11 @@ impl Partition {
 
     /// Returns some offsets at which this leader cannot serve, if it may look for a successor now.
     pub fn offsets_to_hand_over(&self) -> Vec<i64> {
-        let mut offsets =
-            if self.may_ask_handover() { self.log.unservable_offsets() } else { Vec::new() };
+        let mut offsets = if self.may_ask_handover() {
+            self.log.state().unservable_offsets()
+        } else {
+            Vec::new()
+        };
         offsets.truncate(MAX_HANDOVER_PROBES);
         offsets
     }
@@ -108,7 +111,7 @@ impl Partition {
 
         let isr = self.leader().map_or(&[][..], |leader| leader.isr().committed());
         let has_successor = intact.iter().any(|replica| isr.contains(replica));
-        self.has_no_successor = !has_successor && self.log.is_copy_stalled();
+        self.has_no_successor = !has_successor && self.log.state().is_copy_stalled();
         if intact.is_empty() {
             return;
         }
@@ -120,7 +123,7 @@ impl Partition {
 
     /// Returns whether this leader has missed deletions, and can neither be copied nor hand over. It then serves what it has.
     pub(in crate::shard) fn is_last_resort(&self) -> bool {
-        self.has_no_successor && self.log.is_copy_stalled()
+        self.has_no_successor && self.log.state().is_copy_stalled()
     }
 
     /// Ends the wish to hand over, because another replica leads.
@@ -136,6 +139,6 @@ impl Partition {
         let is_wanted = self.handover.as_ref().is_some_and(|handover| {
             handover.intact.contains(&replica) && self.context.now_ms() < handover.until_ms
         });
-        is_wanted && !self.log.unservable_offsets().is_empty()
+        is_wanted && !self.log.state().unservable_offsets().is_empty()
     }
 }

@@ -15,8 +15,8 @@ use proto_runtime::process::clock::now_ms;
 use super::boot;
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
-    CheckpointStamp, Checkpointed, LoadOptions, Log, LogConfig, LogError, Observer,
-    Offsets as LogOffsets, bytes_to_check, file,
+    CheckpointStamp, Checkpointed, LoadOptions, LogConfig, LogError, Observer,
+    Offsets as LogOffsets, bytes_to_check, file, open_log_observed,
 };
 use crate::shard::disk::folders;
 use crate::shard::disk::moves::REPLACED_BY;
@@ -483,15 +483,15 @@ pub(in crate::shard) fn load_one(
         now_ms: now_ms(),
     };
     let stored = Checkpointed { cleaned_to: job.cleaned_to, high_watermark: job.high_watermark };
-    let mut log = Log::load_observed(&job.dir, options, stored, observer)?;
+    let mut log = open_log_observed(&job.dir, options, stored, observer)?;
 
     // Unless the machine has lost power, the log still has all that was committed.
     let committed = if job.clean || job.whole { job.high_watermark } else { 0 };
     let has_shrunk = log.log_end() < job.recovery_point.max(committed);
-    log.has_lost_at_load |= has_shrunk;
+    log.note_lost_at_load(has_shrunk);
 
     // The next start would find hidden batches again, but no sign of a cut.
-    let is_cut = job.whole && log.has_lost_at_load && !log.has_damage();
+    let is_cut = job.whole && log.has_lost_at_load() && !log.has_damage();
     if has_shrunk || is_cut {
         super::inventory::note_shrunk_log(job.log_dir(), &job.partition);
     }

@@ -1,7 +1,7 @@
 //! High watermarks that a crash finds only in the notes of the logs.
 
 use super::*;
-use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint};
+use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint, open_log};
 
 /// A log directory whose checkpoint has the high watermark 0 for one log.
 struct World {
@@ -27,7 +27,7 @@ impl World {
             now_ms: 0,
         };
         let stamp = CheckpointStamp::read(dir.path()).unwrap();
-        Self { log: Log::load(&folder, options).unwrap(), stamp, dir }
+        Self { log: open_log(&folder, options).unwrap(), stamp, dir }
     }
 
     /// Ten records, of which a note calls seven committed. `None`: the file system has no attributes.

@@ -6,7 +6,7 @@ use std::task::{Context, Waker};
 use broker_common::clock::Clock;
 
 use super::*;
-use crate::log::{LoadOptions, Log};
+use crate::log::{LoadOptions, open_log};
 
 const VALUE: [u8; 1000] = [7; 1000];
 
@@ -32,7 +32,7 @@ fn shard_with(dir: &std::path::Path, partitions: i32, batches: usize) -> SimShar
             whole: false,
             now_ms: 0,
         };
-        shard.add_partition(name.clone(), Log::load(&folder, options).unwrap(), 0);
+        shard.add_partition(name.clone(), open_log(&folder, options).unwrap(), 0);
         shard.run_on(&name, |hosted| hosted.become_leader(&assigned(1, 3, &[1]))).unwrap();
 
         append_batches(&mut shard, partition, batches);

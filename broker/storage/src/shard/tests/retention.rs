@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use broker_common::clock::{Clock, STEP_DOUBT_MS};
 
 use super::*;
-use crate::log::{LoadOptions, Log};
+use crate::log::{LoadOptions, open_log};
 
 /// The timestamp of [`records`].
 const WRITTEN_MS: i64 = 1_700_000_000_000;
@@ -32,7 +32,7 @@ impl World {
             whole: false,
             now_ms: WRITTEN_MS,
         };
-        let log = Log::load(dir.path(), options).unwrap();
+        let log = open_log(dir.path(), options).unwrap();
         let mut world = Self { shard, uptime, _dir: dir };
         world.shard.add_partition(tp(0), log, 0);
         world.change(|hosted| hosted.become_leader(&assigned(1, 3, &[1])).unwrap());

@@ -234,7 +234,7 @@ impl Thread {
                 producers: hosted.log.last_of_producers(),
                 purgeable_end: hosted.purgeable_end(),
                 is_moving: hosted.is_being_copied(),
-                has_damage: hosted.log.stops_compaction(),
+                has_damage: hosted.log.state().stops_compaction(),
             }))
         });
         // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
@@ -417,8 +417,9 @@ impl Thread {
 
     /// Removes the mark of a log whose repair has ended just before it was marked.
     fn retry_if_whole(&self, partition: &TopicPartition) {
-        let has_damage =
-            self.shards.blocking_run_on(partition, |hosted| Ok(hosted.log.stops_compaction()));
+        let has_damage = self
+            .shards
+            .blocking_run_on(partition, |hosted| Ok(hosted.log.state().stops_compaction()));
         if matches!(has_damage, Ok(false)) {
             self.cleaner().retry(partition);
         }

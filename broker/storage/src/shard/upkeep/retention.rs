@@ -56,7 +56,7 @@ impl Partition {
     }
 
     pub(in crate::shard) fn may_compact(&self) -> bool {
-        let is_ready = || !self.log.is_poisoned() && !self.log.waits_for_check();
+        let is_ready = || !self.log.is_poisoned() && !self.log.state().waits_for_check();
         self.log.config().compact && is_ready() && !self.is_paused()
     }
 

@@ -18,7 +18,9 @@ use super::shared::events::Event;
 use super::shared::requests::{
     LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries, not_here_error,
 };
-use crate::log::{Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport};
+use crate::log::{
+    Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport, open_log,
+};
 use closing::close_each;
 
 /// The results, unless something has to be read first.
@@ -259,7 +261,7 @@ impl Worker {
     ) -> Result<(), LogError> {
         if !self.partitions.contains_key(&partition) {
             let start = options.log_start;
-            let log = Log::load(dir, options)?;
+            let log = open_log(dir, options)?;
             self.add_partition(partition, log, start);
         }
         Ok(())

@@ -28,7 +28,7 @@ use clean::LastOf;
 impl Log {
     /// Returns the last committed batch of each producer in this log.
     pub fn last_of_producers(&self) -> HashMap<i64, LastOf> {
-        let all = self.producers.producers().iter();
+        let all = self.state.producers.producers().iter();
         all.map(|(id, producer)| {
             // A later batch may be truncated, and a replica that copies this one may never get it.
             let committed =

@@ -94,10 +94,11 @@ impl Derivation {
 
     pub(super) fn of_producers(log: &Log, unread: Range<i64>) -> Self {
         // Any snapshot of a compacted log may have a transaction whose marker is removed by now.
-        let is_compacted = log.may_be_compacted(log.log_start());
-        let first = if is_compacted { 0 } else { log.segments.index_of(unread.start).unwrap_or(0) };
+        let is_compacted = log.state.may_be_compacted(log.log_start());
+        let first =
+            if is_compacted { 0 } else { log.state.segments.index_of(unread.start).unwrap_or(0) };
         let mut derivation =
-            Self::new(log, Subject::Producers(unread), first..log.segments.active_index());
+            Self::new(log, Subject::Producers(unread), first..log.state.segments.active_index());
         if is_compacted {
             derivation.cleaned_to = i64::MAX;
         }
@@ -106,24 +107,25 @@ impl Derivation {
 
     fn new(log: &Log, subject: Subject, wanted: Range<usize>) -> Self {
         debug_assert!(
-            wanted.end < log.segments.len(),
+            wanted.end < log.state.segments.len(),
             "{}: only closed segments are read",
-            log.name
+            log.state.name
         );
-        let sources = log.segments.range(..wanted.end).enumerate().map(|(index, segment)| Source {
-            serial: segment.serial,
-            offsets: segment.base_offset..log.end_of_segment(index),
-            size: segment.size(),
-        });
+        let sources =
+            log.state.segments.range(..wanted.end).enumerate().map(|(index, segment)| Source {
+                serial: segment.serial,
+                offsets: segment.base_offset..log.state.end_of_segment(index),
+                size: segment.size(),
+            });
         Self {
             subject,
-            name: log.name.clone(),
-            dir: log.dir.clone(),
-            lineage: log.segments.lineage(),
+            name: log.state.name.clone(),
+            dir: log.state.dir.clone(),
+            lineage: log.state.segments.lineage(),
             sources: sources.collect(),
             first_wanted: wanted.start,
-            cleaned_to: log.cleaned_to.unwrap_or(0),
-            index_interval_bytes: log.config.index_interval_bytes,
+            cleaned_to: log.state.cleaned_to.unwrap_or(0),
+            index_interval_bytes: log.state.config.index_interval_bytes,
         }
     }
 
@@ -221,16 +223,20 @@ impl Derivation {
     /// Returns the present place of each wanted source.
     fn locate(&self, log: &Log) -> Result<Vec<Place>, LogChanged> {
         let is_same_subject = match &self.subject {
-            Subject::Producers(unread) => log.damage.unread.offsets().as_ref() == Some(unread),
+            Subject::Producers(unread) => {
+                log.state.damage.unread.offsets().as_ref() == Some(unread)
+            }
             Subject::Indexes | Subject::Aborts => true,
         };
-        if self.lineage != log.segments.lineage() || !is_same_subject {
+        if self.lineage != log.state.segments.lineage() || !is_same_subject {
             return Err(LogChanged);
         }
 
-        let locate = |source: &Source| match log.segments.index_of(source.offsets.start) {
+        let locate = |source: &Source| match log.state.segments.index_of(source.offsets.start) {
             None => Ok(Place::Deleted),
-            Some(index) if log.segments[index].serial == source.serial => Ok(Place::At(index)),
+            Some(index) if log.state.segments[index].serial == source.serial => {
+                Ok(Place::At(index))
+            }
             Some(_) => Err(LogChanged),
         };
         self.wanted().iter().map(locate).collect()
@@ -249,14 +255,14 @@ impl Derivation {
             if !log.store_aborted(index, &replayed.aborted)? {
                 return Ok(false);
             }
-            log.segments[index].txns.stable_end = replayed.stable_end;
+            log.state.segments[index].txns.stable_end = replayed.stable_end;
 
             // A snapshot that is not stale may know more than the batches: markers whose loss was accepted.
-            let end = log.end_of_segment(index);
+            let end = log.state.end_of_segment(index);
             if self.subject != Subject::Aborts
-                || !log.dir.join(file_name(end, ".snapshot")).exists()
+                || !log.state.dir.join(file_name(end, ".snapshot")).exists()
             {
-                log.producers.adopt_snapshot(end, &self.temporary_path(end, ".snapshot"))?;
+                log.state.producers.adopt_snapshot(end, &self.temporary_path(end, ".snapshot"))?;
             }
         }
         if self.subject == Subject::Aborts {
@@ -265,13 +271,13 @@ impl Derivation {
 
         // The rest was appended since the plan, or is small.
         let end = self.sources.last().map_or(0, |source| source.offsets.end);
-        let first = log.segments.index_of(end).unwrap_or(0);
+        let first = log.state.segments.index_of(end).unwrap_or(0);
         let is_stored = match log.replay_transactions(first, now_ms) {
             Err(LogError::Io(error)) => log.poison_on_error(Err(error))?,
-            replayed => replayed? && !log.has_damaged_files(),
+            replayed => replayed? && !log.state.has_damaged_files(),
         };
         if is_stored {
-            log.set_unread(None);
+            log.state.set_unread(None);
         }
         Ok(is_stored)
     }
@@ -303,7 +309,7 @@ impl Derived {
         };
         let was_wrong = places.iter().any(|place| {
             let Place::At(index) = place else { return false };
-            let damage = log.segments[*index].damage();
+            let damage = log.state.segments[*index].damage();
             damage.needs_indexes() || damage.has_wrong_txn_index()
         });
         let offsets = describe_offsets(&self.offsets());
@@ -311,7 +317,7 @@ impl Derived {
         match self.output {
             Ok(Output::Indexes(mut rebuilt)) => {
                 if let [Place::At(index)] = places[..] {
-                    let adopted = log.segments.adopt_indexes(index, &mut rebuilt);
+                    let adopted = log.state.segments.adopt_indexes(index, &mut rebuilt);
                     log.poison_on_error(adopted)?;
                 }
             }
@@ -324,8 +330,8 @@ impl Derived {
                 if log.on_repair_failed(error) == Some(RepairState::WaitsForRoom) {
                     tracing::warn!(
                         "[{}] A new index waits for free space in {}",
-                        log.name,
-                        log.dir.display()
+                        log.state.name,
+                        log.state.dir.display()
                     );
                 }
                 return Ok(RepairOutcome::LOG_STALLED);
@@ -335,9 +341,9 @@ impl Derived {
         if !was_wrong {
             return Ok(RepairOutcome::Changed);
         }
-        log.report_progress(&format!(
+        log.state.report_progress(&format!(
             "The broker has written the indexes for the {offsets} of {} again.",
-            log.name
+            log.state.name
         ));
         Ok(RepairOutcome::Healed)
     }

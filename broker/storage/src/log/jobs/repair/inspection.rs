@@ -42,28 +42,28 @@ pub struct Inspection {
 impl Log {
     /// Returns the inspection of the first segment whose base offset is at least `offset`.
     pub fn inspection_from(&self, offset: i64) -> Option<Inspection> {
-        let index = self.segments.partition_point(|segment| segment.base_offset < offset);
-        (index < self.segments.len()).then(|| self.inspection_of(index))
+        let index = self.state.segments.partition_point(|segment| segment.base_offset < offset);
+        (index < self.state.segments.len()).then(|| self.inspection_of(index))
     }
 
     /// Returns the inspection of the first suspect segment.
     pub fn next_inspection(&self) -> Option<Inspection> {
-        let index = self.segments.iter().position(|segment| segment.damage().is_suspect())?;
+        let index = self.state.segments.iter().position(|segment| segment.damage().is_suspect())?;
         Some(self.inspection_of(index))
     }
 
     fn inspection_of(&self, index: usize) -> Inspection {
-        let segment = &self.segments[index];
-        let is_closed = index + 1 < self.segments.len();
+        let segment = &self.state.segments[index];
+        let is_closed = index + 1 < self.state.segments.len();
         // A batch that is staged is not in the file yet.
         let end_offset =
-            if is_closed { self.end_of_segment(index) } else { self.free_space.written_end };
+            if is_closed { self.state.end_of_segment(index) } else { self.free_space.written_end };
         let offsets = segment.base_offset..end_offset.max(segment.base_offset);
         Inspection {
-            dir: self.dir.clone(),
+            dir: self.state.dir.clone(),
             serial: segment.serial,
-            lineage: self.segments.lineage(),
-            epochs: self.epochs.entries_for(&offsets).to_vec(),
+            lineage: self.state.segments.lineage(),
+            epochs: self.state.epochs.entries_for(&offsets).to_vec(),
             offsets,
             size: segment.written_size(),
             log_start: self.log_start(),
@@ -71,7 +71,7 @@ impl Log {
             index_sizes: segment.index_sizes(),
             txn_checksum: segment.txns.checksum(),
             is_suspect: segment.damage().is_suspect(),
-            may_be_compacted: self.may_be_compacted(segment.base_offset),
+            may_be_compacted: self.state.may_be_compacted(segment.base_offset),
         }
     }
 }

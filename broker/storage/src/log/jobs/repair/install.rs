@@ -106,7 +106,10 @@ impl Log {
             }
             RebuildError::Io(error) if file::is_full(&error) => Some(RepairState::WaitsForRoom),
             RebuildError::Io(error) => {
-                tracing::warn!("[{}] A repair has failed, and is retried: {error}", self.name);
+                tracing::warn!(
+                    "[{}] A repair has failed, and is retried: {error}",
+                    self.state.name
+                );
                 Some(RepairState::Failed)
             }
         }
@@ -122,7 +125,7 @@ impl Log {
     ) -> Result<RepairOutcome, LogError> {
         let base = segments[0].base_offset;
         let installed = replaced.start..replaced.start + segments.len();
-        debug_assert!(repaired.target.offsets.contains(&base), "{}: {repaired:?}", self.name);
+        debug_assert!(repaired.target.offsets.contains(&base), "{}: {repaired:?}", self.state.name);
 
         let holes = segments.iter().flat_map(|segment| segment.damage().holes());
         let mut missing: Vec<_> = holes.map(|hole| hole.range.offsets.clone()).collect();
@@ -135,7 +138,7 @@ impl Log {
         }
 
         // After a crash, the files of an unfinished compaction would make the start discard the new segments.
-        remove_unfinished(&self.dir);
+        remove_unfinished(&self.state.dir);
 
         // Files with records that remain missing are kept as committed ones are. Any others give way on a short disk.
         let Range { start, end } = repaired.target.offsets;
@@ -150,26 +153,32 @@ impl Log {
         let aside =
             if frees_files { None } else { self.prepare_whole_segments(replaced.clone(), note) };
 
-        let swapped =
-            self.segments.replace(replaced, segments, aside.as_ref(), &mut self.producers);
+        let swapped = self.state.segments.replace(
+            replaced,
+            segments,
+            aside.as_ref(),
+            &mut self.state.producers,
+        );
         self.poison_on_error(swapped)?;
-        let synced = file::sync_dir(&self.dir);
+        let synced = file::sync_dir(&self.state.dir);
         self.poison_on_error(synced)?;
         if frees_files {
-            self.segments.free_space();
+            self.state.segments.free_space();
         }
 
         match installed.start.checked_sub(1) {
-            Some(previous) => self.segments[previous].shorten_gap(base, self.start.own()),
-            None => self.start.on_prefix_repaired(base),
+            Some(previous) => {
+                self.state.segments[previous].shorten_gap(base, self.state.start.own())
+            }
+            None => self.state.start.on_prefix_repaired(base),
         }
-        self.segments.range_mut(installed).for_each(Segment::update_marker);
+        self.state.segments.range_mut(installed).for_each(Segment::update_marker);
         self.assert_layout();
 
         self.report_repair(repaired, &missing, aside.as_ref());
         self.record_unsupplied(&repaired.unsupplied, repaired.state, now_ms)?;
-        if !self.has_damaged_files() {
-            self.damage.inherited_gaps = None;
+        if !self.state.has_damaged_files() {
+            self.state.damage.inherited_gaps = None;
         }
 
         let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
@@ -182,7 +191,7 @@ impl Log {
         missing: &[Range<i64>],
         aside: Option<&Prepared>,
     ) {
-        let name = &self.name;
+        let name = &self.state.name;
         let restored = without(&without(&repaired.target.damaged, missing), &repaired.accepted);
         let sources: Vec<String> = repaired.sources.iter().map(ToString::to_string).collect();
         let mut sentence = if restored.is_empty() {
@@ -200,7 +209,7 @@ impl Log {
             sentence += &format!(" The former files are set aside in {}.", aside.dir().display());
         }
 
-        self.report_progress(&sentence);
+        self.state.report_progress(&sentence);
     }
 }
 

@@ -230,15 +230,16 @@ impl Log {
             return Ok(None);
         }
 
-        let pending = self.damage.pending_copy.take();
-        self.damage.pending_copy = pending.filter(|pending| pending.can_continue(self, peers));
+        let pending = self.state.damage.pending_copy.take();
+        self.state.damage.pending_copy =
+            pending.filter(|pending| pending.can_continue(self, peers));
         if let Some(derivation) = self.plan_derivation(offset, now_ms)? {
             return Ok(Some(Repair(Remedy::Derivation(Box::new(derivation)))));
         }
 
         // Compacted replicas differ by right, so a part of one does not fit into another.
-        let is_compacted = self.may_be_compacted(self.first_offset())
-            || self.segments.iter().any(|segment| segment.damage().shows_compaction());
+        let is_compacted = self.state.may_be_compacted(self.first_offset())
+            || self.state.segments.iter().any(|segment| segment.damage().shows_compaction());
         if let Some(splice) =
             self.plan_splice(offset, (!is_compacted).then_some(peers), room, now_ms)?
         {
@@ -246,9 +247,13 @@ impl Log {
         }
 
         let has_holes = is_compacted && !self.damage_report().ranges.is_empty();
-        let has_passed_missed =
-            self.damage.missed.offsets().is_some_and(|missed| missed.end <= self.log_end);
-        let is_due = has_holes || has_passed_missed || self.damage.are_gaps_due;
+        let has_passed_missed = self
+            .state
+            .damage
+            .missed
+            .offsets()
+            .is_some_and(|missed| missed.end <= self.state.log_end);
+        let is_due = has_holes || has_passed_missed || self.state.damage.are_gaps_due;
         if !is_due || self.next_inspection().is_some() {
             return Ok(None);
         }
@@ -267,10 +272,13 @@ impl Log {
         }
 
         // The rest builds on earlier batches, and damage among those would mislead it again.
-        if self.has_damaged_files() || self.is_disk_full() || self.damage.pending_copy.is_some() {
+        if self.state.has_damaged_files()
+            || self.is_disk_full()
+            || self.state.damage.pending_copy.is_some()
+        {
             return Ok(None);
         }
-        if let Some(unread) = self.damage.unread.offsets() {
+        if let Some(unread) = self.state.damage.unread.offsets() {
             if self.active_bytes() > MAX_REPLAYED_BYTES {
                 self.roll_for_limit(now_ms)?;
             }
@@ -278,8 +286,8 @@ impl Log {
         }
 
         // An empty segment cannot be closed, and has no marker.
-        if self.active_bytes() == 0 && self.segments.active().damage().needs_aborts() {
-            self.store_aborted(self.segments.active_index(), &[])?;
+        if self.active_bytes() == 0 && self.state.segments.active().damage().needs_aborts() {
+            self.store_aborted(self.state.segments.active_index(), &[])?;
         }
         let index = self.close_first_due(offset, now_ms, |damage| damage.needs_aborts())?;
         Ok(index.map(|index| Derivation::of_aborts(self, index)))
@@ -296,7 +304,7 @@ impl Log {
         let first_offset = self.first_offset();
         let can_end = |hole: &DamagedRange| peers.is_some() || is_settled(hole, first_offset);
         if let Some(lost) =
-            self.start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
+            self.state.start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
         {
             let gaps = vec![lost.clone()];
             return Ok(Some(Splice::new(self, gaps, 0..0, peers, room)?));
@@ -316,14 +324,14 @@ impl Log {
         now_ms: i64,
         is_due: impl Fn(&SegmentDamage) -> bool,
     ) -> Result<Option<usize>, LogError> {
-        let found = (0..self.segments.len()).find(|index| {
-            let damage = self.segments[*index].damage();
-            is_due(damage) && !damage.is_suspect() && self.end_of_segment(*index) > offset
+        let found = (0..self.state.segments.len()).find(|index| {
+            let damage = self.state.segments[*index].damage();
+            is_due(damage) && !damage.is_suspect() && self.state.end_of_segment(*index) > offset
         });
-        if found == Some(self.segments.active_index()) {
+        if found == Some(self.state.segments.active_index()) {
             self.roll_for_limit(now_ms)?;
         }
-        Ok(found.filter(|index| index + 1 < self.segments.len()))
+        Ok(found.filter(|index| index + 1 < self.state.segments.len()))
     }
 
     /// Ends a repair. One whose part of the log has changed meanwhile is dropped.
@@ -342,7 +350,8 @@ impl Log {
 
     /// Returns whether a repair only fills offsets that this log never had, because its leader was missing them.
     pub(crate) fn fills_inherited_gap(&self, repaired: &Repaired) -> bool {
-        let (Some(gaps), Some(replacement)) = (&self.damage.inherited_gaps, repaired.replacement())
+        let (Some(gaps), Some(replacement)) =
+            (&self.state.damage.inherited_gaps, repaired.replacement())
         else {
             return false;
         };

@@ -68,8 +68,8 @@ pub(super) fn is_settled(hole: &DamagedRange, first_offset: i64) -> bool {
 fn successors_of(log: &mut Log, holes: &[DamagedRange]) -> Vec<Successor> {
     let read_successor = |hole: &DamagedRange| {
         let offset = hole.offsets.end;
-        let index = log.segments.index_of(offset)?;
-        let leader_epoch = log.segments[index].epoch_of_batch(offset)?;
+        let index = log.state.segments.index_of(offset)?;
+        let leader_epoch = log.state.segments[index].epoch_of_batch(offset)?;
         Some(Successor { offset, leader_epoch })
     };
     holes.iter().take(MAX_SUCCESSORS).filter_map(read_successor).collect()
@@ -103,13 +103,13 @@ impl Splice {
         room: Room,
     ) -> io::Result<Self> {
         debug_assert!(
-            index + 1 < log.segments.len(),
+            index + 1 < log.state.segments.len(),
             "{}: only a closed segment is replaced",
-            log.name
+            log.state.name
         );
-        let damage = log.segments[index].damage();
+        let damage = log.state.segments[index].damage();
         let is_only_a_gap = !damage.needs_rewrite()
-            && log.segments[index].size() > 0
+            && log.state.segments[index].size() > 0
             && damage.holes().iter().all(|hole| hole.bytes.is_empty());
         if !is_only_a_gap {
             return Self::new(log, Vec::new(), index..index + 1, peers, room);
@@ -135,31 +135,32 @@ impl Splice {
         let wanted = if peers.is_some() { open.map(visible).collect() } else { Vec::new() };
 
         let first_hole = holes.first().map_or(i64::MAX, |range| range.offsets.start);
-        let end_offset = log.segments[replaced.end].base_offset;
-        let start_offset = log.segments[replaced.start].base_offset.min(first_hole);
+        let end_offset = log.state.segments[replaced.end].base_offset;
+        let start_offset = log.state.segments[replaced.start].base_offset.min(first_hole);
         let last_hole = holes.last().filter(|range| range.offsets.end == end_offset);
 
         let txns = log
+            .state
             .segments
             .range_mut(replaced.clone())
             .next()
             .map(|old| known_txns_of(old, end_offset));
         let successors = successors_of(log, &holes);
-        let old = log.segments.range(replaced.clone()).next();
+        let old = log.state.segments.range(replaced.clone()).next();
         let modified_ms = old.map(Segment::modified_ms).filter(|ms| *ms > 0);
         let has_wrong_epoch = old.is_some_and(|old| old.damage().needs_rewrite());
 
         let blueprint = Blueprint {
-            dir: log.dir.clone(),
+            dir: log.state.dir.clone(),
             base_offset: old.map(|old| old.base_offset),
             pieces,
             first_offset,
-            epochs: log.epochs.clone(),
-            index_interval_bytes: log.config.index_interval_bytes,
+            epochs: log.state.epochs.clone(),
+            index_interval_bytes: log.state.config.index_interval_bytes,
             txns: txns.transpose()?.unwrap_or_default(),
         };
         let target = Target {
-            lineage: log.segments.lineage(),
+            lineage: log.state.segments.lineage(),
             replaces: Vec::from_iter(old.map(|old| old.serial)),
             offsets: start_offset..end_offset,
             damaged: holes.iter().map(visible).filter(|offsets| !offsets.is_empty()).collect(),
@@ -170,15 +171,16 @@ impl Splice {
             search: Search::new(wanted, peers.unwrap_or_default()),
             rebuild: Rebuild::new(blueprint),
             successors,
-            has_rebuilt_epochs: log.has_rebuilt_epochs,
+            has_rebuilt_epochs: log.state.has_rebuilt_epochs,
             earlier_epochs: Vec::new(),
             needs_rewrite: has_wrong_epoch
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
             gap_start: last_hole.map_or(end_offset, |hole| hole.offsets.start),
-            max_segment_bytes: log.config.segment_bytes,
-            room_bytes: room.measure(&log.dir)?,
+            max_segment_bytes: log.state.config.segment_bytes,
+            room_bytes: room.measure(&log.state.dir)?,
             local_bytes: old.map_or(0, Segment::size),
-            modified_ms: modified_ms.unwrap_or_else(|| log.segments[replaced.end].modified_ms()),
+            modified_ms: modified_ms
+                .unwrap_or_else(|| log.state.segments[replaced.end].modified_ms()),
             stop: None,
         })
     }

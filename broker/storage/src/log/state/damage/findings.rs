@@ -1,8 +1,8 @@
 //! Takes the findings of an inspection into the log, on its owner's thread.
 
 use crate::log::files::missing::describe_offsets;
-use crate::log::partition_log::Log;
 use crate::log::segment::{DamageEvent, Hole, Segment, Signs};
+use crate::log::state::LogState;
 use crate::log::state::segments::Lineage;
 
 /// The result of an inspection.
@@ -18,7 +18,7 @@ pub struct Findings {
     pub(in crate::log) signs: Signs,
 }
 
-impl Log {
+impl LogState {
     /// Records the result of an inspection, and returns the number of new findings. Findings about a segment that has changed
     /// meanwhile are dropped.
     pub(crate) fn apply_findings(&mut self, findings: Findings) -> usize {
@@ -84,7 +84,6 @@ impl Log {
         self.segments[index].checked = Vec::new();
         self.segments[index].update_marker();
         self.damage.has_new_work |= count > 0;
-        self.assert_layout();
         count
     }
 

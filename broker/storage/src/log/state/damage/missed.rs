@@ -10,7 +10,7 @@ use std::path::Path;
 
 use crate::log::files::markers::{self, Marker};
 use crate::log::files::missing::{RepairState, span_of};
-use crate::log::partition_log::Log;
+use crate::log::state::LogState;
 
 #[derive(Debug, Default)]
 pub(in crate::log) struct Missed {
@@ -66,7 +66,7 @@ impl Missed {
     }
 }
 
-impl Log {
+impl LogState {
     /// Returns whether the last attempt to copy this replica has met an obstacle.
     pub(crate) fn is_copy_stalled(&self) -> bool {
         self.damage.missed.obstacle.is_some()

@@ -10,10 +10,10 @@ use broker_common::log_files::Flaw;
 use broker_common::set_aside::partition_of;
 use proto_status::history::{self, Event, Kind, Partitions};
 
+use super::LogState;
 use crate::log::files::markers::Marker;
 use crate::log::files::missing::{DamagedRange, RepairState, describe_offsets, overlap};
 use crate::log::jobs::repair::copy::PendingCopy;
-use crate::log::partition_log::Log;
 use crate::log::segment::batches::shows_compaction;
 use crate::log::segment::{DamageEvent, Hole, Segment};
 use missed::Missed;
@@ -43,7 +43,7 @@ pub(in crate::log) struct LogDamage {
     pub(in crate::log) are_gaps_due: bool,
     /// The span of the gaps that this log has taken over from its leader. They say nothing about its own disk.
     pub(in crate::log) inherited_gaps: Option<Range<i64>>,
-    /// The number of calls of [`Log::age_checks`].
+    /// The number of calls of `Log::age_checks`.
     pub(in crate::log) ticks: u64,
     /// The log's end at the last two of these calls, the older one first.
     pub(in crate::log) ends_at_ticks: [i64; 2],
@@ -64,9 +64,9 @@ impl LogDamage {
     }
 }
 
-impl Log {
+impl LogState {
     /// Returns whether any part of the log is damaged or suspect, or waits for a check.
-    pub fn has_damage(&self) -> bool {
+    pub(crate) fn has_damage(&self) -> bool {
         self.stops_compaction() || self.damage.missed.offsets().is_some()
     }
 
@@ -133,7 +133,7 @@ impl Log {
             || self.segments.iter().any(|segment| segment.damage().is_present())
     }
 
-    pub fn damage_report(&self) -> DamageReport {
+    pub(crate) fn damage_report(&self) -> DamageReport {
         let mut report = DamageReport::default();
         report.ranges.extend(self.start.lost().cloned());
 

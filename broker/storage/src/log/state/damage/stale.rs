@@ -22,7 +22,7 @@ use std::path::Path;
 
 use crate::log::files::markers::{self, Marker};
 use crate::log::files::missing::{overlap, span_of};
-use crate::log::partition_log::Log;
+use crate::log::state::LogState;
 
 #[derive(Debug, Default)]
 pub(in crate::log) struct StaleDerivedState {
@@ -62,7 +62,7 @@ impl StaleDerivedState {
     }
 }
 
-impl Log {
+impl LogState {
     /// Returns the end of the offsets that the state of the producers has missed.
     pub(in crate::log::state) fn unread_end(&self) -> Option<i64> {
         self.damage.unread.offsets().map(|offsets| offsets.end)

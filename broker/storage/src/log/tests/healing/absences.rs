@@ -32,9 +32,9 @@ fn follower_that_returns_fetches_the_held_deletions_and_is_not_compared() {
 
         // The deletion has expired already, but a reader of its value must still get it.
         replica.compact();
-        assert_eq!(replica.log.purged.end(), 0);
+        assert_eq!(replica.log.state().purged.end(), 0);
         replica.remove_tombstones(&mut history);
-        assert_eq!(replica.log.purged.end(), 22);
+        assert_eq!(replica.log.state().purged.end(), 22);
     }
 }
 
@@ -93,7 +93,7 @@ fn new_replica_has_missed_deletions_only_if_its_source_changes() {
         replica.catch_up(&History::plain(5));
 
         replica.log.note_deletions(BrokerId(leader), &notes(end)).unwrap();
-        assert_eq!(replica.log.damage.missed.offsets(), missed);
+        assert_eq!(replica.log.state().damage.missed.offsets(), missed);
     }
 }
 
@@ -117,7 +117,7 @@ fn consumer_skips_the_empty_batches_of_superseded_segments() {
     assert_eq!(first_count(log, 0, 1, Isolation::HighWatermark), 0);
 
     // If no record is visible after them, the last one takes the consumer to the end.
-    log.set_high_watermark(log.segments[2].base_offset);
+    log.set_high_watermark(log.state().segments[2].base_offset);
     assert_eq!(first_count(log, 0, 1000, Isolation::HighWatermark), 0);
 }
 

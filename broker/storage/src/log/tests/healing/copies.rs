@@ -226,6 +226,7 @@ fn crash_at_any_rename_of_a_copy_leaves_the_old_segments_or_the_new_ones() {
             assert!(
                 replica
                     .log
+                    .state()
                     .segments
                     .iter()
                     .all(|segment| segment.size() <= config().segment_bytes + 61)
@@ -377,7 +378,7 @@ fn copy_takes_no_value_whose_tombstone_its_source_has_missed_in_silence() {
     history.put(None, "key-3", None);
     replica.remove_tombstones(&mut history);
     peer.follow(&mut replica);
-    peer.log.damage.missed.clear(peer.dir.path());
+    peer.log.state_mut().damage.missed.clear(peer.dir.path());
     let expected = replica.table();
     assert_ne!(peer.table(), expected);
 
@@ -395,13 +396,13 @@ fn follower_whose_copy_waits_is_still_compacted() {
     history.put(None, "key-3", None);
     leader.remove_tombstones(&mut history);
     replica.follow(&mut leader);
-    assert!(replica.log.stops_compaction());
+    assert!(replica.log.state().stops_compaction());
 
     let room = Room::Simulated(u64::MAX);
     let mut repair = replica.log.plan_repair(0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
     repair.on_answer(PeerAnswer::Unavailable);
     replica.log.finish_repair(repair.finish(), NOW).unwrap();
-    assert!(!replica.log.stops_compaction() && !replica.log.damage_report().has_open_work);
+    assert!(!replica.log.state().stops_compaction() && !replica.log.damage_report().has_open_work);
 
     replica.spare_bytes = 0;
     replica.heal(&mut [&mut leader]);
@@ -448,7 +449,7 @@ fn uncommitted_record_supersedes_no_value_that_the_leader_has_lost_in_silence() 
     });
 
     replica.follow(&mut leader);
-    replica.log.damage.missed.add(&(60..61), replica.dir.path()).unwrap();
+    replica.log.state_mut().damage.missed.add(&(60..61), replica.dir.path()).unwrap();
     let committed_end = history.end;
     history.add_keys(0..60);
     replica.catch_up(&history);
@@ -481,7 +482,8 @@ fn zeros_that_end_in_the_offset_of_a_batch_hide_no_loss() {
     let mut history = History::default();
     history.add_keys(0..30);
     let [mut replica, mut peer] = compacted_pair(&history);
-    let position = replica.log.segments[0].locate(3, Disk::Wait).unwrap().unwrap().position;
+    let position =
+        replica.log.state_mut().segments[0].locate(3, Disk::Wait).unwrap().unwrap().position;
     let path = replica.path(0, ".log");
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[..position as usize + 8].fill(0);
@@ -558,7 +560,11 @@ fn damage_randomly(replica: &mut Replica, die: u16) {
     let Some(segment) = usize::from(die / 4).checked_rem(closed) else { return };
     match die % 4 {
         0 => replica.restart(|replica| replica.remove_segment(segment)),
-        1 => flip_bit(&replica.path(segment, ".log"), replica.log.segments[segment].size() - 1, 0),
+        1 => flip_bit(
+            &replica.path(segment, ".log"),
+            replica.log.state().segments[segment].size() - 1,
+            0,
+        ),
         2 => replica.restart(|replica| flip_bit(&replica.path(segment, ".log"), 30, 0)),
         _ => {}
     }
@@ -586,7 +592,7 @@ fn segment_that_vanishes_under_a_reader_is_still_missing_after_a_kill() {
         replica.compact();
         replica.restart(|_| {});
 
-        replica.log.segments[index].close_handles();
+        replica.log.state_mut().segments[index].close_handles();
         replica.remove_segment(index);
         assert!(replica.consume(0).1.is_some());
         if is_inspected {

@@ -267,7 +267,7 @@ fn kill_keeps_the_epochs_of_a_gap_of_the_leader() {
     let history = one_epoch_per_batch();
     let mut peer = Replica::new(&history, config());
     let mut follower = Replica::new(&history.before(18), config());
-    let epochs = peer.log.epochs.entries_for(&(18..20)).to_vec();
+    let epochs = peer.log.state().epochs.entries_for(&(18..20)).to_vec();
     follower.log.skip_missing(20, &epochs, NOW).unwrap();
     follower.catch_up(&history);
 
@@ -302,7 +302,8 @@ fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
     let bits = (0..61).map(|byte| (byte, 0)).chain([(16, 1)]);
     for (offset, (byte, bit)) in bits.flat_map(|place| [(5, place), (6, place)]) {
         let mut replica = Replica::new(&history, config());
-        let batch = replica.log.segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
+        let batch =
+            replica.log.state_mut().segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
         flip_bit(&replica.path(0, ".log"), batch.position + byte, bit);
         replica.open_again(false, true);
         assert!(expected.starts_with(&replica.consume(0).0), "offset {offset}, byte {byte}");

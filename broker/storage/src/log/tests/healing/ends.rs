@@ -7,8 +7,9 @@ fn with_flipped_offset(history: &History, compact: bool, bit: u8) -> Replica {
     let mut replica = Replica::new(history, LogConfig { compact, ..config() });
     replica.log.close(NOW).unwrap();
 
-    let last = replica.log.segments.active_index();
-    let position = replica.log.segments[last].size() - history.batches.last().unwrap().len() as u64;
+    let last = replica.log.state().segments.active_index();
+    let position =
+        replica.log.state().segments[last].size() - history.batches.last().unwrap().len() as u64;
     flip_bit(&replica.path(last, ".log"), position + 7 - u64::from(bit / 8), bit % 8);
     replica
 }
@@ -18,7 +19,7 @@ fn start(replica: &mut Replica, clean: bool, recovery_point: i64, high_watermark
     let config = replica.log.config().clone();
     let options = LoadOptions { clean, whole: true, recovery_point, ..options(config) };
     let stored = Checkpointed { cleaned_to: None, high_watermark };
-    replica.log = Log::load_observed(replica.dir.path(), options, stored, &|_| true).unwrap();
+    replica.log = open_log_observed(replica.dir.path(), options, stored, &|_| true).unwrap();
 }
 
 #[test]
@@ -81,7 +82,7 @@ fn follower_heals_a_damaged_offset_that_it_has_taken_for_a_missed_gap() {
     let mut leader = Replica::new(&history, LogConfig { compact: true, ..config() });
     for bit in [0, 3, 17, 30] {
         let mut replica = with_flipped_offset(&history, true, bit);
-        replica.log.damage.missed.add(&(1..2), replica.dir.path()).unwrap();
+        replica.log.state_mut().damage.missed.add(&(1..2), replica.dir.path()).unwrap();
         start(&mut replica, true, history.end, history.end);
 
         replica.log.truncate_to(history.end, NOW).unwrap();
@@ -131,5 +132,5 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
 
     replica.log.truncate_to(6, NOW).unwrap();
     assert_eq!(replica.log.log_end(), 6);
-    assert_eq!(replica.log.damage.missed.offsets(), Some(4..6));
+    assert_eq!(replica.log.state().damage.missed.offsets(), Some(4..6));
 }

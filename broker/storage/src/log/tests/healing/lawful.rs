@@ -11,7 +11,7 @@ fn batch_with_value(value: &[u8]) -> Vec<u8> {
 }
 
 fn append_to_last_segment(replica: &Replica, bytes: &[u8]) {
-    let path = replica.path(replica.log.segments.active_index(), ".log");
+    let path = replica.path(replica.log.state().segments.active_index(), ".log");
     OpenOptions::new().append(true).open(path).unwrap().write_all(bytes).unwrap();
 }
 
@@ -65,7 +65,7 @@ fn formerly_compacted_log_without_checkpoints_survives_a_crash() {
     }
 
     let after_crash = LoadOptions { clean: false, whole: false, ..options(config()) };
-    let log = Log::load(dir.path(), after_crash).unwrap();
+    let log = open_log(dir.path(), after_crash).unwrap();
     let mut replica = Replica { dir, log, now_ms: NOW, spare_bytes: u64::MAX };
     replica.log.set_high_watermark(history.end);
     assert_eq!(replica.scrub(), 0);

@@ -125,7 +125,8 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         let third = history.end / 3;
         let own = third * number as i64..third * (number as i64 + 1);
         let is_own = |index: &usize| {
-            own.start <= replica.base_of(*index) && replica.log.end_of_segment(*index) <= own.end
+            own.start <= replica.base_of(*index)
+                && replica.log.state().end_of_segment(*index) <= own.end
         };
         let segments: Vec<usize> = (0..replica.log.segment_count() - 1).filter(is_own).collect();
         let (faults, restart) = &accidents[number];

@@ -31,7 +31,7 @@ fn recover(replica: &mut Replica) -> u64 {
     let log_start = replica.log.log_start();
     let options = LoadOptions { clean: false, log_start, ..options(replica.log.config().clone()) };
     replica.log =
-        Log::load_observed(replica.dir.path(), options, Checkpointed::default(), &count).unwrap();
+        open_log_observed(replica.dir.path(), options, Checkpointed::default(), &count).unwrap();
     replica.log.set_high_watermark(i64::MAX);
     checked.get()
 }
@@ -95,7 +95,7 @@ fn resume_point_is_void_after_a_truncation_also_while_its_flush_runs() {
 
     replica.log.truncate_to(10, NOW).unwrap();
     replica.catch_up(&history);
-    replica.log.producers.take_snapshot().unwrap();
+    replica.log.state_mut().producers.take_snapshot().unwrap();
     replica.log.on_flush_done(job.ticket(), synced, NOW).unwrap();
 
     assert!(replica.log.bytes_to_recover() >= replica.log.size());
@@ -158,13 +158,13 @@ fn log_whose_records_are_all_deleted_gets_a_resume_point() {
 
     add_resume_point(&mut replica.log);
     assert_eq!(recover(&mut replica), 0);
-    assert!(!replica.log.has_rebuilt_epochs);
+    assert!(!replica.log.state().has_rebuilt_epochs);
 }
 
 #[test]
 fn erased_offset_index_hides_no_closed_segment_from_a_search_by_time() {
     let mut replica = Replica::new(&History::plain(30), config());
-    let [size, _] = replica.log.segments[0].index_sizes();
+    let [size, _] = replica.log.state().segments[0].index_sizes();
     let path = replica.path(0, ".index");
     replica.restart(|_| std::fs::write(path, vec![0xff; size as usize]).unwrap());
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::records::{BatchBuilder, BatchOptions, Origin};
 
 use super::*;
-use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig};
+use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig, open_log};
 use crate::partition::Assignment;
 use crate::shard::shared::context::ShardContext;
 use crate::shard::{FollowerFetch, Partition, ReadItem, Throttles, Window};
@@ -24,7 +24,7 @@ fn load(dir: &Path) -> Log {
         whole: false,
         now_ms: WRITTEN_MS,
     };
-    Log::load(dir, options).unwrap()
+    open_log(dir, options).unwrap()
 }
 
 fn append(log: &mut Log, options: BatchOptions, timestamp: i64) {

@@ -50,14 +50,14 @@ impl Copied {
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
         let Self { plan, ending } = self;
-        if plan.lineage != log.segments.lineage() {
+        if plan.lineage != log.state.segments.lineage() {
             return Ok(RepairOutcome::Changed);
         }
 
         // The next scrub asks again, so a replica that is away does not stop compaction.
-        let gaps = std::mem::take(&mut log.damage.unconfirmed_gaps);
-        log.damage.are_gaps_due = false;
-        let was_pending = log.damage.pending_copy.take().is_some();
+        let gaps = std::mem::take(&mut log.state.damage.unconfirmed_gaps);
+        log.state.damage.are_gaps_due = false;
+        let was_pending = log.state.damage.pending_copy.take().is_some();
 
         match ending {
             Ending::Written(new_log) => install(log, *new_log, now_ms),
@@ -70,7 +70,7 @@ impl Copied {
                 }
                 tracing::info!(
                     "[{}] This replica was compared with that of broker {}",
-                    log.name,
+                    log.state.name,
                     source.broker
                 );
                 report_doubts(log, &source);
@@ -78,11 +78,11 @@ impl Copied {
                 Ok(RepairOutcome::Changed)
             }
             Ending::NeedsRoll => {
-                log.damage.missed.obstacle = None;
-                let count = log.segments.len();
+                log.state.damage.missed.obstacle = None;
+                let count = log.state.segments.len();
                 log.roll_for_limit(now_ms)?;
-                let is_rolled = log.segments.len() > count
-                    || log.segments[count - 1].base_offset >= plan.rules.offsets.end;
+                let is_rolled = log.state.segments.len() > count
+                    || log.state.segments[count - 1].base_offset >= plan.rules.offsets.end;
                 if is_rolled {
                     Ok(RepairOutcome::Changed)
                 } else {
@@ -91,7 +91,7 @@ impl Copied {
             }
             Ending::AwaitsPeer => stall(log, &plan, RepairState::WaitsForReplica, now_ms),
             Ending::AwaitsRoom(pending) => {
-                log.damage.pending_copy = Some(Box::new(pending));
+                log.state.damage.pending_copy = Some(Box::new(pending));
                 let outcome = stall(log, &plan, RepairState::WaitsForRoom, now_ms)?;
                 // The first attempt has made progress, because the next one needs no comparison.
                 Ok(if was_pending { outcome } else { RepairOutcome::Changed })
@@ -113,7 +113,7 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let PendingCopy { plan, source, .. } = rest.clone();
 
     // The cleaner pauses from now on, so that it cannot void the next attempt.
-    log.damage.missed.obstacle = None;
+    log.state.damage.missed.obstacle = None;
     if log.find_target(&replacement.target).is_none() {
         return Ok(RepairOutcome::Changed);
     }
@@ -123,7 +123,7 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let deleted = epochs.entries().partition_point(|entry| entry.start_offset < log.first_offset());
     log.adopt_epochs(&epochs.entries()[deleted..])?;
     if source.verdict.has_transactions {
-        log.note_unread(offsets.clone());
+        log.state.note_unread(offsets.clone());
     }
 
     // A copy that takes long may get a value, and find its tombstone removed. It is then compared once more.
@@ -132,36 +132,36 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let is_last = rest.places.is_empty();
     if needs_check || !is_last {
         let unchecked = offsets.start..plan.places[rest.places.end].offsets.start;
-        log.damage.missed.add(&unchecked, &log.dir)?;
+        log.state.damage.missed.add(&unchecked, &log.state.dir)?;
         rest.missed = Some(span_of(rest.missed, &unchecked));
     }
 
     log.note_copied(&offsets);
     let fills_holes = source.verdict.filled > 0 && !replacement.target.damaged.is_empty();
     let outcome = log.finish_replacement(replacement, now_ms)?;
-    log.damage.copy_count += 1;
+    log.state.damage.copy_count += 1;
 
     if is_last {
         report_copy(log, &plan, &source);
         end_missed(log, if needs_check { None } else { rest.missed });
     } else {
-        log.damage.pending_copy = Some(Box::new(rest));
+        log.state.damage.pending_copy = Some(Box::new(rest));
     }
     Ok(if fills_holes { outcome } else { RepairOutcome::Changed })
 }
 
 /// Forgets the missed offsets, if the comparison has covered all of them.
 fn end_missed(log: &mut Log, covered: Option<Range<i64>>) {
-    let Some(missed) = log.damage.missed.offsets() else { return };
+    let Some(missed) = log.state.damage.missed.offsets() else { return };
     if covered.as_ref() != Some(&missed) {
         return;
     }
 
     // Retention may have deleted the batches of a transaction whose marker was missed.
-    if log.producers.first_unstable_offset().is_some_and(|first| first < missed.end) {
-        log.note_unread(missed);
+    if log.state.producers.first_unstable_offset().is_some_and(|first| first < missed.end) {
+        log.state.note_unread(missed);
     }
-    log.damage.missed.clear(&log.dir);
+    log.state.damage.missed.clear(&log.state.dir);
 }
 
 fn stall(
@@ -170,17 +170,17 @@ fn stall(
     state: RepairState,
     now_ms: i64,
 ) -> Result<RepairOutcome, LogError> {
-    if let Some(missed) = log.damage.missed.offsets() {
-        let is_new = log.damage.missed.obstacle.replace(state) != Some(state);
+    if let Some(missed) = log.state.damage.missed.offsets() {
+        let is_new = log.state.damage.missed.obstacle.replace(state) != Some(state);
         let obstacle = match state {
             RepairState::WaitsForRoom => "Its new copy waits for free space",
             RepairState::Failed => "The broker cannot write its new copy",
             _ => "No other replica can show that now",
         };
         if is_new {
-            log.report_damage(&format!(
+            log.state.report_damage(&format!(
                 "This replica of {} may have missed deletions at the {}. {obstacle}, so consumers may get deleted keys while it has to lead.",
-                log.name,
+                log.state.name,
                 describe_offsets(&missed)
             ));
         }
@@ -191,12 +191,12 @@ fn stall(
 }
 
 fn report_copy(log: &Log, plan: &Plan, source: &Source) {
-    let name = &log.name;
+    let name = &log.state.name;
     let broker = source.broker;
     if !source.verdict.is_peer_whole() {
-        log.report_damage(&format!("No running replica of {name} is whole, so the broker has combined its own with that of broker {broker}."));
+        log.state.report_damage(&format!("No running replica of {name} is whole, so the broker has combined its own with that of broker {broker}."));
     } else if plan.holes.is_empty() {
-        log.report_progress(&format!(
+        log.state.report_progress(&format!(
             "This replica of {name} had missed deletions, and is copied again from broker {broker}."
         ));
     }
@@ -204,12 +204,12 @@ fn report_copy(log: &Log, plan: &Plan, source: &Source) {
 }
 
 fn report_doubts(log: &Log, source: &Source) {
-    let name = &log.name;
+    let name = &log.state.name;
     if source.verdict.is_uncertain {
-        log.report_damage(&format!("No replica of {name} has seen all of its deletions, so a deleted key or an aborted record may have returned."));
+        log.state.report_damage(&format!("No replica of {name} has seen all of its deletions, so a deleted key or an aborted record may have returned."));
     }
     if let Some(offset) = source.verdict.rescued.own.first() {
-        log.report_damage(&format!(
+        log.state.report_damage(&format!(
             "The replica of {name} on broker {} does not have records that no later one supersedes, the first at offset {offset}. This replica keeps them.",
             source.broker
         ));

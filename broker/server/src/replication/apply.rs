@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use broker_common::ids::LeaderEpoch;
 use broker_storage::log::{
     DeletionNotes, Disk, EpochEntry, Isolation, LeadersStart, Log, LogError,
+    begin_at_leaders_start, fall_behind_start, truncate_to,
 };
 use broker_storage::partition::follower::{
     EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds, later_epoch,
@@ -161,7 +162,8 @@ pub(super) fn apply(
                 Range::Keep => {}
                 Range::Cut(offset) => truncate(log, offset, now_ms)?,
                 Range::BeginAt(offset) => {
-                    log.fall_behind_start(
+                    fall_behind_start(
+                        log,
                         LeadersStart { offset, end_offset: end },
                         has_room,
                         now_ms,
@@ -184,12 +186,12 @@ pub(super) fn apply(
 
 /// Sets all records aside, and continues with an empty log at `offset`.
 fn restart_log_at(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
-    match log.truncate_to(log.log_start(), now_ms) {
+    match truncate_to(log, log.log_start(), now_ms) {
         // Premise: no record is known to differ, and the leader has deleted all these offsets. That has to free a full disk.
         Err(LogError::DiskFull { .. }) if offset >= log.log_end() => {}
         set_aside => _ = set_aside?,
     }
-    log.begin_at_leaders_start(offset, now_ms)?;
+    begin_at_leaders_start(log, offset, now_ms)?;
     Ok(())
 }
 
@@ -205,7 +207,7 @@ fn read_header(log: &mut Log, offset: i64) -> Result<Option<BatchHeader>, LogErr
 fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
     let high_watermark = log.high_watermark();
     let end = log.log_end();
-    log.truncate_to(offset, now_ms)?;
+    truncate_to(log, offset, now_ms)?;
 
     if offset < high_watermark {
         warn!(

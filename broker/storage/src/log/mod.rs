@@ -66,13 +66,22 @@ pub use jobs::cleaner::candidate::DirtyRange;
 pub use jobs::cleaner::clean::{
     CleanError, CleanerBuffers, CleanerHost, FromFiles, Job, LastOf, Stats, remove_unfinished,
 };
-pub use jobs::follow_start::LeadersStart;
-pub(crate) use jobs::limit::StableSegment;
+pub use jobs::cleaner::last_of_producers;
+pub(crate) use jobs::follow_start::follow_start;
+pub use jobs::follow_start::{LeadersStart, fall_behind_start};
+pub(crate) use jobs::limit::{StableSegment, delete_for_limit, stable_segments};
 pub use jobs::load::{Checkpointed, LoadOptions, Observer, open_log, open_log_observed};
-pub use jobs::repair::inspection::Inspection;
-pub use jobs::repair::{PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired, Room};
-pub use jobs::retention_report::RetentionReport;
+pub use jobs::repair::inspection::{Inspection, inspection_from, next_inspection};
+pub use jobs::repair::{
+    PeerAnswer, PeerRecords, Repair, RepairOutcome, Repaired, Room, plan_repair,
+};
+pub(crate) use jobs::repair::{fills_inherited_gap, finish_repair};
+pub use jobs::retention::{delete_emptied_segments, delete_old_segments};
+pub(crate) use jobs::retention_report::describe_kept;
+pub use jobs::retention_report::{RetentionReport, explain_kept};
 pub(crate) use jobs::set_aside::copy_cuts;
+pub(crate) use jobs::truncate::append_fetched;
+pub use jobs::truncate::{begin_at_leaders_start, truncate_fully, truncate_to};
 pub use partition_log::append::{AppendInfo, valid_batch_prefix};
 pub(crate) use partition_log::checked_read::ReadLimits;
 pub(crate) use partition_log::commit_note::CheckpointStamp;

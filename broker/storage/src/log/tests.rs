@@ -76,7 +76,7 @@ fn add_resume_point(log: &mut Log) {
 
 /// Inspects the suspect segments, as a broker does soon after a read or a start has met a flaw.
 fn inspect_suspects(log: &mut Log) {
-    while let Some(inspection) = log.next_inspection() {
+    while let Some(inspection) = next_inspection(log) {
         log.apply_findings(inspection.run(&mut |_| true).unwrap());
     }
 }
@@ -185,14 +185,14 @@ impl World {
                 let start = self.log().log_start();
                 let to = start + ((self.end - start) as f64 * share) as i64;
                 self.log().advance_log_start(to).unwrap();
-                self.log().delete_old_segments(NOW).unwrap();
+                delete_old_segments(self.log(), NOW).unwrap();
                 self.log().take_files_to_delete().iter().for_each(FileToDelete::remove);
                 self.model.retain(|r| r.0 >= to);
             }
             Op::RetainBytes(n) => {
                 let config = LogConfig { retention_bytes: i64::from(*n), ..config() };
                 self.log().set_config(config);
-                self.log().delete_old_segments(NOW).unwrap();
+                delete_old_segments(self.log(), NOW).unwrap();
                 let start = self.log().log_start();
                 self.model.retain(|r| r.0 >= start);
             }
@@ -219,7 +219,7 @@ impl World {
         let start = self.log().log_start();
         let to = start + ((self.end - start) as f64 * share) as i64;
         if to < self.end {
-            self.log().truncate_to(to, NOW).unwrap();
+            truncate_to(self.log(), to, NOW).unwrap();
             // The batch that holds the offset goes as a whole.
             let cut = self.batches.iter().copied().filter(|b| *b <= to).max().unwrap_or(to);
             self.end = cut;
@@ -349,7 +349,7 @@ fn retention_by_time_keeps_what_is_young() {
         append(&mut log, &[vec![1; 300]], NOW - 3000 + i * 100);
     }
     let before = log.segment_count();
-    assert!(log.delete_old_segments(NOW).unwrap() > 0);
+    assert!(delete_old_segments(&mut log, NOW).unwrap() > 0);
     assert!(log.segment_count() < before);
     assert!(log.log_start() > 5 && log.log_start() <= 20, "{}", log.log_start());
     let marked =
@@ -358,7 +358,7 @@ fn retention_by_time_keeps_what_is_young() {
     log.take_files_to_delete().iter().for_each(FileToDelete::remove);
     assert!(!file::list(dir.path(), false).unwrap().iter().any(|n| n.ends_with(".deleted")));
     // Everything is old: a new empty segment takes over at the end.
-    log.delete_old_segments(NOW + 100_000).unwrap();
+    delete_old_segments(&mut log, NOW + 100_000).unwrap();
     assert_eq!((log.log_start(), log.log_end(), log.segment_count(), log.size()), (30, 30, 1, 0));
     assert!(read_all(&mut log, 30, 100).is_empty());
 }
@@ -473,15 +473,15 @@ fn a_follower_keeps_bytes_and_epochs() {
     let (_dir, mut follower) = fresh(LogConfig { segment_bytes: 400, ..config() });
     let path = leader.dir().join(segment::file_name(0, ".log"));
     let bytes = valid_batch_prefix(&std::fs::read(&path).unwrap().into()).unwrap();
-    assert_eq!(follower.append_as_follower(&bytes, NOW).unwrap(), leader.log_end());
+    assert_eq!(append_fetched(&mut follower, &bytes, NOW).unwrap(), leader.log_end());
     assert_eq!(follower.leader_epochs(), leader.leader_epochs());
     assert_eq!(follower.leader_epochs().len(), 3);
     assert!(follower.segment_count() > 1);
     assert!(matches!(
-        follower.append_as_follower(&bytes, NOW),
+        append_fetched(&mut follower, &bytes, NOW),
         Err(LogError::UnexpectedOffset { .. })
     ));
-    follower.truncate_to(11, NOW).unwrap();
+    truncate_to(&mut follower, 11, NOW).unwrap();
     assert_eq!(follower.latest_epoch(), Some(LeaderEpoch(1)));
     follower.set_high_watermark(5);
     assert!(
@@ -498,7 +498,7 @@ fn only_a_leader_refuses_a_batch_that_is_larger_than_a_segment() {
         batch(&[vec![1; 500]], NOW, BatchOptions { base_offset, ..Default::default() })
     };
     for offset in 0..3 {
-        assert_eq!(log.append_as_follower(&large(offset), NOW).unwrap(), offset + 1);
+        assert_eq!(append_fetched(&mut log, &large(offset), NOW).unwrap(), offset + 1);
     }
     assert_eq!(log.segment_count(), 3);
 
@@ -513,8 +513,8 @@ fn a_follower_begins_with_a_whole_batch() {
     let bytes = batch(&vec![vec![1; 9]; 10], NOW, BatchOptions::default());
     for end in [0, 3, 9] {
         let (_dir, mut follower) = fresh(config());
-        follower.truncate_fully(end, NOW).unwrap();
-        assert_eq!(follower.append_as_follower(&bytes, NOW).unwrap(), 10);
+        truncate_fully(&mut follower, end, NOW).unwrap();
+        assert_eq!(append_fetched(&mut follower, &bytes, NOW).unwrap(), 10);
         assert_eq!(follower.log_start(), 0);
     }
 }
@@ -533,7 +533,7 @@ fn a_time_index_that_lies_is_rebuilt() {
     let mut log =
         open_log(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
     log.set_high_watermark(end);
-    assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
+    assert_eq!(delete_old_segments(&mut log, NOW).unwrap(), 0);
     assert_eq!(read_all(&mut log, 0, 1000).len(), 20);
 }
 

@@ -30,7 +30,7 @@ use super::shared::throttle::{Throttles, Window};
 use crate::log::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, Disk, FlushJob,
     FlushTicket, FromFiles, Job, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,
-    remove_unfinished,
+    last_of_producers, remove_unfinished,
 };
 use crate::partition::Withdrawal;
 
@@ -253,7 +253,7 @@ impl SimShard {
             return None;
         }
 
-        let producers = hosted.log.last_of_producers();
+        let producers = last_of_producers(&hosted.log);
         let job = Job {
             summary,
             dirty,
@@ -272,7 +272,9 @@ impl SimShard {
 
         let _ = self.run_on(partition, move |hosted| {
             match result {
-                Ok((end, stats)) => hosted.log.record_cleaned(&job.summary, end, stats),
+                Ok((end, stats)) => {
+                    hosted.log.record_cleaned(&job.summary, end, stats.deletion_bytes)
+                }
                 Err(CleanError::Damaged { segment, .. }) => hosted.log.suspect_offset(segment),
                 Err(_) => {}
             }

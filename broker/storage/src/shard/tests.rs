@@ -11,7 +11,7 @@ use proto::kafka::ErrorCode;
 use proto::records::{BatchBuilder, BatchOptions, Origin};
 
 use super::*;
-use crate::log::{Isolation, LogConfig, LogError};
+use crate::log::{Isolation, LogConfig, LogError, delete_old_segments};
 use crate::partition::Assignment;
 
 mod commit_notes;
@@ -524,7 +524,7 @@ fn files_of_deleted_segments_go_in_the_background() {
             let work = |h: &mut Partition| {
                 let end = h.log.high_watermark();
                 h.log.advance_log_start(end)?;
-                h.log.delete_old_segments(proto_runtime::process::clock::now_ms())
+                delete_old_segments(&mut h.log, proto_runtime::process::clock::now_ms())
             };
             assert_eq!(shards.run_on(tp(0), work).await.unwrap().unwrap(), 1);
         });

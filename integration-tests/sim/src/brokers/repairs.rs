@@ -6,7 +6,8 @@ use broker::replication::repair_source::read_answer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{
-    Inspection, Isolation, PeerAnswer, PeerRecords, Repair, RepairOutcome, Room,
+    Inspection, Isolation, PeerAnswer, PeerRecords, Repair, RepairOutcome, Room, inspection_from,
+    next_inspection,
 };
 use broker_storage::shard::ReadItem;
 use harness::rng::Rng;
@@ -108,7 +109,7 @@ impl World {
 
             let offset = process.healer.scrubbed.remove(&partition).unwrap_or(0);
             let log = process.shard.log_mut(&partition);
-            if let Some(inspection) = log.and_then(|log| log.inspection_from(offset)) {
+            if let Some(inspection) = log.and_then(|log| inspection_from(log, offset)) {
                 process.healer.scrubbed.insert(partition.clone(), inspection.base_offset() + 1);
                 self.inspect_segment(node, &partition, inspection);
             } else {
@@ -139,7 +140,7 @@ impl World {
             (0..self.nodes.len()).filter(|peer| *peer != node).map(id_of).collect();
         let Some(process) = self.at(node) else { return };
         if let Some(inspection) =
-            process.shard.log_mut(&partition).and_then(|log| log.next_inspection())
+            process.shard.log_mut(&partition).and_then(|log| next_inspection(log))
         {
             return self.inspect_segment(node, &partition, inspection);
         }

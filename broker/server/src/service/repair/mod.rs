@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, Room};
+use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, Room, next_inspection};
 use broker_storage::shard::{Partition, ShardGone};
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::Semaphore;
@@ -329,7 +329,7 @@ impl Healer<'_> {
 
     /// Returns whether there was a segment to inspect.
     async fn inspect_next(&self) -> Result<bool, RoundError> {
-        let Some(inspection) = self.on_shard(|hosted| Ok(hosted.log.next_inspection())).await?
+        let Some(inspection) = self.on_shard(|hosted| Ok(next_inspection(&hosted.log))).await?
         else {
             return Ok(false);
         };

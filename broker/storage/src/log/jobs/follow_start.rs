@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use broker_common::set_aside::{Cause, Note};
 
+use super::set_aside::prepare_whole_segments;
 use crate::log::files::error::LogError;
 use crate::log::partition_log::Log;
 
@@ -21,115 +22,100 @@ pub struct LeadersStart {
     pub end_offset: i64,
 }
 
-impl Log {
-    /// Takes the start that all replicas share from a leader's answer. `has_room`: the disk can afford a cut.
-    ///
-    /// Premise: the leader of the current epoch has deleted these records, and they are committed here.
-    pub(crate) fn follow_start(
-        &mut self,
-        leader: LeadersStart,
-        has_room: bool,
-        now_ms: i64,
-    ) -> Result<(), LogError> {
-        let offset = self.state.start.on_leaders_answer(leader.offset).min(self.high_watermark);
-        if offset <= self.log_start() || !has_room {
-            return self.advance_log_start(offset).map(drop);
-        }
-
-        let dropped = self.state.segments.index_of(offset).unwrap_or(0);
-        let kept = self.find_unexplained(dropped, leader, now_ms)?;
-        let note = self.note_for(&kept, now_ms);
-        let aside = self.prepare_whole_segments(kept.clone(), note);
-        self.advance_log_start(offset)?;
-        let Some(cut) = &aside else {
-            return Ok(());
-        };
-
-        // The explained segments are deleted. The unexplained ones are then the first of the log, and move into the cut.
-        self.delete_first(kept.start, now_ms, "log start offset")?;
-        self.record_start(self.state.segments[kept.len()].base_offset)?;
-        let moved =
-            self.state.segments.range(..kept.len()).try_for_each(|segment| cut.take(segment));
-        self.poison_on_error(moved)?;
-        self.delete_first(kept.len(), now_ms, "log start offset")?;
-        self.finish_set_aside(aside)
+/// Takes the start that all replicas share from a leader's answer. `has_room`: the disk can afford a cut.
+///
+/// Premise: the leader of the current epoch has deleted these records, and they are committed here.
+pub(crate) fn follow_start(
+    log: &mut Log,
+    leader: LeadersStart,
+    has_room: bool,
+    now_ms: i64,
+) -> Result<(), LogError> {
+    let offset = log.on_leaders_start(leader.offset);
+    if offset <= log.log_start() || !has_room {
+        return log.advance_log_start(offset).map(drop);
     }
 
-    /// Removes the whole log of a follower that ends before its leader's log starts.
-    pub fn fall_behind_start(
-        &mut self,
-        leader: LeadersStart,
-        has_room: bool,
-        now_ms: i64,
-    ) -> Result<(), LogError> {
-        self.check_usable()?;
-        let mut aside = None;
-        if has_room && self.log_start() < self.state.log_end {
-            let kept = self.find_unexplained(self.state.segments.len(), leader, now_ms)?;
-            let note = self.note_for(&kept, now_ms);
-            aside = self.prepare_whole_segments(kept, note);
-        }
-        self.begin_again_at(leader.offset, aside, now_ms)
+    let dropped = log.state().segments.index_of(offset).unwrap_or(0);
+    let kept = find_unexplained(log, dropped, leader, now_ms)?;
+    let note = note_for(log, &kept, now_ms);
+    let aside = prepare_whole_segments(log, kept.clone(), note);
+    log.advance_log_start(offset)?;
+    let Some(cut) = aside else {
+        return Ok(());
+    };
+
+    log.move_first_into(cut, kept, now_ms)
+}
+
+/// Removes the whole log of a follower that ends before its leader's log starts.
+pub fn fall_behind_start(
+    log: &mut Log,
+    leader: LeadersStart,
+    has_room: bool,
+    now_ms: i64,
+) -> Result<(), LogError> {
+    log.check_usable()?;
+    let mut aside = None;
+    if has_room && log.log_start() < log.log_end() {
+        let kept = find_unexplained(log, log.state().segments.len(), leader, now_ms)?;
+        let note = note_for(log, &kept, now_ms);
+        aside = prepare_whole_segments(log, kept, note);
+    }
+    log.begin_again_at(leader.offset, aside, now_ms)
+}
+
+fn note_for(log: &Log, kept: &Range<usize>, now_ms: i64) -> Note {
+    let base_of =
+        |index: usize| log.state().segments.get(index).map_or(log.log_end(), |one| one.base_offset);
+    Note {
+        first_offset: base_of(kept.start).max(log.log_start()).max(log.state().start.requested()),
+        end_offset: base_of(kept.end),
+        // The leader has deleted these offsets, so it had committed them.
+        high_watermark: base_of(kept.end),
+        time_ms: now_ms,
+        cause: Cause::LeadersStart,
+    }
+}
+
+/// Returns the indexes of those of the first `count` segments that this replica would not have deleted by itself.
+fn find_unexplained(
+    log: &mut Log,
+    count: usize,
+    leader: LeadersStart,
+    now_ms: i64,
+) -> Result<Range<usize>, LogError> {
+    if is_explained_by_size(log, leader) {
+        return Ok(count..count);
     }
 
-    fn note_for(&self, kept: &Range<usize>, now_ms: i64) -> Note {
-        let base_of = |index: usize| {
-            self.state.segments.get(index).map_or(self.state.log_end, |one| one.base_offset)
-        };
-        Note {
-            first_offset: base_of(kept.start)
-                .max(self.log_start())
-                .max(self.state.start.requested()),
-            end_offset: base_of(kept.end),
-            // The leader has deleted these offsets, so it had committed them.
-            high_watermark: base_of(kept.end),
-            time_ms: now_ms,
-            cause: Cause::LeadersStart,
+    let retention_ms = log.config().retention_ms;
+    let is_aging = log.config().delete && retention_ms >= 0;
+    let min_age_ms = retention_ms - retention_ms / 10 - MAX_CLOCK_SKEW_MS.min(retention_ms / 2);
+    for index in 0..count {
+        let is_deleted =
+            log.state().end_of_segment(index) <= log.log_start().max(log.state().start.requested());
+        let is_expired = is_aging && now_ms.saturating_sub(log.newest_ms(index)?) >= min_age_ms;
+        if !is_deleted && !is_expired {
+            return Ok(index..count);
         }
     }
+    Ok(count..count)
+}
 
-    /// Returns the indexes of those of the first `count` segments that this replica would not have deleted by itself.
-    fn find_unexplained(
-        &mut self,
-        count: usize,
-        leader: LeadersStart,
-        now_ms: i64,
-    ) -> Result<Range<usize>, LogError> {
-        if self.is_explained_by_size(leader) {
-            return Ok(count..count);
-        }
+/// Returns whether the leader's log is about as large as `retention.bytes` allows.
+fn is_explained_by_size(log: &Log, leader: LeadersStart) -> bool {
+    let Ok(max_bytes) = u64::try_from(log.config().retention_bytes) else {
+        return false;
+    };
 
-        let retention_ms = self.state.config.retention_ms;
-        let is_aging = self.state.config.delete && retention_ms >= 0;
-        let min_age_ms = retention_ms - retention_ms / 10 - MAX_CLOCK_SKEW_MS.min(retention_ms / 2);
-        for index in 0..count {
-            let is_deleted = self.state.end_of_segment(index)
-                <= self.log_start().max(self.state.start.requested());
-            let is_expired =
-                is_aging && now_ms.saturating_sub(self.newest_ms(index)?) >= min_age_ms;
-            if !is_deleted && !is_expired {
-                return Ok(index..count);
-            }
-        }
-        Ok(count..count)
-    }
+    let first = log.state().segments.index_of(leader.offset).unwrap_or(0);
+    let copied_bytes: u64 = log.state().segments.range(first..).map(|segment| segment.size()).sum();
+    let copied_bytes = if leader.offset < log.log_end() { copied_bytes } else { 0 };
 
-    /// Returns whether the leader's log is about as large as `retention.bytes` allows.
-    fn is_explained_by_size(&self, leader: LeadersStart) -> bool {
-        let Ok(max_bytes) = u64::try_from(self.state.config.retention_bytes) else {
-            return false;
-        };
-
-        let first = self.state.segments.index_of(leader.offset).unwrap_or(0);
-        let copied_bytes: u64 =
-            self.state.segments.range(first..).map(|segment| segment.size()).sum();
-        let copied_bytes = if leader.offset < self.state.log_end { copied_bytes } else { 0 };
-
-        // The records that this replica has not copied yet are taken to be as large as its own.
-        let own_offsets = (self.state.log_end - self.first_segment()).max(1);
-        let uncopied_offsets = (leader.end_offset - self.state.log_end.max(leader.offset)).max(0);
-        let uncopied_bytes = self.size() as f64 * uncopied_offsets as f64 / own_offsets as f64;
-        self.state.config.delete
-            && copied_bytes.saturating_add(uncopied_bytes as u64) >= max_bytes / 2
-    }
+    // The records that this replica has not copied yet are taken to be as large as its own.
+    let own_offsets = (log.log_end() - log.first_segment()).max(1);
+    let uncopied_offsets = (leader.end_offset - log.log_end().max(leader.offset)).max(0);
+    let uncopied_bytes = log.size() as f64 * uncopied_offsets as f64 / own_offsets as f64;
+    log.config().delete && copied_bytes.saturating_add(uncopied_bytes as u64) >= max_bytes / 2
 }

@@ -17,49 +17,47 @@ pub(crate) struct StableSegment {
     pub(crate) stored_at_ms: i64,
 }
 
-impl Log {
-    /// Lists the segments below the last stable offset, oldest first.
-    pub(crate) fn stable_segments(
-        &mut self,
-        clock: &AgeClock,
-    ) -> Result<Vec<StableSegment>, LogError> {
-        self.check_usable()?;
-        let mut found = Vec::new();
-        let last_stable = self.last_stable();
-        for i in 0..self.state.segments.len() {
-            let end_offset =
-                self.state.segments.get(i + 1).map_or(self.state.log_end, |next| next.base_offset);
-            if end_offset > last_stable || self.state.segments.is_active_and_empty(i) {
-                break;
-            }
-
-            // a producer whose clock is ahead must not displace all other topics
-            let stamped_ms = Some(self.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
-            let modified_ms = self.state.segments[i].modified_ms();
-            let newest_ms = stamped_ms.unwrap_or(modified_ms);
-            found.push(StableSegment {
-                end_offset,
-                bytes: self.state.segments[i].size(),
-                newest_ms,
-                written_ms: newest_ms.max(modified_ms),
-                stored_at_ms: self.state.segments[i].stored_at_ms(clock.mono_ms()),
-            });
+/// Lists the segments below the last stable offset, oldest first.
+pub(crate) fn stable_segments(
+    log: &mut Log,
+    clock: &AgeClock,
+) -> Result<Vec<StableSegment>, LogError> {
+    log.check_usable()?;
+    let mut found = Vec::new();
+    let last_stable = log.last_stable();
+    for i in 0..log.state().segments.len() {
+        let end_offset =
+            log.state().segments.get(i + 1).map_or(log.log_end(), |next| next.base_offset);
+        if end_offset > last_stable || log.state().segments.is_active_and_empty(i) {
+            break;
         }
-        Ok(found)
-    }
 
-    /// Deletes the first segments for the limit of the disk. Returns their number.
-    ///
-    /// Premise: they are stable, and the shared start is stored, so no other replica deletes their records.
-    pub(crate) fn delete_for_limit(
-        &mut self,
-        is_chosen: impl FnMut(&StableSegment) -> bool,
-        clock: &AgeClock,
-    ) -> Result<usize, LogError> {
-        let count = self.stable_segments(clock)?.into_iter().take_while(is_chosen).count();
-        if count == 0 || !self.store_shared_start(Some(self.shared_start()))? {
-            return Ok(0);
-        }
-        self.delete_first(count, clock.wall_ms(), "log.dir.limit")
+        // a producer whose clock is ahead must not displace all other topics
+        let stamped_ms = Some(log.newest_ms(i)?).filter(|ms| *ms <= clock.wall_ms());
+        let modified_ms = log.state().segments[i].modified_ms();
+        let newest_ms = stamped_ms.unwrap_or(modified_ms);
+        found.push(StableSegment {
+            end_offset,
+            bytes: log.state().segments[i].size(),
+            newest_ms,
+            written_ms: newest_ms.max(modified_ms),
+            stored_at_ms: log.stored_at_ms(i, clock.mono_ms()),
+        });
     }
+    Ok(found)
+}
+
+/// Deletes the first segments for the limit of the disk. Returns their number.
+///
+/// Premise: they are stable, and the shared start is stored, so no other replica deletes their records.
+pub(crate) fn delete_for_limit(
+    log: &mut Log,
+    is_chosen: impl FnMut(&StableSegment) -> bool,
+    clock: &AgeClock,
+) -> Result<usize, LogError> {
+    let count = stable_segments(log, clock)?.into_iter().take_while(is_chosen).count();
+    if count == 0 || !log.store_shared_start(Some(log.shared_start()))? {
+        return Ok(0);
+    }
+    log.delete_first(count, clock.wall_ms(), "log.dir.limit")
 }

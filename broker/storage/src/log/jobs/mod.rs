@@ -10,4 +10,4 @@ pub(super) mod retention;
 pub(super) mod retention_report;
 pub(super) mod set_aside;
 mod swap;
-mod truncate;
+pub(super) mod truncate;

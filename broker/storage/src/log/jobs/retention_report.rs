@@ -7,7 +7,7 @@ use broker_common::clock::AgeClock;
 use proto_runtime::format::text::{self, format_duration};
 use proto_status::history::{self, Event, Kind, Partitions};
 
-use super::retention::{Kept, Limit};
+use super::retention::{Kept, Limit, delete_beyond, retention_limits, retention_reason};
 use crate::log::files::error::LogError;
 use crate::log::partition_log::Log;
 
@@ -30,9 +30,9 @@ struct Deleted {
 impl RetentionReport {
     /// Applies retention to a log.
     pub fn apply(&self, log: &mut Log, clock: &AgeClock) -> Result<(), LogError> {
-        for limit in log.retention_limits() {
+        for limit in retention_limits(log) {
             let size = log.size();
-            let segments = log.delete_beyond(limit, clock)?;
+            let segments = delete_beyond(log, limit, clock)?;
             if segments == 0 {
                 continue;
             }
@@ -82,65 +82,63 @@ fn retention_ms(ms: i64) -> String {
     format!("retention.ms={ms} ({})", format_duration(ms.unsigned_abs()))
 }
 
-impl Log {
-    /// Explains why the oldest segment is not deleted.
-    pub fn explain_kept(&mut self, clock: &AgeClock) -> Result<String, LogError> {
-        let kept = self.retention_reason(clock)?;
-        let now_ms = clock.wall_ms();
-        let name = &self.state.name;
-        let config = &self.state.config;
-        let by_size = match config.retention_bytes {
-            ..0 => "retention.bytes sets no limit".to_owned(),
-            bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
-        };
+/// Explains why the oldest segment is not deleted.
+pub fn explain_kept(log: &mut Log, clock: &AgeClock) -> Result<String, LogError> {
+    let kept = retention_reason(log, clock)?;
+    let now_ms = clock.wall_ms();
+    let name = log.name();
+    let config = log.config();
+    let by_size = match config.retention_bytes {
+        ..0 => "retention.bytes sets no limit".to_owned(),
+        bytes => format!("the log would be smaller than retention.bytes={bytes} without it"),
+    };
 
-        let why = match kept {
-            Kept::Empty => return Ok(format!("{name} has no records.")),
-            Kept::Due => "it is due, and the next check deletes it (log.retention.check.interval.ms)".to_owned(),
-            Kept::Unreplicated => format!(
-                "it is due, but not all replicas in the ISR have its records from offset {} on",
-                self.high_watermark
-            ),
-            Kept::Policy => "cleanup.policy does not contain delete, so retention.ms and retention.bytes do not apply".to_owned(),
-            Kept::Unlimited => format!("retention.ms sets no limit, and {by_size}"),
-            Kept::Young { newest_ms } => {
-                let limit = retention_ms(config.retention_ms);
-                let corrected_ms = clock.correct(newest_ms);
-                let newest = text::format_time(newest_ms);
-                let due = corrected_ms.saturating_add(config.retention_ms);
-                let doubt = if due < now_ms { clock.describe_doubt() } else { None };
-                if let Some(doubt) = doubt {
-                    return Ok(self.describe_kept(&format!(
-                        "its newest record is from {newest}, which is older than {limit}, but {doubt}"
-                    )));
-                }
-
-                let remark = if corrected_ms > newest_ms {
-                    ". The clock of this machine has jumped forward since that record, and the jump does not count"
-                } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
-                    ". That timestamp is in the future: check the producer's clock, or set message.timestamp.type=LogAppendTime"
-                } else if self.state.segments.len() == 1 {
-                    ". Each new record postpones that, until segment.bytes or segment.ms begins another segment"
-                } else {
-                    ""
-                };
-                format!(
-                    "{by_size}, and its newest record is from {newest}, so {limit} keeps it until {}{remark}",
-                    text::format_time(due)
-                )
+    let why = match kept {
+        Kept::Empty => return Ok(format!("{name} has no records.")),
+        Kept::Due => "it is due, and the next check deletes it (log.retention.check.interval.ms)".to_owned(),
+        Kept::Unreplicated => format!(
+            "it is due, but not all replicas in the ISR have its records from offset {} on",
+            log.high_watermark()
+        ),
+        Kept::Policy => "cleanup.policy does not contain delete, so retention.ms and retention.bytes do not apply".to_owned(),
+        Kept::Unlimited => format!("retention.ms sets no limit, and {by_size}"),
+        Kept::Young { newest_ms } => {
+            let limit = retention_ms(config.retention_ms);
+            let corrected_ms = clock.correct(newest_ms);
+            let newest = text::format_time(newest_ms);
+            let due = corrected_ms.saturating_add(config.retention_ms);
+            let doubt = if due < now_ms { clock.describe_doubt() } else { None };
+            if let Some(doubt) = doubt {
+                return Ok(describe_kept(log, &format!(
+                    "its newest record is from {newest}, which is older than {limit}, but {doubt}"
+                )));
             }
-        };
-        Ok(self.describe_kept(&why))
-    }
 
-    /// Describes the log, with a reason why it keeps its oldest segment.
-    pub(crate) fn describe_kept(&self, why: &str) -> String {
-        format!(
-            "{} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
-            self.state.name,
-            text::format_count(self.state.segments.len(), "segment"),
-            self.size(),
-            self.log_start()
-        )
-    }
+            let remark = if corrected_ms > newest_ms {
+                ". The clock of this machine has jumped forward since that record, and the jump does not count"
+            } else if newest_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
+                ". That timestamp is in the future: check the producer's clock, or set message.timestamp.type=LogAppendTime"
+            } else if log.state().segments.len() == 1 {
+                ". Each new record postpones that, until segment.bytes or segment.ms begins another segment"
+            } else {
+                ""
+            };
+            format!(
+                "{by_size}, and its newest record is from {newest}, so {limit} keeps it until {}{remark}",
+                text::format_time(due)
+            )
+        }
+    };
+    Ok(describe_kept(log, &why))
+}
+
+/// Describes the log, with a reason why it keeps its oldest segment.
+pub(crate) fn describe_kept(log: &Log, why: &str) -> String {
+    format!(
+        "{} has {} ({} bytes) from offset {}, and keeps the oldest: {why}.",
+        log.name(),
+        text::format_count(log.state().segments.len(), "segment"),
+        log.size(),
+        log.log_start()
+    )
 }

@@ -18,7 +18,6 @@ use crate::log::partition_log::Log;
 use crate::log::partition_log::set_aside::Scope;
 use crate::log::segment::file_name;
 use crate::log::state::cut::Prepared;
-use crate::mutants::{self, Mutant};
 
 /// Name of the folder of a cut that is not complete.
 const UNFINISHED: &str = "unfinished";
@@ -29,132 +28,110 @@ const SMALL_TAIL_BYTES: u64 = 64 << 10;
 /// Space for the folders and the note of a cut.
 const CUT_OVERHEAD_BYTES: u64 = 16 << 10;
 
-impl Log {
-    /// Prepares to keep the records from `offset` on. `is_full_cut`: all segments are removed. Returns `None` if the log may
-    /// be cut without a copy. After [`LogError::DiskFull`] the log is unchanged.
-    pub(super) fn prepare_set_aside(
-        &mut self,
-        offset: i64,
-        is_full_cut: bool,
-        cause: Cause,
-        now_ms: i64,
-    ) -> Result<Option<Prepared>, LogError> {
-        // Premise: records below the log's start are deleted, and the copy of a move has only records of its original.
-        let has_nothing_to_keep = offset.max(self.log_start()) >= self.state.log_end
-            || self.state.dir.to_string_lossy().ends_with("-future");
-        if has_nothing_to_keep
-            || self.set_aside.is_off
-            || mutants::is_active(Mutant::CutWithoutCopy)
-        {
-            return Ok(None);
-        }
+/// Prepares to keep the records from `offset` on. `is_full_cut`: all segments are removed. Returns `None` if the log may
+/// be cut without a copy. After [`LogError::DiskFull`] the log is unchanged.
+pub(super) fn prepare_set_aside(
+    log: &mut Log,
+    offset: i64,
+    is_full_cut: bool,
+    cause: Cause,
+    now_ms: i64,
+) -> Result<Option<Prepared>, LogError> {
+    let Some((scope, note)) = log.plan_cut(offset, is_full_cut, cause, now_ms)? else {
+        return Ok(None);
+    };
 
-        let scope = self.find_scope(offset, is_full_cut);
-        let scope = self.poison_on_error(scope)?;
-        let note = Note {
-            first_offset: scope.first_offset.max(self.log_start()),
-            end_offset: self.state.log_end,
-            high_watermark: self.read_acknowledged_end(),
-            time_ms: now_ms,
-            cause,
-        };
+    let error = match write_cut(log, &scope, note) {
+        Ok(prepared) => return Ok(Some(prepared)),
+        Err(error) => error,
+    };
+    remove_unfinished_cut(log.dir());
+    log.check_cut_without_copy(note, error)?;
+    Ok(None)
+}
 
-        let error = match self.write_cut(&scope, note) {
-            Ok(prepared) => return Ok(Some(prepared)),
-            Err(error) => error,
-        };
-        remove_unfinished_cut(&self.state.dir);
-        self.check_cut_without_copy(note, error)?;
-        Ok(None)
+/// Prepares to keep whole segments. Returns `None` if they have no bytes, or if the disk refuses the cut. The log is unchanged.
+pub(super) fn prepare_whole_segments(
+    log: &mut Log,
+    whole: Range<usize>,
+    note: Note,
+) -> Option<Prepared> {
+    let has_bytes = log.state().segments.range(whole.clone()).any(|segment| segment.size() > 0);
+    if !has_bytes || !log.keeps_cuts() {
+        return None;
     }
 
-    /// Prepares to keep whole segments. Returns `None` if they have no bytes, or if the disk refuses the cut. The log is unchanged.
-    pub(super) fn prepare_whole_segments(
-        &mut self,
-        whole: Range<usize>,
-        note: Note,
-    ) -> Option<Prepared> {
-        let has_bytes = self.state.segments.range(whole.clone()).any(|segment| segment.size() > 0);
-        if !has_bytes || self.set_aside.is_off {
-            return None;
-        }
-
-        let scope = Scope { first_offset: note.first_offset, whole, tail_position: None };
-        match self.write_cut(&scope, note) {
-            Ok(prepared) => Some(prepared),
-            Err(error) => {
-                remove_unfinished_cut(&self.state.dir);
-                let last = note.end_offset - 1;
-                tracing::warn!(
-                    "[{}] The offsets {} to {last} are not set aside: {error}",
-                    self.state.name,
-                    note.first_offset
-                );
-                None
-            }
+    let scope = Scope { first_offset: note.first_offset, whole, tail_position: None };
+    match write_cut(log, &scope, note) {
+        Ok(prepared) => Some(prepared),
+        Err(error) => {
+            remove_unfinished_cut(log.dir());
+            let last = note.end_offset - 1;
+            tracing::warn!(
+                "[{}] The offsets {} to {last} are not set aside: {error}",
+                log.name(),
+                note.first_offset
+            );
+            None
         }
     }
+}
 
-    /// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
-    fn write_cut(&mut self, scope: &Scope, note: Note) -> io::Result<Prepared> {
-        let parent = self.state.dir.join(FOLDER);
-        let last = set_aside::numbered_folders(&self.state.dir)?.pop();
-        let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
-        let dir = parent.join(number.to_string());
-        let unfinished = parent.join(UNFINISHED);
-        remove_unfinished_cut(&self.state.dir);
-        file::require_space(&self.state.dir, CUT_OVERHEAD_BYTES)?;
-        file::create_dir(&unfinished)?;
+/// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
+fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
+    let parent = log.dir().join(FOLDER);
+    let last = set_aside::numbered_folders(log.dir())?.pop();
+    let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
+    let dir = parent.join(number.to_string());
+    let unfinished = parent.join(UNFINISHED);
+    remove_unfinished_cut(log.dir());
+    file::require_space(log.dir(), CUT_OVERHEAD_BYTES)?;
+    file::create_dir(&unfinished)?;
 
-        let mut written = vec![unfinished.join(NOTE_FILE)];
-        let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
-        let mut first_moved = scope.whole.start;
-        if let Some(position) = scope.tail_position {
-            let segment = &mut self.state.segments[scope.whole.start - 1];
-            let name = file_name(segment.base_offset, ".log");
-            let copied = choose_part(segment.size(), position, &unfinished)?;
-            file::require_space(&self.state.dir, copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
+    let mut written = vec![unfinished.join(NOTE_FILE)];
+    let mut prepared = Prepared { dir, note, head: None, whole: Vec::new(), bytes: 0 };
+    let mut first_moved = scope.whole.start;
+    if let Some(position) = scope.tail_position {
+        let index = scope.whole.start - 1;
+        let segment = &log.state().segments[index];
+        let name = file_name(segment.base_offset, ".log");
+        let copied = choose_part(segment.size(), position, &unfinished)?;
+        file::require_space(log.dir(), copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
 
-            // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
-            let is_head_copied = copied.end < segment.size();
-            if is_head_copied {
-                prepared.head = Some(prepared.dir.join(&name));
-                first_moved -= 1;
-            }
-            segment.copy_data(copied, &unfinished.join(&name))?;
-            prepared.bytes += segment.size() - position;
-            written.push(unfinished.join(name));
+        // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
+        let is_head_copied = copied.end < segment.size();
+        if is_head_copied {
+            prepared.head = Some(prepared.dir.join(&name));
+            first_moved -= 1;
         }
-
-        for segment in self.state.segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
-            // A rename over this empty file needs no room in the folder.
-            file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
-            prepared.whole.push(segment.base_offset);
-            prepared.bytes += segment.size();
-        }
-
-        file::write_plain(&written[0], note.to_text().as_bytes())?;
-
-        // No flush of the log covers a file that has moved into the cut, so those files are synced now.
-        let first_unflushed = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
-        let unflushed = first_moved.max(first_unflushed).min(scope.whole.end)..scope.whole.end;
-        for segment in self.state.segments.range_mut(unflushed) {
-            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
-            file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
-        }
-
-        written.iter().try_for_each(|path| file::sync_path(path))?;
-        file::sync_dir(&unfinished)?;
-        if !file::rename_if_exists(&unfinished, &prepared.dir)? {
-            return Err(io::Error::other(format!("{} was removed", unfinished.display())));
-        }
-
-        file::sync_dir(&parent)?;
-        if last.is_none() {
-            file::sync_dir(&self.state.dir)?;
-        }
-        Ok(prepared)
+        prepared.bytes += segment.size() - position;
+        log.copy_bytes(index, copied, &unfinished.join(&name))?;
+        written.push(unfinished.join(name));
     }
+
+    for segment in log.state().segments.range(scope.whole.clone()).filter(|one| one.size() > 0) {
+        // A rename over this empty file needs no room in the folder.
+        file::write_plain(&unfinished.join(file_name(segment.base_offset, ".log")), &[])?;
+        prepared.whole.push(segment.base_offset);
+        prepared.bytes += segment.size();
+    }
+
+    file::write_plain(&written[0], note.to_text().as_bytes())?;
+
+    // No flush of the log covers a file that has moved into the cut, so those files are synced now.
+    log.sync_segments(first_moved..scope.whole.end)?;
+
+    written.iter().try_for_each(|path| file::sync_path(path))?;
+    file::sync_dir(&unfinished)?;
+    if !file::rename_if_exists(&unfinished, &prepared.dir)? {
+        return Err(io::Error::other(format!("{} was removed", unfinished.display())));
+    }
+
+    file::sync_dir(&parent)?;
+    if last.is_none() {
+        file::sync_dir(log.dir())?;
+    }
+    Ok(prepared)
 }
 
 /// Returns the bytes of a segment to copy: those from `position` on, or those before it if that is cheaper.

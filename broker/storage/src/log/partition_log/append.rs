@@ -191,9 +191,6 @@ impl Log {
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
         self.check_room()?;
-        if !self.truncate_overlap(records, now_ms)? {
-            return Ok(self.state.log_end);
-        }
         self.check_fetched(records)?;
 
         let mut batches = Batches::new(records);

@@ -68,21 +68,21 @@ pub(crate) struct ReadLimits<'a> {
 
 /// The end of the batches that are known to be intact.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::log) struct CheckedEnd {
+pub(super) struct CheckedEnd {
     pub(in crate::log) position: u64,
-    pub(in crate::log) next_offset: i64,
+    pub(super) next_offset: i64,
 }
 
 /// The bytes of a segment that a read may serve.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::log) struct Span {
+pub(super) struct Span {
     pub(in crate::log) segment: usize,
     pub(in crate::log) first: BatchPosition,
     /// `None`: all further batches were appended a moment ago.
     pub(in crate::log) checked: Option<CheckedEnd>,
-    pub(in crate::log) may_have_transactions: bool,
+    pub(super) may_have_transactions: bool,
     /// Two batches in a row may have no records.
-    pub(in crate::log) may_have_empty_row: bool,
+    pub(super) may_have_empty_row: bool,
 }
 
 impl Span {

@@ -36,9 +36,9 @@ impl CheckpointStamp {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::log) struct CommitNote {
+pub(super) struct CommitNote {
     stamp: CheckpointStamp,
-    pub(in crate::log) high_watermark: i64,
+    pub(super) high_watermark: i64,
 }
 
 impl CommitNote {

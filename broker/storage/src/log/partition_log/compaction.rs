@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use super::Log;
 use crate::log::files::config::LogConfig;
 use crate::log::files::error::LogError;
-use crate::log::jobs::cleaner::clean::Stats;
 use crate::log::segment::Segment;
 use crate::log::segment::txn_index::TxnChecksum;
 use crate::log::segment::views::SealedSegment;
@@ -108,17 +107,11 @@ impl Log {
     }
 
     /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
-    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, stats: Stats) {
+    pub fn record_cleaned(&mut self, summary: &LogSummary, offset: i64, deletion_bytes: u64) {
         if self.continues(summary) {
-            self.state.purged.note_kept(stats.deletion_bytes, &self.state.dir);
+            self.state.purged.note_kept(deletion_bytes, &self.state.dir);
             self.state.cleaned_to = Some(offset);
         }
-    }
-
-    /// Prepares for the segments of a copy. Its source may have compacted these offsets less than this replica had, or more.
-    pub(in crate::log) fn note_copied(&mut self, offsets: &Range<i64>) {
-        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offsets.start));
-        self.state.purged.raise(offsets.end, &self.state.dir);
     }
 
     /// Replaces segments by their compacted version. Returns false if they have changed since the summary, or if the log was

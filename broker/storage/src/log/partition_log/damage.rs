@@ -1,5 +1,6 @@
 //! Takes news of damage into a log, and refuses the reads that it concerns.
 
+use std::io;
 use std::ops::Range;
 
 use broker_common::ids::BrokerId;
@@ -7,8 +8,10 @@ use broker_common::log_files::Flaw;
 
 use super::Log;
 use crate::log::files::error::LogError;
+use crate::log::files::file::Disk;
 use crate::log::files::missing::{DamagedRange, MissingRecords, RepairState, describe_ranges};
 use crate::log::segment::DamageEvent;
+use crate::log::segment::txn_index::Aborts;
 use crate::log::state::damage::DamageReport;
 use crate::log::state::damage::findings::Findings;
 use crate::log::state::deletions::DeletionNotes;
@@ -168,5 +171,16 @@ impl Log {
         let count = self.state.apply_findings(findings);
         self.assert_layout();
         count
+    }
+
+    /// Returns the leader epoch of the batch that begins at this offset, if its header can be read.
+    pub(in crate::log) fn read_epoch_of_batch(&mut self, offset: i64) -> Option<i32> {
+        let index = self.state.segments.index_of(offset)?;
+        self.state.segments[index].epoch_of_batch(offset)
+    }
+
+    /// Reads a segment's index of aborted transactions.
+    pub(in crate::log) fn read_aborts(&mut self, index: usize) -> io::Result<Aborts> {
+        self.state.segments[index].txns.read(Disk::Wait)
     }
 }

@@ -10,15 +10,15 @@ use crate::log::files::error::LogError;
 use crate::log::files::file;
 
 #[derive(Debug, Default)]
-pub(in crate::log) struct FreeSpace {
+pub(super) struct FreeSpace {
     /// The broker that errors name. With `None`, a full disk counts as a failed disk.
-    pub(in crate::log) broker: Option<BrokerId>,
+    pub(super) broker: Option<BrokerId>,
     /// no appends are taken for now
-    pub(in crate::log) is_full: bool,
+    pub(super) is_full: bool,
     /// the file of leader epochs may name records that were cut off
     pub(super) is_epoch_file_stale: bool,
     /// the log's end without what is not written yet
-    pub(in crate::log) written_end: i64,
+    pub(super) written_end: i64,
 }
 
 impl Log {
@@ -57,7 +57,7 @@ impl Log {
         self.free_space.broker.is_some() && result.as_ref().is_err_and(file::is_full)
     }
 
-    pub(super) fn check_room(&self) -> Result<(), LogError> {
+    pub(in crate::log) fn check_room(&self) -> Result<(), LogError> {
         match self.free_space.broker {
             Some(broker) if self.free_space.is_full => Err(LogError::DiskFull { broker }),
             _ => Ok(()),
@@ -91,5 +91,10 @@ impl Log {
         self.free_space.is_full = true;
         self.flush_asked = self.flush_asked.min(self.recovery_point);
         Some(LogError::DiskFull { broker })
+    }
+
+    /// Returns the log's end without the batches that are only staged.
+    pub(in crate::log) fn written_end(&self) -> i64 {
+        self.free_space.written_end
     }
 }

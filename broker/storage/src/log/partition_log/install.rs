@@ -2,13 +2,17 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 use broker_common::log_files::{AbortedTxn, EpochEntry, Flaw};
 
 use super::Log;
 use crate::log::files::error::LogError;
+use crate::log::files::file;
 use crate::log::files::missing::{DamagedRange, RepairState, describe_ranges, overlap};
-use crate::log::segment::DamageEvent;
+use crate::log::segment::{DamageEvent, Segment, file_name};
+use crate::log::state::cut::Prepared;
+use crate::log::state::damage::SavedCopy;
 use crate::log::state::segments::Lineage;
 
 /// The part of a log that a repair concerns, as its owner recognizes it later.
@@ -21,6 +25,13 @@ pub(in crate::log) struct Target {
     pub(in crate::log) offsets: Range<i64>,
     /// The damaged offsets among them.
     pub(in crate::log) damaged: Vec<Range<i64>>,
+}
+
+/// The transactions of one segment, as its batches show them.
+#[derive(Debug)]
+pub(in crate::log) struct Replayed {
+    pub(in crate::log) aborted: Vec<AbortedTxn>,
+    pub(in crate::log) stable_end: i64,
 }
 
 impl Log {
@@ -141,7 +152,7 @@ impl Log {
 
     /// Reads the producer state again from the segment `first` on, and corrects the indexes of aborted transactions. Returns
     /// false if the disk has no room for an index.
-    pub(in crate::log) fn replay_transactions(
+    pub(super) fn replay_transactions(
         &mut self,
         first: usize,
         now_ms: i64,
@@ -181,5 +192,156 @@ impl Log {
             return Ok(false);
         }
         stored.map(|()| true)
+    }
+
+    /// Swaps the segments of a repair in. `frees_files`: the replaced files are removed without their delay.
+    pub(in crate::log) fn install_repaired(
+        &mut self,
+        target: &Target,
+        replaced: Range<usize>,
+        segments: Vec<Segment>,
+        aside: Option<&Prepared>,
+        frees_files: bool,
+    ) -> Result<(), LogError> {
+        let base = segments[0].base_offset;
+        let installed = replaced.start..replaced.start + segments.len();
+        debug_assert_eq!(self.find_target(target).as_ref(), Some(&replaced), "{}", self.state.name);
+        debug_assert!(target.offsets.contains(&base), "{}: {target:?}", self.state.name);
+
+        let swapped =
+            self.state.segments.replace(replaced, segments, aside, &mut self.state.producers);
+        self.poison_on_error(swapped)?;
+        let synced = file::sync_dir(&self.state.dir);
+        self.poison_on_error(synced)?;
+        if frees_files {
+            self.state.segments.free_space();
+        }
+
+        match installed.start.checked_sub(1) {
+            Some(previous) => {
+                self.state.segments[previous].shorten_gap(base, self.state.start.own())
+            }
+            None => self.state.start.on_prefix_repaired(base),
+        }
+        self.state.segments.range_mut(installed).for_each(Segment::update_marker);
+        self.assert_layout();
+        Ok(())
+    }
+
+    /// Forgets which gaps stem from a leader, once the log has no gap left.
+    pub(in crate::log) fn forget_filled_gaps(&mut self) {
+        if !self.state.has_damaged_files() {
+            self.state.damage.inherited_gaps = None;
+        }
+    }
+
+    /// Gives a closed segment the indexes that were derived again.
+    pub(in crate::log) fn install_indexes(
+        &mut self,
+        index: usize,
+        rebuilt: &mut Segment,
+    ) -> Result<(), LogError> {
+        let adopted = self.state.segments.adopt_indexes(index, rebuilt);
+        self.poison_on_error(adopted)
+    }
+
+    /// Gives a closed segment its derived transactions, and the snapshot at its end. Returns false if the disk has no room.
+    pub(in crate::log) fn install_transactions(
+        &mut self,
+        index: usize,
+        replayed: &Replayed,
+        snapshot: &Path,
+        is_former_stale: bool,
+    ) -> io::Result<bool> {
+        debug_assert!(index < self.state.segments.active_index(), "{}: {index}", self.state.name);
+        if !self.store_aborted(index, &replayed.aborted)? {
+            return Ok(false);
+        }
+        self.state.segments[index].txns.stable_end = replayed.stable_end;
+
+        // A snapshot that is not stale may know more than the batches: markers whose loss was accepted.
+        let end = self.state.end_of_segment(index);
+        if is_former_stale || !self.state.dir.join(file_name(end, ".snapshot")).exists() {
+            self.state.producers.adopt_snapshot(end, snapshot)?;
+        }
+        Ok(true)
+    }
+
+    /// Derives the producers from the segment `first` on. Returns whether their state is then complete and stored.
+    pub(in crate::log) fn replay_rest(
+        &mut self,
+        first: usize,
+        now_ms: i64,
+    ) -> Result<bool, LogError> {
+        let is_stored = match self.replay_transactions(first, now_ms) {
+            Err(LogError::Io(error)) => self.poison_on_error(Err(error))?,
+            replayed => replayed? && !self.state.has_damaged_files(),
+        };
+        if is_stored {
+            self.state.set_unread(None);
+        }
+        Ok(is_stored)
+    }
+
+    /// Ends a comparison with other replicas, and returns the gaps that have waited for it.
+    pub(in crate::log) fn end_comparison(&mut self) -> Vec<Range<i64>> {
+        // The next scrub asks again, so a replica that is away does not stop compaction.
+        self.state.damage.are_gaps_due = false;
+        self.state.damage.pending_copy = None;
+        std::mem::take(&mut self.state.damage.unconfirmed_gaps)
+    }
+
+    /// Keeps the progress of a copy for the next repair.
+    pub(in crate::log) fn save_copy(&mut self, progress: Option<SavedCopy>) {
+        self.state.damage.pending_copy = progress;
+    }
+
+    /// Records the obstacle at which a copy has ended, and returns whether that has changed.
+    pub(in crate::log) fn note_copy_obstacle(&mut self, obstacle: Option<RepairState>) -> bool {
+        std::mem::replace(&mut self.state.damage.missed.obstacle, obstacle) != obstacle
+    }
+
+    /// Stores what a start has to know about copied offsets, before their segments arrive. `unchecked` needs another comparison.
+    pub(in crate::log) fn prepare_for_copy(
+        &mut self,
+        offsets: &Range<i64>,
+        has_transactions: bool,
+        unchecked: Option<&Range<i64>>,
+    ) -> io::Result<()> {
+        debug_assert!(
+            offsets.end <= self.state.segments.active().base_offset,
+            "{}",
+            self.state.name
+        );
+        if has_transactions {
+            self.state.note_unread(offsets.clone());
+        }
+        if let Some(unchecked) = unchecked {
+            self.state.damage.missed.add(unchecked, &self.state.dir)?;
+        }
+
+        // The source may have compacted these offsets less than this replica had, or more.
+        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offsets.start));
+        self.state.purged.raise(offsets.end, &self.state.dir);
+        Ok(())
+    }
+
+    /// Voids the compaction or the move that has read records which a copy has now replaced.
+    pub(in crate::log) fn count_copy(&mut self) {
+        self.state.damage.copy_count += 1;
+    }
+
+    /// Forgets the missed offsets, if the comparison has covered all of them.
+    pub(in crate::log) fn end_missed(&mut self, covered: Option<Range<i64>>) {
+        let Some(missed) = self.state.damage.missed.offsets() else { return };
+        if covered.as_ref() != Some(&missed) {
+            return;
+        }
+
+        // Retention may have deleted the batches of a transaction whose marker was missed.
+        if self.state.producers.first_unstable_offset().is_some_and(|first| first < missed.end) {
+            self.state.note_unread(missed);
+        }
+        self.state.damage.missed.clear(&self.state.dir);
     }
 }

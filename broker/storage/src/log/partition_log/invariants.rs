@@ -21,7 +21,7 @@ impl Log {
     }
 
     /// Also checks the segments and their holes. That visits each segment, so appends do not call it.
-    pub(in crate::log) fn assert_layout(&self) {
+    pub(super) fn assert_layout(&self) {
         if !cfg!(debug_assertions) {
             return;
         }

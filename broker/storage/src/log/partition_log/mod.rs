@@ -22,7 +22,7 @@ mod retention;
 pub(super) mod set_aside;
 mod sole_isr;
 mod start;
-mod truncate;
+pub(super) mod truncate;
 
 use std::io;
 use std::path::Path;
@@ -59,26 +59,26 @@ pub struct Offsets {
 
 #[derive(Debug)]
 pub struct Log {
-    pub(super) state: LogState,
-    pub(super) high_watermark: i64,
+    state: LogState,
+    high_watermark: i64,
     /// everything below is on stable storage
-    pub(super) recovery_point: i64,
-    pub(super) resume: Resume,
-    pub(super) poisoned: bool,
-    pub(super) free_space: FreeSpace,
-    pub(super) set_aside: SetAsideState,
-    pub(super) last_flush_ms: i64,
+    recovery_point: i64,
+    resume: Resume,
+    poisoned: bool,
+    free_space: FreeSpace,
+    set_aside: SetAsideState,
+    last_flush_ms: i64,
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
-    pub(super) dir_sync_end: i64,
-    pub(super) sole_isr: SoleIsr,
+    dir_sync_end: i64,
+    sole_isr: SoleIsr,
     /// The load has cut or hidden more than an interrupted write.
-    pub(crate) has_lost_at_load: bool,
+    has_lost_at_load: bool,
     /// a flush of everything below this offset was requested
-    pub(super) flush_asked: i64,
+    flush_asked: i64,
     /// flushes that rolling and `flush.ms` asked for
-    pub(super) flush_jobs: Vec<FlushJob>,
+    flush_jobs: Vec<FlushJob>,
     /// how long flushes take, for the metrics
-    pub(super) flush_times: Option<Arc<Latency>>,
+    flush_times: Option<Arc<Latency>>,
 }
 
 /// Whether a producer's transaction is open in a log.

@@ -146,4 +146,9 @@ impl Log {
     pub fn take_files_to_delete(&mut self) -> Vec<FileToDelete> {
         self.state.segments.take_files_to_delete(self.state.config.file_delete_delay_ms)
     }
+
+    /// Returns a monotonic time at which segment `i` had all of its records.
+    pub(in crate::log) fn stored_at_ms(&mut self, i: usize, mono_ms: i64) -> i64 {
+        self.state.segments[i].stored_at_ms(mono_ms)
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 use broker_common::set_aside::{self, Cause, Note};
 use proto_runtime::format::text::format_size;
@@ -12,13 +13,14 @@ use crate::log::files::error::LogError;
 use crate::log::files::file::{self, Disk};
 use crate::log::segment::to_io_error;
 use crate::log::state::cut::Prepared;
+use crate::mutants::{self, Mutant};
 
 /// Name of the file with the last high watermark at which this log acknowledged records that it could not commit.
 const ACKNOWLEDGED_ALONE: &str = "acknowledged-alone";
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::log) struct SetAsideState {
-    pub(in crate::log) is_off: bool,
+    is_off: bool,
     /// the log has the error line about a truncation that waits for room
     is_wait_logged: bool,
     /// the content of [`ACKNOWLEDGED_ALONE`], if this run has written it
@@ -55,7 +57,7 @@ impl Log {
     }
 
     /// Returns the offset below which clients rely on the records.
-    pub(in crate::log) fn read_acknowledged_end(&self) -> i64 {
+    fn read_acknowledged_end(&self) -> i64 {
         let alone_at = match file::read_if_exists(&self.state.dir.join(ACKNOWLEDGED_ALONE)) {
             Ok(None) => return self.high_watermark,
             Ok(Some(bytes)) => String::from_utf8_lossy(&bytes).parse::<i64>().ok(),
@@ -102,11 +104,7 @@ impl Log {
     }
 
     /// Finds the segments and bytes that have the records from `offset` on. A full cut takes only whole segments.
-    pub(in crate::log) fn find_scope(
-        &mut self,
-        offset: i64,
-        is_full_cut: bool,
-    ) -> io::Result<Scope> {
+    fn find_scope(&mut self, offset: i64, is_full_cut: bool) -> io::Result<Scope> {
         let index = match self.state.segments.index_of(offset) {
             Some(index) if !is_full_cut => index,
             index => {
@@ -125,10 +123,7 @@ impl Log {
     }
 
     /// Ends a cut whose records have left the log, and reports it.
-    pub(in crate::log) fn finish_set_aside(
-        &mut self,
-        prepared: Option<Prepared>,
-    ) -> Result<(), LogError> {
+    pub(super) fn finish_set_aside(&mut self, prepared: Option<Prepared>) -> Result<(), LogError> {
         self.set_aside.is_wait_logged = false;
         let Some(prepared) = prepared else {
             return Ok(());
@@ -156,6 +151,66 @@ impl Log {
         );
         tracing::warn!("{sentence}");
         record_set_aside_event(name, &sentence);
+        Ok(())
+    }
+
+    /// Returns the records from `offset` on that have to be set aside before their removal, if there are any.
+    pub(in crate::log) fn plan_cut(
+        &mut self,
+        offset: i64,
+        is_full_cut: bool,
+        cause: Cause,
+        now_ms: i64,
+    ) -> Result<Option<(Scope, Note)>, LogError> {
+        // Premise: records below the log's start are deleted, and the copy of a move has only records of its original.
+        let has_nothing_to_keep = offset.max(self.log_start()) >= self.state.log_end
+            || self.state.dir.to_string_lossy().ends_with("-future");
+        if has_nothing_to_keep
+            || self.set_aside.is_off
+            || mutants::is_active(Mutant::CutWithoutCopy)
+        {
+            return Ok(None);
+        }
+
+        let scope = self.find_scope(offset, is_full_cut);
+        let scope = self.poison_on_error(scope)?;
+        let note = Note {
+            first_offset: scope.first_offset.max(self.log_start()),
+            end_offset: self.state.log_end,
+            high_watermark: self.read_acknowledged_end(),
+            time_ms: now_ms,
+            cause,
+        };
+        Ok(Some((scope, note)))
+    }
+
+    pub(in crate::log) fn keeps_cuts(&self) -> bool {
+        !self.set_aside.is_off
+    }
+
+    /// Copies bytes of a segment into a new file.
+    pub(in crate::log) fn copy_bytes(
+        &mut self,
+        index: usize,
+        bytes: Range<u64>,
+        to: &Path,
+    ) -> io::Result<()> {
+        debug_assert!(
+            bytes.end <= self.state.segments[index].size(),
+            "{}: {bytes:?}",
+            self.state.name
+        );
+        self.state.segments[index].copy_data(bytes, to)
+    }
+
+    /// Syncs the data of those of these segments that no flush has covered.
+    pub(in crate::log) fn sync_segments(&mut self, indexes: Range<usize>) -> io::Result<()> {
+        let first_unflushed = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
+        let unflushed = indexes.start.max(first_unflushed).min(indexes.end)..indexes.end;
+        for segment in self.state.segments.range_mut(unflushed) {
+            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
+            file::sync(&*segment.handle()?).map_err(|e| io::Error::other(e.to_string()))?;
+        }
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use super::Log;
 use crate::log::files::error::LogError;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::log) struct SoleIsr {
+pub(super) struct SoleIsr {
     /// The last leader epoch in which this broker was the whole ISR, with all earlier records on its disk.
     pub(in crate::log) epoch: Option<LeaderEpoch>,
     pub(super) pending: Option<PendingEpoch>,

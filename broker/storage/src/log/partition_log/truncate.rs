@@ -10,9 +10,32 @@ use crate::log::files::file::Disk;
 use crate::log::segment::{Segment, to_io_error};
 use crate::log::state::cut::Prepared;
 
+/// The part of a log that a truncation has to remove.
+pub(in crate::log) enum Truncation {
+    Nothing,
+    Tail,
+    All,
+}
+
 impl Log {
+    /// Returns the part that is due for a truncation to `offset`. No record is removed yet.
+    pub(in crate::log) fn begin_truncation(&mut self, offset: i64) -> Result<Truncation, LogError> {
+        self.check_usable()?;
+        if offset >= self.state.log_end {
+            // A leader that wrote nothing in its epoch may still have left an entry.
+            self.state.epochs.truncate_from_end(self.state.log_end);
+            return Ok(Truncation::Nothing);
+        }
+        if self.state.segments[0].base_offset > offset {
+            return Ok(Truncation::All);
+        }
+
+        self.check_cut_is_known(offset)?;
+        Ok(Truncation::Tail)
+    }
+
     /// Fails if damage that is not inspected yet hides where an offset lies. A cut there could leave a gap.
-    pub(in crate::log) fn check_cut_is_known(&mut self, offset: i64) -> Result<(), LogError> {
+    fn check_cut_is_known(&mut self, offset: i64) -> Result<(), LogError> {
         match self.read(offset.max(self.log_start()), 1, Isolation::LogEnd, false, Disk::Wait) {
             Err(LogError::Missing { partition, missing }) if missing.offsets.is_empty() => {
                 Err(LogError::Missing { partition, missing })
@@ -27,7 +50,7 @@ impl Log {
         // Premise: no client and no leader was sent an acknowledgement beyond `written_end`.
         let offset = self.free_space.written_end;
         if offset >= self.state.log_end {
-            return self.truncate_to(offset, now_ms).map(drop);
+            return self.begin_truncation(offset).map(drop);
         }
         self.remove_from(offset, None, now_ms)
     }
@@ -39,6 +62,12 @@ impl Log {
         aside: Option<Prepared>,
         now_ms: i64,
     ) -> Result<(), LogError> {
+        debug_assert!(
+            offset < self.state.log_end,
+            "{}: nothing to remove at {offset}",
+            self.state.name
+        );
+
         tracing::info!("[{}] Truncating to offset {offset}", self.state.name);
         let note = self.commit_note();
         let removed =

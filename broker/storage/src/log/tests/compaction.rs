@@ -58,7 +58,7 @@ fn job(log: &Log, now_ms: i64) -> Job {
     Job {
         dirty: DirtyRange::from_summary(&summary, &clock, &mut FromFiles(&summary)).unwrap(),
         summary,
-        producers: log.last_of_producers(),
+        producers: last_of_producers(log),
         clock,
         purgeable_end: log.high_watermark(),
         gives_up_hold: false,
@@ -87,7 +87,7 @@ pub(super) fn give_up_hold(log: &mut Log, now_ms: i64) -> Stats {
 fn run(job: Job, log: &mut Log, buffers: CleanerBuffers) -> Result<Stats, CleanError> {
     let summary = job.summary.clone();
     let (end, stats) = job.run(buffers, &mut Here { log, summary })?;
-    log.record_cleaned(&job.summary, end, stats);
+    log.record_cleaned(&job.summary, end, stats.deletion_bytes);
     Ok(stats)
 }
 
@@ -232,7 +232,7 @@ impl World {
                 let (start, stable) = (self.log.log_start(), self.log.last_stable());
                 let to = start + ((stable - start) as f64 * share) as i64;
                 self.log.advance_log_start(to).unwrap();
-                self.log.delete_old_segments(self.now).unwrap();
+                delete_old_segments(&mut self.log, self.now).unwrap();
             }
             Op::Flush => self.log.flush(self.now).unwrap(),
             Op::Reopen => {
@@ -363,7 +363,7 @@ impl World {
     fn truncate(&mut self, share: f64) {
         let (from, end) = (self.log.high_watermark(), self.log.log_end());
         let to = self.end_of_batch(from, end, share);
-        self.log.truncate_to(to, self.now).unwrap();
+        truncate_to(&mut self.log, to, self.now).unwrap();
         let end = self.log.log_end();
         self.rows.retain(|(row, _)| row.0 < end);
         self.ends.retain(|of| of.0 < end);
@@ -570,10 +570,13 @@ fn a_log_that_was_cut_or_deleted_meanwhile_takes_nothing() {
         let (dir, mut log) = filled(300);
         let job = job(&log, NOW);
         match what {
-            0 => drop(log.truncate_to(log.log_end() - 1, NOW).unwrap()),
+            0 => {
+                let last = log.log_end() - 1;
+                truncate_to(&mut log, last, NOW).unwrap();
+            }
             1 => {
                 log.advance_log_start(log.summary().segments[3].base_offset).unwrap();
-                log.delete_old_segments(NOW).unwrap();
+                delete_old_segments(&mut log, NOW).unwrap();
             }
             _ => log = fresh(compacted()).1,
         }

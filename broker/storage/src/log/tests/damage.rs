@@ -118,7 +118,7 @@ fn a_log_whose_first_batch_is_damaged_is_written_and_truncated() {
     append(&mut log, &[vec![20; 300]], NOW);
     assert_eq!(offsets(&mut log, 2), Vec::from_iter(2..21));
     for end in [10, 2] {
-        assert!(log.truncate_to(end, NOW).unwrap());
+        assert!(truncate_to(&mut log, end, NOW).unwrap());
         append(&mut log, &[vec![1; 300]], NOW);
         assert_eq!(log.log_end(), end + 1);
     }
@@ -202,7 +202,7 @@ fn retention_keeps_the_marker_of_a_requested_start() {
     }
     let start = log.log_end() - 1;
     log.delete_on_request(start).unwrap();
-    assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+    assert_eq!(delete_old_segments(&mut log, NOW).unwrap(), 1);
     assert!(dir.path().join(format!("log-start-{start}")).exists());
 }
 
@@ -219,7 +219,7 @@ fn wrong_index_misplaces_no_truncation() {
     std::fs::write(&index, entry.repeat(count)).unwrap();
 
     // A follower's truncation waits for the new index. The removal of a failed append cannot wait.
-    assert!(matches!(log.truncate_to(5, NOW), Err(LogError::Missing { .. })));
+    assert!(matches!(truncate_to(&mut log, 5, NOW), Err(LogError::Missing { .. })));
     log.state_mut().segments.active_mut().truncate_to(5, None, NOW).unwrap();
     assert_eq!(std::fs::read(path(dir.path(), ".log")).unwrap().len(), 5 * size);
 }

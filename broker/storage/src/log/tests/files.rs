@@ -177,7 +177,7 @@ fn renamed_log_syncs_and_removes_its_files() {
         append(&mut log, &[vec![0; 200]], NOW);
     }
     log.advance_log_start(log.log_end()).unwrap();
-    assert!(log.delete_old_segments(NOW).unwrap() > 0);
+    assert!(delete_old_segments(&mut log, NOW).unwrap() > 0);
     std::fs::rename(&before, &after).unwrap();
     log.set_dir(&after);
     let jobs = log.take_flush_jobs();
@@ -260,7 +260,7 @@ fn queued_flushes_hold_no_descriptor_and_outlast_their_segments() {
     assert_eq!(paths.filter(|path| path.starts_with(dir.path())).count(), 1);
 
     log.advance_log_start(log.state().segments[2].base_offset).unwrap();
-    assert_eq!(log.delete_old_segments(NOW).unwrap(), 2);
+    assert_eq!(delete_old_segments(&mut log, NOW).unwrap(), 2);
     for job in jobs {
         log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
     }

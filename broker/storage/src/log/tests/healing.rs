@@ -237,7 +237,7 @@ impl Replica {
     fn scrub(&mut self) -> usize {
         let mut offset = 0;
         let mut count = 0;
-        while let Some(inspection) = self.log.inspection_from(offset) {
+        while let Some(inspection) = inspection_from(&self.log, offset) {
             offset = inspection.base_offset() + 1;
             count += self.log.apply_findings(inspection.run(&mut |_| true).unwrap());
         }
@@ -252,7 +252,7 @@ impl Replica {
     ) -> Option<(Repaired, usize)> {
         let ids: Vec<BrokerId> = (0..peers.len() as i32).map(BrokerId).collect();
         let room = Room::Simulated(self.spare_bytes);
-        let mut repair = self.log.plan_repair(offset, &ids, room, self.now_ms).unwrap()?;
+        let mut repair = plan_repair(&mut self.log, offset, &ids, room, self.now_ms).unwrap()?;
         let mut fetched = 0;
         while let Some((peer, wanted)) = repair.question() {
             let answer = peers[peer.get() as usize].answer(wanted.start);
@@ -276,7 +276,7 @@ impl Replica {
             };
             fetched += bytes;
             if let RepairOutcome::Stalled { next_offset } =
-                self.log.finish_repair(repaired, self.now_ms).unwrap()
+                finish_repair(&mut self.log, repaired, self.now_ms).unwrap()
             {
                 offset = next_offset;
             }
@@ -447,7 +447,7 @@ fn crash_at_any_rename_of_a_repair_leaves_a_log_that_heals() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let finished = replica.log.finish_repair(repaired, NOW);
+        let finished = finish_repair(&mut replica.log, repaired, NOW);
         let has_crashed = file::crash::at_rename(None);
 
         // Apache's broker would take the data without its indexes.
@@ -601,11 +601,11 @@ fn gap_of_the_leader_does_not_count_against_the_followers_disk() {
     follower.log.skip_missing(20, &[], NOW).unwrap();
     follower.catch_up(&history);
     let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
-    assert!(follower.log.fills_inherited_gap(&repaired));
-    follower.log.finish_repair(repaired, NOW).unwrap();
+    assert!(fills_inherited_gap(&follower.log, &repaired));
+    finish_repair(&mut follower.log, repaired, NOW).unwrap();
 
     follower.flip(18, 100);
     follower.scrub();
     let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
-    assert!(!follower.log.fills_inherited_gap(&repaired));
+    assert!(!fills_inherited_gap(&follower.log, &repaired));
 }

@@ -53,7 +53,8 @@ fn a_transaction_that_has_ended_is_not_open_again_when_its_producer_has_expired(
     for _ in 0..3 {
         append(&mut log, &[vec![3]], later);
     }
-    log.truncate_to(log.log_end() - 1, later).unwrap();
+    let last_offset = log.log_end() - 1;
+    truncate_to(&mut log, last_offset, later).unwrap();
     log.set_high_watermark(log.log_end());
     assert_eq!(log.last_stable(), log.log_end());
 }
@@ -66,7 +67,7 @@ fn snapshot_below_the_first_segment_opens_no_transaction() {
         .unwrap();
     let snapshot = log.state_mut().producers.take_snapshot().unwrap().unwrap();
     let content = std::fs::read(&snapshot).unwrap();
-    log.truncate_fully(1000, NOW).unwrap();
+    truncate_fully(&mut log, 1000, NOW).unwrap();
     append(&mut log, &[vec![3]], NOW);
     std::fs::write(snapshot, content).unwrap();
 

@@ -3,7 +3,7 @@
 use broker_common::clock::AgeClock;
 
 use super::*;
-use crate::log::jobs::retention::Kept;
+use crate::log::jobs::retention::{Kept, retention_reason};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
@@ -22,11 +22,11 @@ proptest! {
         }
         log.set_high_watermark(high_watermark.min(log.log_end()));
         log.advance_log_start(start.min(log.high_watermark())).unwrap();
-        let kept = log.retention_reason(&AgeClock::trusted(NOW)).unwrap();
-        prop_assert_eq!(kept == Kept::Due, log.delete_old_segments(NOW).unwrap() > 0);
+        let kept = retention_reason(&mut log, &AgeClock::trusted(NOW)).unwrap();
+        prop_assert_eq!(kept == Kept::Due, delete_old_segments(&mut log, NOW).unwrap() > 0);
         if kept == Kept::Unreplicated {
             log.set_high_watermark(log.log_end());
-            prop_assert!(log.delete_old_segments(NOW).unwrap() > 0);
+            prop_assert!(delete_old_segments(&mut log, NOW).unwrap() > 0);
         }
     }
 }
@@ -34,12 +34,12 @@ proptest! {
 #[test]
 fn kept_segment_names_the_setting_that_keeps_it() {
     let (_dir, mut log) = fresh(config());
-    assert_eq!(log.explain_kept(&AgeClock::trusted(NOW)).unwrap(), "t-0 has no records.");
+    assert_eq!(explain_kept(&mut log, &AgeClock::trusted(NOW)).unwrap(), "t-0 has no records.");
     append(&mut log, &[vec![1; 10]], NOW - 1000);
     let mut assert_reason = |delete, retention_ms, high_watermark, reason: &str| {
         log.set_config(LogConfig { delete, retention_ms, ..config() });
         log.set_high_watermark(high_watermark);
-        let sentence = log.explain_kept(&AgeClock::trusted(NOW)).unwrap();
+        let sentence = explain_kept(&mut log, &AgeClock::trusted(NOW)).unwrap();
         assert!(sentence.contains(reason), "{sentence}");
     };
     assert_reason(false, 5, 1, "cleanup.policy does not contain delete");

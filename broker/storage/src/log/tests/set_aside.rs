@@ -44,7 +44,7 @@ fn truncation_sets_aside_exactly_what_it_removes() {
         [100, 40_000].into_iter().flat_map(|size| [0, 5, 6, 9, 17].map(|to| (size, to)))
     {
         let (dir, mut log) = filled(18, size);
-        log.truncate_to(to, NOW).unwrap();
+        truncate_to(&mut log, to, NOW).unwrap();
         let cuts = set_aside::list(dir.path()).unwrap();
         assert!(cuts.len() == 1 && cuts[0].is_committed(), "{cuts:?}");
         append(&mut log, &[vec![99; size]], NOW);
@@ -61,7 +61,7 @@ fn whole_segments_and_large_tails_are_not_copied() {
     let (dir, mut log) = filled(18, 40_000);
     let inode = |path: &Path| path.metadata().unwrap().ino();
     let before = [5, 10, 15].map(|base| inode(&dir.path().join(segment::file_name(base, ".log"))));
-    log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut log, 6, NOW).unwrap();
     let cut = set_aside::list(dir.path()).unwrap().remove(0);
     let after: Vec<u64> = cut.files.iter().map(|file| inode(file)).collect();
     assert_eq!(after[1..], before[1..]);
@@ -75,9 +75,9 @@ fn crash_at_any_rename_of_a_truncation_loses_no_record() {
             let (dir, mut log) = filled(18, size);
             file::crash::at_rename(Some(step));
             let done = if is_full_cut {
-                log.truncate_fully(0, NOW)
+                truncate_fully(&mut log, 0, NOW)
             } else {
-                log.truncate_to(6, NOW).map(drop)
+                truncate_to(&mut log, 6, NOW).map(drop)
             };
             file::crash::at_rename(None);
             drop(log);
@@ -103,7 +103,7 @@ fn full_truncation_keeps_only_records_from_the_new_start_on() {
     for (start, kept) in [(30, 0..0), (18, 0..0), (7, 7..18), (0, 3..18)] {
         let (dir, mut log) = filled(18, 100);
         log.advance_log_start(3).unwrap();
-        log.truncate_fully(start, NOW).unwrap();
+        truncate_fully(&mut log, start, NOW).unwrap();
         assert_eq!(all_set_aside(dir.path()), Vec::from_iter(kept));
     }
 }
@@ -114,13 +114,13 @@ fn full_disk_delays_the_cut_of_committed_records_only() {
     log.tolerate_full_disk(BrokerId(1));
     log.set_high_watermark(12);
     file::crash::set_disk_full(true);
-    assert!(matches!(log.truncate_to(11, NOW), Err(LogError::DiskFull { .. })));
-    assert!(matches!(log.truncate_fully(0, NOW), Err(LogError::DiskFull { .. })));
+    assert!(matches!(truncate_to(&mut log, 11, NOW), Err(LogError::DiskFull { .. })));
+    assert!(matches!(truncate_fully(&mut log, 0, NOW), Err(LogError::DiskFull { .. })));
     assert_eq!(log.log_end(), 18);
-    log.truncate_to(12, NOW).unwrap();
+    truncate_to(&mut log, 12, NOW).unwrap();
     assert_eq!((log.log_end(), all_set_aside(dir.path())), (12, vec![]));
     file::crash::set_disk_full(false);
-    log.truncate_to(11, NOW).unwrap();
+    truncate_to(&mut log, 11, NOW).unwrap();
     assert_eq!(all_set_aside(dir.path()), [11]);
 }
 
@@ -128,26 +128,26 @@ fn full_disk_delays_the_cut_of_committed_records_only() {
 fn uncommitted_tail_is_kept_and_marked() {
     let (dir, mut log) = filled(4, 100);
     log.set_high_watermark(2);
-    log.truncate_to(2, NOW).unwrap();
-    log.truncate_to(1, NOW).unwrap();
+    truncate_to(&mut log, 2, NOW).unwrap();
+    truncate_to(&mut log, 1, NOW).unwrap();
     let cuts = set_aside::list(dir.path()).unwrap();
     let found: Vec<_> = cuts.iter().map(|cut| (cut.is_committed(), offsets_of(cut))).collect();
     assert_eq!(found, [(false, vec![2, 3]), (true, vec![1])]);
     log.set_keeps_cuts(false);
-    log.truncate_to(0, NOW).unwrap();
+    truncate_to(&mut log, 0, NOW).unwrap();
     assert_eq!(set_aside::list(dir.path()).unwrap(), cuts);
 }
 
 #[test]
 fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
     let (dir, mut log) = filled(18, 100);
-    log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut log, 6, NOW).unwrap();
     let other = tempfile::tempdir().unwrap();
     let folder = other.path().join("t-0.1-future");
     file::create_dir(&folder).unwrap();
     let mut copy = open_log(&folder, options(config())).unwrap();
     append(&mut copy, &[vec![0; 100]], NOW);
-    copy.truncate_to(0, NOW).unwrap();
+    truncate_to(&mut copy, 0, NOW).unwrap();
     for _ in 0..2 {
         copy_cuts(dir.path(), &folder).unwrap();
         assert_eq!(all_set_aside(&folder), Vec::from_iter(6..18));

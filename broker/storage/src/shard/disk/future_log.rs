@@ -8,7 +8,8 @@ use bytes::Bytes;
 use proto_runtime::process::clock::now_ms;
 
 use crate::log::{
-    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, file, valid_batch_prefix,
+    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, append_fetched, file,
+    truncate_to, valid_batch_prefix,
 };
 use crate::partition::follower::{EpochEnd, cut_by_epoch};
 use crate::shard::partition::Partition;
@@ -49,11 +50,11 @@ pub(super) fn apply_to_copy(
         let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);
         let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
         let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
-        copy.truncate_to(cut.offset, now_ms())?;
+        truncate_to(copy, cut.offset, now_ms())?;
         return Ok(0);
     }
     if !records.is_empty() {
-        copy.append_as_follower(records, now_ms())?;
+        append_fetched(copy, records, now_ms())?;
     }
     Ok(records.len())
 }
@@ -159,7 +160,7 @@ mod tests {
             builder.append(1, None, Some(b"value"), std::iter::empty());
             let mut bytes = builder.build().unwrap();
             set_leader_epoch(&mut bytes, *epoch);
-            log.append_as_follower(&bytes.into(), 1).unwrap();
+            append_fetched(&mut log, &bytes.into(), 1).unwrap();
         }
         log
     }

@@ -22,7 +22,7 @@ use super::future_log::{
     swap_on_shard,
 };
 use super::retirement::Fate;
-use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file, open_log};
+use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file, open_log, truncate_fully};
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::dirs::{delete_name, future_name, stray_name};
@@ -425,7 +425,7 @@ impl Shared {
                         Replaced::Outdated(back, now) => {
                             copy = back;
                             original = now;
-                            copy.truncate_fully(original.start, now_ms())?;
+                            truncate_fully(&mut copy, original.start, now_ms())?;
                         }
                     }
                 }
@@ -436,7 +436,7 @@ impl Shared {
                 }
                 // it was deleted from the log's start, or cut to less than the copy has
                 Err(LogError::OffsetOutOfRange { start, .. }) => {
-                    copy.truncate_fully(start, now_ms())?;
+                    truncate_fully(&mut copy, start, now_ms())?;
                 }
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
@@ -479,7 +479,7 @@ impl Shared {
         }
 
         let mut copy = open_log(folder, empty_log_options(partition, config))?;
-        copy.truncate_fully(original.start, now_ms())?;
+        truncate_fully(&mut copy, original.start, now_ms())?;
         Ok((copy, original))
     }
 

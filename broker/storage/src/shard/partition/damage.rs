@@ -5,7 +5,10 @@ use std::sync::atomic::Ordering;
 use broker_common::ids::BrokerId;
 
 use super::{Partition, Role};
-use crate::log::{Findings, LogError, Repair, RepairOutcome, Repaired, Room};
+use crate::log::{
+    Findings, LogError, Repair, RepairOutcome, Repaired, Room, fills_inherited_gap, finish_repair,
+    plan_repair,
+};
 
 /// A damaged leader looks for a successor for this long. Two damaged replicas then exchange the leadership no more often.
 const HANDOVER_INTERVAL_MS: i64 = 30_000;
@@ -47,7 +50,7 @@ impl Partition {
         if matches!(self.role(), Role::Unknown) || self.is_of_former_topic {
             return Ok(None);
         }
-        self.log.plan_repair(offset, peers, room, now_ms)
+        plan_repair(&mut self.log, offset, peers, room, now_ms)
     }
 
     pub fn finish_repair(
@@ -56,8 +59,8 @@ impl Partition {
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
         let offsets = repaired.describe_offsets();
-        let is_own_damage = !self.log.fills_inherited_gap(&repaired);
-        let outcome = self.log.finish_repair(repaired, now_ms)?;
+        let is_own_damage = !fills_inherited_gap(&self.log, &repaired);
+        let outcome = finish_repair(&mut self.log, repaired, now_ms)?;
 
         if outcome == RepairOutcome::Healed {
             self.context.damage.repairs.fetch_add(1, Ordering::AcqRel);

@@ -12,7 +12,7 @@ use broker_common::ids::LeaderEpoch;
 use bytes::Bytes;
 
 use super::{Partition, Role};
-use crate::log::{EpochEnd, LogError};
+use crate::log::{EpochEnd, LogError, append_fetched};
 use crate::metadata::is_internal;
 use crate::mutants::{self, Mutant};
 use crate::partition::Withdrawal;
@@ -89,7 +89,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<(), LogError> {
         if self.has_room() {
-            match self.log.append_as_follower(records, now_ms) {
+            match append_fetched(&mut self.log, records, now_ms) {
                 Err(LogError::DiskFull { .. }) => {}
                 appended => {
                     self.room.behind_at_ms = None;

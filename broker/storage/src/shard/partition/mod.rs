@@ -24,7 +24,7 @@ use super::shared::requests::{AppendCondition, AppendItem, ReadItem};
 use super::shared::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Gauge, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
-    ProducerTxnStatus, ReadLimits, ReadPlan,
+    ProducerTxnStatus, ReadLimits, ReadPlan, follow_start,
 };
 use crate::mutants::{self, Mutant};
 use crate::partition::Assignment;
@@ -466,7 +466,8 @@ impl Partition {
         }
 
         let leaders_start = LeadersStart { offset: log_start, end_offset: high_watermark };
-        self.log.follow_start(leaders_start, self.has_room(), now_ms)?;
+        let has_room = self.has_room();
+        follow_start(&mut self.log, leaders_start, has_room, now_ms)?;
         self.context.limiter.count_append(records.len());
         Ok(end)
     }

@@ -1,7 +1,7 @@
 //! High watermarks that a crash finds only in the notes of the logs.
 
 use super::*;
-use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint, open_log};
+use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint, open_log, truncate_to};
 
 /// A log directory whose checkpoint has the high watermark 0 for one log.
 struct World {
@@ -74,7 +74,7 @@ fn crash_keeps_the_high_watermark_of_a_note() {
 fn note_follows_rolls_and_truncations() {
     for (cut_at, expected) in [(10, 7), (9, 7), (7, 7), (5, 5), (1, 1), (0, 0)] {
         let Some(mut world) = World::with_note() else { return };
-        world.log.truncate_to(cut_at, 0).unwrap();
+        truncate_to(&mut world.log, cut_at, 0).unwrap();
         world.append(20);
         assert_eq!(world.crash(), expected, "cut at {cut_at}");
     }

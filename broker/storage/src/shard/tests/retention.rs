@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use broker_common::clock::{Clock, STEP_DOUBT_MS};
 
 use super::*;
-use crate::log::{LoadOptions, open_log};
+use crate::log::{LoadOptions, delete_emptied_segments, open_log};
 
 /// The timestamp of [`records`].
 const WRITTEN_MS: i64 = 1_700_000_000_000;
@@ -134,7 +134,7 @@ fn log_start_moves_only_over_committed_records_and_for_the_current_leader() {
     let mut world = World::new(LogConfig::default());
     world.change(|hosted| {
         assert!(hosted.log.advance_log_start(4).is_err());
-        hosted.log.delete_emptied_segments(WRITTEN_MS).unwrap();
+        delete_emptied_segments(&mut hosted.log, WRITTEN_MS).unwrap();
         hosted.become_follower(&assigned(2, 4, &[1, 2]));
         assert!(hosted.append_as_follower(&Bytes::new(), LeaderEpoch(3), 3, 3, 0).is_err());
         assert_eq!((hosted.log.log_start(), hosted.log.first_segment()), (0, 0));

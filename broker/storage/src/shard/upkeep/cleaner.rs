@@ -16,7 +16,7 @@ use proto_runtime::process::disk_space::Volume;
 
 use crate::log::{
     CleanError, CleanedSegment, CleanerHost, DirtyRange, FromFiles, HoldCost, Job, LastOf,
-    LogSummary, Stats, file, remove_unfinished,
+    LogSummary, Stats, file, last_of_producers, remove_unfinished,
 };
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
@@ -231,7 +231,7 @@ impl Thread {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
             Ok(hosted.may_compact().then(|| Described {
                 summary: hosted.log.summary(),
-                producers: hosted.log.last_of_producers(),
+                producers: last_of_producers(&hosted.log),
                 purgeable_end: hosted.purgeable_end(),
                 is_moving: hosted.is_being_copied(),
                 has_damage: hosted.log.state().stops_compaction(),
@@ -341,7 +341,7 @@ impl Thread {
         file::sync_dir(&summary.dir)?;
         let summary = summary.clone();
         let reported = self.shards.blocking_run_on(partition, move |hosted| {
-            hosted.log.record_cleaned(&summary, end, stats);
+            hosted.log.record_cleaned(&summary, end, stats.deletion_bytes);
             Ok(())
         });
         reported.map_err(|_| CleanError::GivenUp)

@@ -3,7 +3,7 @@
 use broker_common::clock::AgeClock;
 use broker_common::ids::BrokerId;
 
-use crate::log::{LogError, RetentionReport};
+use crate::log::{LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept};
 use crate::mutants::{self, Mutant};
 use crate::shard::partition::{Partition, Role};
 
@@ -74,7 +74,7 @@ impl Partition {
             return Ok(());
         }
         if self.context.full.contains_log(self.log.dir()) {
-            self.log.delete_emptied_segments(clock.wall_ms())?;
+            delete_emptied_segments(&mut self.log, clock.wall_ms())?;
         }
         report.apply(&mut self.log, clock)
     }
@@ -82,11 +82,12 @@ impl Partition {
     /// Explains why the oldest segment is not deleted at this time of day.
     pub fn explain_kept(&mut self, wall_ms: i64) -> Result<String, LogError> {
         if let Some(why) = self.why_paused() {
-            return Ok(self
-                .log
-                .describe_kept(&format!("{why}, so nothing is deleted or compacted")));
+            return Ok(describe_kept(
+                &self.log,
+                &format!("{why}, so nothing is deleted or compacted"),
+            ));
         }
-        let kept = self.log.explain_kept(&self.context.clock_watch.read(wall_ms))?;
+        let kept = explain_kept(&mut self.log, &self.context.clock_watch.read(wall_ms))?;
         Ok(kept + &self.explain_limit())
     }
 }

@@ -25,18 +25,16 @@ use std::collections::HashMap;
 use crate::log::partition_log::Log;
 use clean::LastOf;
 
-impl Log {
-    /// Returns the last committed batch of each producer in this log.
-    pub fn last_of_producers(&self) -> HashMap<i64, LastOf> {
-        let all = self.state.producers.producers().iter();
-        all.map(|(id, producer)| {
-            // A later batch may be truncated, and a replica that copies this one may never get it.
-            let committed =
-                producer.batches.iter().rfind(|batch| batch.last_offset < self.high_watermark);
-            let data = committed.or(producer.batches.back());
-            let last = data.map_or(LastOf::Marker(producer.epoch), |b| LastOf::Data(b.last_offset));
-            (*id, last)
-        })
-        .collect()
-    }
+/// Returns the last committed batch of each producer in this log.
+pub fn last_of_producers(log: &Log) -> HashMap<i64, LastOf> {
+    let all = log.state().producers.producers().iter();
+    all.map(|(id, producer)| {
+        // A later batch may be truncated, and a replica that copies this one may never get it.
+        let committed =
+            producer.batches.iter().rfind(|batch| batch.last_offset < log.high_watermark());
+        let data = committed.or(producer.batches.back());
+        let last = data.map_or(LastOf::Marker(producer.epoch), |b| LastOf::Data(b.last_offset));
+        (*id, last)
+    })
+    .collect()
 }

@@ -3,15 +3,17 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
-use broker_common::log_files::{AbortedTxn, Continuity};
+use broker_common::log_files::Continuity;
 use proto::records::Batch;
 
 use super::RepairOutcome;
+use super::install::on_repair_failed;
 use super::pieces::{READ_BYTES, RebuildError};
 use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::files::missing::{RepairState, describe_offsets};
 use crate::log::partition_log::Log;
+use crate::log::partition_log::install::Replayed;
 use crate::log::segment::batches::marker_of;
 use crate::log::segment::scan::Step;
 use crate::log::segment::{REPAIRED, Segment, file_name};
@@ -32,8 +34,8 @@ enum Subject {
 /// A closed segment to be read.
 #[derive(Debug)]
 struct Source {
-    serial: u64,
-    offsets: Range<i64>,
+    pub(in crate::log) serial: u64,
+    pub(in crate::log) offsets: Range<i64>,
     size: u64,
 }
 
@@ -50,23 +52,16 @@ struct LogChanged;
 #[derive(Debug)]
 pub(super) struct Derivation {
     subject: Subject,
-    name: String,
-    dir: PathBuf,
-    lineage: Lineage,
+    pub(in crate::log) name: String,
+    pub(in crate::log) dir: PathBuf,
+    pub(in crate::log) lineage: Lineage,
     /// The segments from the log's first one on.
     sources: Vec<Source>,
     /// The index of the first source whose results are wanted. Earlier ones are read only if no snapshot replaces them.
     first_wanted: usize,
     /// Compaction may have passed the snapshots below this offset.
-    cleaned_to: i64,
+    pub(in crate::log) cleaned_to: i64,
     index_interval_bytes: u64,
-}
-
-/// The transactions of one source.
-#[derive(Debug)]
-struct Replayed {
-    aborted: Vec<AbortedTxn>,
-    stable_end: i64,
 }
 
 #[derive(Debug)]
@@ -94,11 +89,11 @@ impl Derivation {
 
     pub(super) fn of_producers(log: &Log, unread: Range<i64>) -> Self {
         // Any snapshot of a compacted log may have a transaction whose marker is removed by now.
-        let is_compacted = log.state.may_be_compacted(log.log_start());
+        let is_compacted = log.state().may_be_compacted(log.log_start());
         let first =
-            if is_compacted { 0 } else { log.state.segments.index_of(unread.start).unwrap_or(0) };
+            if is_compacted { 0 } else { log.state().segments.index_of(unread.start).unwrap_or(0) };
         let mut derivation =
-            Self::new(log, Subject::Producers(unread), first..log.state.segments.active_index());
+            Self::new(log, Subject::Producers(unread), first..log.state().segments.active_index());
         if is_compacted {
             derivation.cleaned_to = i64::MAX;
         }
@@ -107,25 +102,25 @@ impl Derivation {
 
     fn new(log: &Log, subject: Subject, wanted: Range<usize>) -> Self {
         debug_assert!(
-            wanted.end < log.state.segments.len(),
+            wanted.end < log.state().segments.len(),
             "{}: only closed segments are read",
-            log.state.name
+            log.name()
         );
         let sources =
-            log.state.segments.range(..wanted.end).enumerate().map(|(index, segment)| Source {
+            log.state().segments.range(..wanted.end).enumerate().map(|(index, segment)| Source {
                 serial: segment.serial,
-                offsets: segment.base_offset..log.state.end_of_segment(index),
+                offsets: segment.base_offset..log.state().end_of_segment(index),
                 size: segment.size(),
             });
         Self {
             subject,
-            name: log.state.name.clone(),
-            dir: log.state.dir.clone(),
-            lineage: log.state.segments.lineage(),
+            name: log.name().to_owned(),
+            dir: log.dir().to_owned(),
+            lineage: log.state().segments.lineage(),
             sources: sources.collect(),
             first_wanted: wanted.start,
-            cleaned_to: log.state.cleaned_to.unwrap_or(0),
-            index_interval_bytes: log.state.config.index_interval_bytes,
+            cleaned_to: log.cleaned_to().unwrap_or(0),
+            index_interval_bytes: log.config().index_interval_bytes,
         }
     }
 
@@ -224,17 +219,17 @@ impl Derivation {
     fn locate(&self, log: &Log) -> Result<Vec<Place>, LogChanged> {
         let is_same_subject = match &self.subject {
             Subject::Producers(unread) => {
-                log.state.damage.unread.offsets().as_ref() == Some(unread)
+                log.state().damage.unread.offsets().as_ref() == Some(unread)
             }
             Subject::Indexes | Subject::Aborts => true,
         };
-        if self.lineage != log.state.segments.lineage() || !is_same_subject {
+        if self.lineage != log.state().segments.lineage() || !is_same_subject {
             return Err(LogChanged);
         }
 
-        let locate = |source: &Source| match log.state.segments.index_of(source.offsets.start) {
+        let locate = |source: &Source| match log.state().segments.index_of(source.offsets.start) {
             None => Ok(Place::Deleted),
-            Some(index) if log.state.segments[index].serial == source.serial => {
+            Some(index) if log.state().segments[index].serial == source.serial => {
                 Ok(Place::At(index))
             }
             Some(_) => Err(LogChanged),
@@ -252,17 +247,10 @@ impl Derivation {
     ) -> Result<bool, LogError> {
         for (place, replayed) in places.iter().zip(replayed) {
             let Place::At(index) = *place else { continue };
-            if !log.store_aborted(index, &replayed.aborted)? {
+            let snapshot = self.temporary_path(log.state().end_of_segment(index), ".snapshot");
+            let is_stale = self.subject != Subject::Aborts;
+            if !log.install_transactions(index, replayed, &snapshot, is_stale)? {
                 return Ok(false);
-            }
-            log.state.segments[index].txns.stable_end = replayed.stable_end;
-
-            // A snapshot that is not stale may know more than the batches: markers whose loss was accepted.
-            let end = log.state.end_of_segment(index);
-            if self.subject != Subject::Aborts
-                || !log.state.dir.join(file_name(end, ".snapshot")).exists()
-            {
-                log.state.producers.adopt_snapshot(end, &self.temporary_path(end, ".snapshot"))?;
             }
         }
         if self.subject == Subject::Aborts {
@@ -271,15 +259,8 @@ impl Derivation {
 
         // The rest was appended since the plan, or is small.
         let end = self.sources.last().map_or(0, |source| source.offsets.end);
-        let first = log.state.segments.index_of(end).unwrap_or(0);
-        let is_stored = match log.replay_transactions(first, now_ms) {
-            Err(LogError::Io(error)) => log.poison_on_error(Err(error))?,
-            replayed => replayed? && !log.state.has_damaged_files(),
-        };
-        if is_stored {
-            log.state.set_unread(None);
-        }
-        Ok(is_stored)
+        let first = log.state().segments.index_of(end).unwrap_or(0);
+        log.replay_rest(first, now_ms)
     }
 }
 
@@ -298,7 +279,7 @@ impl Drop for Derivation {
 }
 
 impl Derived {
-    pub(super) fn offsets(&self) -> Range<i64> {
+    pub(in crate::log) fn offsets(&self) -> Range<i64> {
         self.plan.sources.last().map_or(0..0, |source| source.offsets.clone())
     }
 
@@ -309,7 +290,7 @@ impl Derived {
         };
         let was_wrong = places.iter().any(|place| {
             let Place::At(index) = place else { return false };
-            let damage = log.state.segments[*index].damage();
+            let damage = log.state().segments[*index].damage();
             damage.needs_indexes() || damage.has_wrong_txn_index()
         });
         let offsets = describe_offsets(&self.offsets());
@@ -317,8 +298,7 @@ impl Derived {
         match self.output {
             Ok(Output::Indexes(mut rebuilt)) => {
                 if let [Place::At(index)] = places[..] {
-                    let adopted = log.state.segments.adopt_indexes(index, &mut rebuilt);
-                    log.poison_on_error(adopted)?;
+                    log.install_indexes(index, &mut rebuilt)?;
                 }
             }
             Ok(Output::Transactions(replayed)) => {
@@ -327,11 +307,11 @@ impl Derived {
                 }
             }
             Err(error) => {
-                if log.on_repair_failed(error) == Some(RepairState::WaitsForRoom) {
+                if on_repair_failed(log, error) == Some(RepairState::WaitsForRoom) {
                     tracing::warn!(
                         "[{}] A new index waits for free space in {}",
-                        log.state.name,
-                        log.state.dir.display()
+                        log.name(),
+                        log.dir().display()
                     );
                 }
                 return Ok(RepairOutcome::LOG_STALLED);
@@ -341,9 +321,9 @@ impl Derived {
         if !was_wrong {
             return Ok(RepairOutcome::Changed);
         }
-        log.state.report_progress(&format!(
+        log.state().report_progress(&format!(
             "The broker has written the indexes for the {offsets} of {} again.",
-            log.state.name
+            log.name()
         ));
         Ok(RepairOutcome::Healed)
     }

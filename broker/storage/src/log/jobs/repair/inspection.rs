@@ -39,40 +39,37 @@ pub struct Inspection {
     txn_checksum: Option<TxnChecksum>,
 }
 
-impl Log {
-    /// Returns the inspection of the first segment whose base offset is at least `offset`.
-    pub fn inspection_from(&self, offset: i64) -> Option<Inspection> {
-        let index = self.state.segments.partition_point(|segment| segment.base_offset < offset);
-        (index < self.state.segments.len()).then(|| self.inspection_of(index))
-    }
+/// Returns the inspection of the first segment whose base offset is at least `offset`.
+pub fn inspection_from(log: &Log, offset: i64) -> Option<Inspection> {
+    let index = log.state().segments.partition_point(|segment| segment.base_offset < offset);
+    (index < log.state().segments.len()).then(|| inspection_of(log, index))
+}
 
-    /// Returns the inspection of the first suspect segment.
-    pub fn next_inspection(&self) -> Option<Inspection> {
-        let index = self.state.segments.iter().position(|segment| segment.damage().is_suspect())?;
-        Some(self.inspection_of(index))
-    }
+/// Returns the inspection of the first suspect segment.
+pub fn next_inspection(log: &Log) -> Option<Inspection> {
+    let index = log.state().segments.iter().position(|segment| segment.damage().is_suspect())?;
+    Some(inspection_of(log, index))
+}
 
-    fn inspection_of(&self, index: usize) -> Inspection {
-        let segment = &self.state.segments[index];
-        let is_closed = index + 1 < self.state.segments.len();
-        // A batch that is staged is not in the file yet.
-        let end_offset =
-            if is_closed { self.state.end_of_segment(index) } else { self.free_space.written_end };
-        let offsets = segment.base_offset..end_offset.max(segment.base_offset);
-        Inspection {
-            dir: self.state.dir.clone(),
-            serial: segment.serial,
-            lineage: self.state.segments.lineage(),
-            epochs: self.state.epochs.entries_for(&offsets).to_vec(),
-            offsets,
-            size: segment.written_size(),
-            log_start: self.log_start(),
-            is_closed,
-            index_sizes: segment.index_sizes(),
-            txn_checksum: segment.txns.checksum(),
-            is_suspect: segment.damage().is_suspect(),
-            may_be_compacted: self.state.may_be_compacted(segment.base_offset),
-        }
+fn inspection_of(log: &Log, index: usize) -> Inspection {
+    let segment = &log.state().segments[index];
+    let is_closed = index + 1 < log.state().segments.len();
+    // A batch that is staged is not in the file yet.
+    let end_offset = if is_closed { log.state().end_of_segment(index) } else { log.written_end() };
+    let offsets = segment.base_offset..end_offset.max(segment.base_offset);
+    Inspection {
+        dir: log.dir().to_owned(),
+        serial: segment.serial,
+        lineage: log.state().segments.lineage(),
+        epochs: log.state().epochs.entries_for(&offsets).to_vec(),
+        offsets,
+        size: segment.written_size(),
+        log_start: log.log_start(),
+        is_closed,
+        index_sizes: segment.index_sizes(),
+        txn_checksum: segment.txns.checksum(),
+        is_suspect: segment.damage().is_suspect(),
+        may_be_compacted: log.state().may_be_compacted(segment.base_offset),
     }
 }
 

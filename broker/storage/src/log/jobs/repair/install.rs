@@ -1,4 +1,4 @@
-//! Takes the new segments of a repair into the log, on its owner's thread.
+//! Ends a splice or a copy on the thread of the log's owner: sets the damaged files aside, and gives the log the new segments.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,6 +13,7 @@ use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::files::missing::{RepairState, describe_offsets, describe_ranges, overlap};
 use crate::log::jobs::cleaner::clean::remove_unfinished;
+use crate::log::jobs::set_aside::prepare_whole_segments;
 use crate::log::partition_log::Log;
 use crate::log::partition_log::install::Target;
 use crate::log::segment::Segment;
@@ -69,148 +70,119 @@ impl Replacement {
     }
 }
 
-impl Log {
-    /// Ends a splice or a copy. One whose part of the log has changed meanwhile is dropped.
-    pub(super) fn finish_replacement(
-        &mut self,
-        mut repaired: Replacement,
-        now_ms: i64,
-    ) -> Result<RepairOutcome, LogError> {
-        let Some(replaced) = self.find_target(&repaired.target) else {
-            return Ok(RepairOutcome::Changed);
-        };
+/// Ends a splice or a copy. One whose part of the log has changed meanwhile is dropped.
+pub(super) fn finish_replacement(
+    log: &mut Log,
+    mut repaired: Replacement,
+    now_ms: i64,
+) -> Result<RepairOutcome, LogError> {
+    let Some(replaced) = log.find_target(&repaired.target) else {
+        return Ok(RepairOutcome::Changed);
+    };
 
-        let stalled = RepairOutcome::Stalled { next_offset: repaired.target.offsets.end };
-        match std::mem::replace(&mut repaired.segments, Ok(Vec::new())) {
-            Ok(segments) if segments.is_empty() => {
-                let has_given_up =
-                    self.record_unsupplied(&repaired.unsupplied, repaired.state, now_ms)?;
-                Ok(if has_given_up { RepairOutcome::Changed } else { stalled })
+    let stalled = RepairOutcome::Stalled { next_offset: repaired.target.offsets.end };
+    match std::mem::replace(&mut repaired.segments, Ok(Vec::new())) {
+        Ok(segments) if segments.is_empty() => {
+            let has_given_up =
+                log.record_unsupplied(&repaired.unsupplied, repaired.state, now_ms)?;
+            Ok(if has_given_up { RepairOutcome::Changed } else { stalled })
+        }
+        Ok(segments) => install(log, replaced, segments, &repaired, now_ms),
+        Err(error) => {
+            if let Some(state) = on_repair_failed(log, error) {
+                log.record_unsupplied(&repaired.target.damaged, state, now_ms)?;
             }
-            Ok(segments) => self.install(replaced, segments, &repaired, now_ms),
-            Err(error) => {
-                if let Some(state) = self.on_repair_failed(error) {
-                    self.record_unsupplied(&repaired.target.damaged, state, now_ms)?;
-                }
-                Ok(stalled)
-            }
+            Ok(stalled)
         }
     }
+}
 
-    /// Returns the state of the offsets whose repair has failed, or `None` if an inspection comes first.
-    pub(super) fn on_repair_failed(&mut self, error: RebuildError) -> Option<RepairState> {
-        match error {
-            RebuildError::FurtherDamage(base) => {
-                self.suspect_offset(base);
-                None
-            }
-            RebuildError::Io(error) if file::is_full(&error) => Some(RepairState::WaitsForRoom),
-            RebuildError::Io(error) => {
-                tracing::warn!(
-                    "[{}] A repair has failed, and is retried: {error}",
-                    self.state.name
-                );
-                Some(RepairState::Failed)
-            }
+/// Returns the state of the offsets whose repair has failed, or `None` if an inspection comes first.
+pub(super) fn on_repair_failed(log: &mut Log, error: RebuildError) -> Option<RepairState> {
+    match error {
+        RebuildError::FurtherDamage(base) => {
+            log.suspect_offset(base);
+            None
+        }
+        RebuildError::Io(error) if file::is_full(&error) => Some(RepairState::WaitsForRoom),
+        RebuildError::Io(error) => {
+            tracing::warn!("[{}] A repair has failed, and is retried: {error}", log.name());
+            Some(RepairState::Failed)
         }
     }
+}
 
-    /// Premise: the new segments have every intact record of those that they replace, unless it is superseded, deleted or aborted.
-    fn install(
-        &mut self,
-        replaced: Range<usize>,
-        segments: Vec<Segment>,
-        repaired: &Replacement,
-        now_ms: i64,
-    ) -> Result<RepairOutcome, LogError> {
-        let base = segments[0].base_offset;
-        let installed = replaced.start..replaced.start + segments.len();
-        debug_assert!(repaired.target.offsets.contains(&base), "{}: {repaired:?}", self.state.name);
+/// Premise: the new segments have every intact record of those that they replace, unless it is superseded, deleted or aborted.
+fn install(
+    log: &mut Log,
+    replaced: Range<usize>,
+    segments: Vec<Segment>,
+    repaired: &Replacement,
+    now_ms: i64,
+) -> Result<RepairOutcome, LogError> {
+    let base = segments[0].base_offset;
 
-        let holes = segments.iter().flat_map(|segment| segment.damage().holes());
-        let mut missing: Vec<_> = holes.map(|hole| hole.range.offsets.clone()).collect();
-        let is_complete = repaired.accepted.is_empty() && missing.is_empty();
-        missing.insert(0, repaired.target.offsets.start..base);
+    let holes = segments.iter().flat_map(|segment| segment.damage().holes());
+    let mut missing: Vec<_> = holes.map(|hole| hole.range.offsets.clone()).collect();
+    let is_complete = repaired.accepted.is_empty() && missing.is_empty();
+    missing.insert(0, repaired.target.offsets.start..base);
 
-        // Without these entries, the next inspection would take the epochs of the new batches for damage.
-        if !repaired.earlier_epochs.is_empty() {
-            self.adopt_epochs(&repaired.earlier_epochs)?;
-        }
-
-        // After a crash, the files of an unfinished compaction would make the start discard the new segments.
-        remove_unfinished(&self.state.dir);
-
-        // Files with records that remain missing are kept as committed ones are. Any others give way on a short disk.
-        let Range { start, end } = repaired.target.offsets;
-        let note = Note {
-            first_offset: start,
-            end_offset: end,
-            high_watermark: if is_complete { start } else { end },
-            time_ms: now_ms,
-            cause: Cause::Repair,
-        };
-        let frees_files = is_complete && repaired.is_room_short;
-        let aside =
-            if frees_files { None } else { self.prepare_whole_segments(replaced.clone(), note) };
-
-        let swapped = self.state.segments.replace(
-            replaced,
-            segments,
-            aside.as_ref(),
-            &mut self.state.producers,
-        );
-        self.poison_on_error(swapped)?;
-        let synced = file::sync_dir(&self.state.dir);
-        self.poison_on_error(synced)?;
-        if frees_files {
-            self.state.segments.free_space();
-        }
-
-        match installed.start.checked_sub(1) {
-            Some(previous) => {
-                self.state.segments[previous].shorten_gap(base, self.state.start.own())
-            }
-            None => self.state.start.on_prefix_repaired(base),
-        }
-        self.state.segments.range_mut(installed).for_each(Segment::update_marker);
-        self.assert_layout();
-
-        self.report_repair(repaired, &missing, aside.as_ref());
-        self.record_unsupplied(&repaired.unsupplied, repaired.state, now_ms)?;
-        if !self.state.has_damaged_files() {
-            self.state.damage.inherited_gaps = None;
-        }
-
-        let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
-        Ok(if has_healed { RepairOutcome::Healed } else { RepairOutcome::Changed })
+    // Without these entries, the next inspection would take the epochs of the new batches for damage.
+    if !repaired.earlier_epochs.is_empty() {
+        log.adopt_epochs(&repaired.earlier_epochs)?;
     }
 
-    fn report_repair(
-        &self,
-        repaired: &Replacement,
-        missing: &[Range<i64>],
-        aside: Option<&Prepared>,
-    ) {
-        let name = &self.state.name;
-        let restored = without(&without(&repaired.target.damaged, missing), &repaired.accepted);
-        let sources: Vec<String> = repaired.sources.iter().map(ToString::to_string).collect();
-        let mut sentence = if restored.is_empty() {
-            let offsets = describe_offsets(&repaired.target.offsets);
-            format!("The broker has written the {offsets} of {name} again.")
-        } else {
-            format!(
-                "This replica of {name} is repaired: it has fetched the {} from broker {}.",
-                describe_ranges(&restored),
-                sources.join(" and ")
-            )
-        };
+    // After a crash, the files of an unfinished compaction would make the start discard the new segments.
+    remove_unfinished(log.dir());
 
-        if let Some(aside) = aside {
-            sentence += &format!(" The former files are set aside in {}.", aside.dir().display());
-        }
+    // Files with records that remain missing are kept as committed ones are. Any others give way on a short disk.
+    let Range { start, end } = repaired.target.offsets;
+    let note = Note {
+        first_offset: start,
+        end_offset: end,
+        high_watermark: if is_complete { start } else { end },
+        time_ms: now_ms,
+        cause: Cause::Repair,
+    };
+    let frees_files = is_complete && repaired.is_room_short;
+    let aside =
+        if frees_files { None } else { prepare_whole_segments(log, replaced.clone(), note) };
 
-        self.state.report_progress(&sentence);
+    log.install_repaired(&repaired.target, replaced, segments, aside.as_ref(), frees_files)?;
+
+    report_repair(log, repaired, &missing, aside.as_ref());
+    log.record_unsupplied(&repaired.unsupplied, repaired.state, now_ms)?;
+    log.forget_filled_gaps();
+
+    let has_healed = repaired.accepted.is_empty() || !repaired.sources.is_empty();
+    Ok(if has_healed { RepairOutcome::Healed } else { RepairOutcome::Changed })
+}
+
+fn report_repair(
+    log: &Log,
+    repaired: &Replacement,
+    missing: &[Range<i64>],
+    aside: Option<&Prepared>,
+) {
+    let name = log.name();
+    let restored = without(&without(&repaired.target.damaged, missing), &repaired.accepted);
+    let sources: Vec<String> = repaired.sources.iter().map(ToString::to_string).collect();
+    let mut sentence = if restored.is_empty() {
+        let offsets = describe_offsets(&repaired.target.offsets);
+        format!("The broker has written the {offsets} of {name} again.")
+    } else {
+        format!(
+            "This replica of {name} is repaired: it has fetched the {} from broker {}.",
+            describe_ranges(&restored),
+            sources.join(" and ")
+        )
+    };
+
+    if let Some(aside) = aside {
+        sentence += &format!(" The former files are set aside in {}.", aside.dir().display());
     }
+
+    log.state().report_progress(&sentence);
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@
 //! - An accepted loss becomes empty batches. The files then have no gap, and Java's followers can copy them.
 //! - Rejected: patching the damaged file in place. A crash would leave it half written, and the bad sector would stay in use.
 
-pub(in crate::log) mod copy;
+mod copy;
 mod derivation;
 mod indexes;
 pub(in crate::log) mod inspection;
@@ -49,10 +49,11 @@ use crate::log::files::missing::{DamagedRange, describe_offsets};
 use crate::log::partition_log::Log;
 use crate::log::partition_log::append::valid_batch_prefix;
 use crate::log::segment::SegmentDamage;
-use copy::LogCopy;
 use copy::result::Copied;
+use copy::{LogCopy, PendingCopy};
 use derivation::{Derivation, Derived};
-use install::{Replacement, without};
+use inspection::next_inspection;
+use install::{Replacement, finish_replacement, without};
 use splice::{Splice, is_settled};
 
 /// The shard replays an active segment of up to this size itself. It closes a larger one, which another thread then reads.
@@ -216,146 +217,137 @@ impl Repaired {
     }
 }
 
-impl Log {
-    /// Returns the repair of the first damage that reaches `offset` or lies above it. `peers` are the other replicas.
-    pub fn plan_repair(
-        &mut self,
-        offset: i64,
-        peers: &[BrokerId],
-        room: Room,
-        now_ms: i64,
-    ) -> Result<Option<Repair>, LogError> {
-        self.check_usable()?;
-        if offset == i64::MAX {
-            return Ok(None);
-        }
-
-        let pending = self.state.damage.pending_copy.take();
-        self.state.damage.pending_copy =
-            pending.filter(|pending| pending.can_continue(self, peers));
-        if let Some(derivation) = self.plan_derivation(offset, now_ms)? {
-            return Ok(Some(Repair(Remedy::Derivation(Box::new(derivation)))));
-        }
-
-        // Compacted replicas differ by right, so a part of one does not fit into another.
-        let is_compacted = self.state.may_be_compacted(self.first_offset())
-            || self.state.segments.iter().any(|segment| segment.damage().shows_compaction());
-        if let Some(splice) =
-            self.plan_splice(offset, (!is_compacted).then_some(peers), room, now_ms)?
-        {
-            return Ok(Some(Repair(Remedy::Splice(Box::new(splice)))));
-        }
-
-        let has_holes = is_compacted && !self.damage_report().ranges.is_empty();
-        let has_passed_missed = self
-            .state
-            .damage
-            .missed
-            .offsets()
-            .is_some_and(|missed| missed.end <= self.state.log_end);
-        let is_due = has_holes || has_passed_missed || self.state.damage.are_gaps_due;
-        if !is_due || self.next_inspection().is_some() {
-            return Ok(None);
-        }
-        Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(self, peers, room, now_ms))))))
+/// Returns the repair of the first damage that reaches `offset` or lies above it. `peers` are the other replicas.
+pub fn plan_repair(
+    log: &mut Log,
+    offset: i64,
+    peers: &[BrokerId],
+    room: Room,
+    now_ms: i64,
+) -> Result<Option<Repair>, LogError> {
+    log.check_usable()?;
+    if offset == i64::MAX {
+        return Ok(None);
     }
 
-    fn plan_derivation(
-        &mut self,
-        offset: i64,
-        now_ms: i64,
-    ) -> Result<Option<Derivation>, LogError> {
-        if let Some(index) =
-            self.close_first_due(offset, now_ms, |damage| damage.needs_indexes())?
-        {
-            return Ok(Some(Derivation::of_indexes(self, index)));
-        }
-
-        // The rest builds on earlier batches, and damage among those would mislead it again.
-        if self.state.has_damaged_files()
-            || self.is_disk_full()
-            || self.state.damage.pending_copy.is_some()
-        {
-            return Ok(None);
-        }
-        if let Some(unread) = self.state.damage.unread.offsets() {
-            if self.active_bytes() > MAX_REPLAYED_BYTES {
-                self.roll_for_limit(now_ms)?;
-            }
-            return Ok(Some(Derivation::of_producers(self, unread)));
-        }
-
-        // An empty segment cannot be closed, and has no marker.
-        if self.active_bytes() == 0 && self.state.segments.active().damage().needs_aborts() {
-            self.store_aborted(self.state.segments.active_index(), &[])?;
-        }
-        let index = self.close_first_due(offset, now_ms, |damage| damage.needs_aborts())?;
-        Ok(index.map(|index| Derivation::of_aborts(self, index)))
+    if PendingCopy::saved_in(log).is_some_and(|pending| !pending.can_continue(log, peers)) {
+        log.save_copy(None);
+    }
+    if let Some(derivation) = plan_derivation(log, offset, now_ms)? {
+        return Ok(Some(Repair(Remedy::Derivation(Box::new(derivation)))));
     }
 
-    /// Without `peers`, it plans only what needs no other replica.
-    fn plan_splice(
-        &mut self,
-        offset: i64,
-        peers: Option<&[BrokerId]>,
-        room: Room,
-        now_ms: i64,
-    ) -> Result<Option<Splice>, LogError> {
-        let first_offset = self.first_offset();
-        let can_end = |hole: &DamagedRange| peers.is_some() || is_settled(hole, first_offset);
-        if let Some(lost) =
-            self.state.start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
-        {
-            let gaps = vec![lost.clone()];
-            return Ok(Some(Splice::new(self, gaps, 0..0, peers, room)?));
+    // Compacted replicas differ by right, so a part of one does not fit into another.
+    let is_compacted = log.state().may_be_compacted(log.first_offset())
+        || log.state().segments.iter().any(|segment| segment.damage().shows_compaction());
+    if let Some(splice) = plan_splice(log, offset, (!is_compacted).then_some(peers), room, now_ms)?
+    {
+        return Ok(Some(Repair(Remedy::Splice(Box::new(splice)))));
+    }
+
+    let has_holes = is_compacted && !log.damage_report().ranges.is_empty();
+    let has_passed_missed =
+        log.state().damage.missed.offsets().is_some_and(|missed| missed.end <= log.log_end());
+    let is_due = has_holes || has_passed_missed || log.state().damage.are_gaps_due;
+    if !is_due || next_inspection(log).is_some() {
+        return Ok(None);
+    }
+    Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(log, peers, room, now_ms))))))
+}
+
+fn plan_derivation(
+    log: &mut Log,
+    offset: i64,
+    now_ms: i64,
+) -> Result<Option<Derivation>, LogError> {
+    if let Some(index) = close_first_due(log, offset, now_ms, |damage| damage.needs_indexes())? {
+        return Ok(Some(Derivation::of_indexes(log, index)));
+    }
+
+    // The rest builds on earlier batches, and damage among those would mislead it again.
+    if log.state().has_damaged_files()
+        || log.is_disk_full()
+        || log.state().damage.pending_copy.is_some()
+    {
+        return Ok(None);
+    }
+    if let Some(unread) = log.state().damage.unread.offsets() {
+        if log.active_bytes() > MAX_REPLAYED_BYTES {
+            log.roll_for_limit(now_ms)?;
         }
-
-        let is_due = |damage: &SegmentDamage| {
-            damage.needs_rewrite() || damage.holes().iter().any(|hole| can_end(&hole.range))
-        };
-        let index = self.close_first_due(offset, now_ms, is_due)?;
-        Ok(index.map(|index| Splice::of_segment(self, index, peers, room)).transpose()?)
+        return Ok(Some(Derivation::of_producers(log, unread)));
     }
 
-    /// Returns the index of the first inspected segment from `offset` on that is due. Only a closed one can be repaired.
-    fn close_first_due(
-        &mut self,
-        offset: i64,
-        now_ms: i64,
-        is_due: impl Fn(&SegmentDamage) -> bool,
-    ) -> Result<Option<usize>, LogError> {
-        let found = (0..self.state.segments.len()).find(|index| {
-            let damage = self.state.segments[*index].damage();
-            is_due(damage) && !damage.is_suspect() && self.state.end_of_segment(*index) > offset
-        });
-        if found == Some(self.state.segments.active_index()) {
-            self.roll_for_limit(now_ms)?;
-        }
-        Ok(found.filter(|index| index + 1 < self.state.segments.len()))
+    // An empty segment cannot be closed, and has no marker.
+    if log.active_bytes() == 0 && log.state().segments.active().damage().needs_aborts() {
+        log.store_aborted(log.state().segments.active_index(), &[])?;
+    }
+    let index = close_first_due(log, offset, now_ms, |damage| damage.needs_aborts())?;
+    Ok(index.map(|index| Derivation::of_aborts(log, index)))
+}
+
+/// Without `peers`, it plans only what needs no other replica.
+fn plan_splice(
+    log: &mut Log,
+    offset: i64,
+    peers: Option<&[BrokerId]>,
+    room: Room,
+    now_ms: i64,
+) -> Result<Option<Splice>, LogError> {
+    let first_offset = log.first_offset();
+    let can_end = |hole: &DamagedRange| peers.is_some() || is_settled(hole, first_offset);
+    if let Some(lost) =
+        log.state().start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
+    {
+        let gaps = vec![lost.clone()];
+        return Ok(Some(Splice::new(log, gaps, 0..0, peers, room)?));
     }
 
-    /// Ends a repair. One whose part of the log has changed meanwhile is dropped.
-    pub(crate) fn finish_repair(
-        &mut self,
-        repaired: Repaired,
-        now_ms: i64,
-    ) -> Result<RepairOutcome, LogError> {
-        self.check_usable()?;
-        match repaired.0 {
-            Finished::Splice(replacement) => self.finish_replacement(replacement, now_ms),
-            Finished::Copy(copied) => copied.apply_to(self, now_ms),
-            Finished::Derivation(derived) => derived.apply_to(self, now_ms),
-        }
-    }
+    let is_due = |damage: &SegmentDamage| {
+        damage.needs_rewrite() || damage.holes().iter().any(|hole| can_end(&hole.range))
+    };
+    let index = close_first_due(log, offset, now_ms, is_due)?;
+    Ok(index.map(|index| Splice::of_segment(log, index, peers, room)).transpose()?)
+}
 
-    /// Returns whether a repair only fills offsets that this log never had, because its leader was missing them.
-    pub(crate) fn fills_inherited_gap(&self, repaired: &Repaired) -> bool {
-        let (Some(gaps), Some(replacement)) =
-            (&self.state.damage.inherited_gaps, repaired.replacement())
-        else {
-            return false;
-        };
-        let damaged = &replacement.target.damaged;
-        !damaged.is_empty() && without(damaged, std::slice::from_ref(gaps)).is_empty()
+/// Returns the index of the first inspected segment from `offset` on that is due. Only a closed one can be repaired.
+fn close_first_due(
+    log: &mut Log,
+    offset: i64,
+    now_ms: i64,
+    is_due: impl Fn(&SegmentDamage) -> bool,
+) -> Result<Option<usize>, LogError> {
+    let found = (0..log.state().segments.len()).find(|index| {
+        let damage = log.state().segments[*index].damage();
+        is_due(damage) && !damage.is_suspect() && log.state().end_of_segment(*index) > offset
+    });
+    if found == Some(log.state().segments.active_index()) {
+        log.roll_for_limit(now_ms)?;
     }
+    Ok(found.filter(|index| index + 1 < log.state().segments.len()))
+}
+
+/// Ends a repair. One whose part of the log has changed meanwhile is dropped.
+pub(crate) fn finish_repair(
+    log: &mut Log,
+    repaired: Repaired,
+    now_ms: i64,
+) -> Result<RepairOutcome, LogError> {
+    log.check_usable()?;
+    match repaired.0 {
+        Finished::Splice(replacement) => finish_replacement(log, replacement, now_ms),
+        Finished::Copy(copied) => copied.apply_to(log, now_ms),
+        Finished::Derivation(derived) => derived.apply_to(log, now_ms),
+    }
+}
+
+/// Returns whether a repair only fills offsets that this log never had, because its leader was missing them.
+pub(crate) fn fills_inherited_gap(log: &Log, repaired: &Repaired) -> bool {
+    let (Some(gaps), Some(replacement)) =
+        (&log.state().damage.inherited_gaps, repaired.replacement())
+    else {
+        return false;
+    };
+    let damaged = &replacement.target.damaged;
+    !damaged.is_empty() && without(damaged, std::slice::from_ref(gaps)).is_empty()
 }

@@ -65,17 +65,17 @@ impl Pieces {
         let queued = |range| Queued::Read(Piece::Hole(range));
         let mut queue: VecDeque<Queued> = first_holes.into_iter().map(queued).collect();
         for index in segments {
-            let segment = &log.state.segments[index];
+            let segment = &log.state().segments[index];
             let holes = segment.damage().holes();
             for number in 0..=holes.len() {
-                let part = segment.part_before_hole(number, log.state.end_of_segment(index));
+                let part = segment.part_before_hole(number, log.state().end_of_segment(index));
                 if !part.bytes.is_empty() {
                     queue.push_back(Queued::Unread(segment.base_offset, part));
                 }
                 queue.extend(holes.get(number).map(|hole| queued(hole.range.clone())));
             }
         }
-        Self { dir: log.state.dir.clone(), epochs: log.state.epochs.entries().to_vec(), queue }
+        Self { dir: log.dir().to_owned(), epochs: log.state().epochs.entries().to_vec(), queue }
     }
 
     pub(super) fn holes(&self) -> impl Iterator<Item = &DamagedRange> {

@@ -13,7 +13,6 @@ use super::rebuild::{Blueprint, Rebuild};
 use super::search::Search;
 use super::writer::KnownTxns;
 use super::{PeerAnswer, Room};
-use crate::log::files::file::Disk;
 use crate::log::files::missing::{DamagedRange, RepairState};
 use crate::log::partition_log::Log;
 use crate::log::partition_log::install::Target;
@@ -68,17 +67,16 @@ pub(super) fn is_settled(hole: &DamagedRange, first_offset: i64) -> bool {
 fn successors_of(log: &mut Log, holes: &[DamagedRange]) -> Vec<Successor> {
     let read_successor = |hole: &DamagedRange| {
         let offset = hole.offsets.end;
-        let index = log.state.segments.index_of(offset)?;
-        let leader_epoch = log.state.segments[index].epoch_of_batch(offset)?;
+        let leader_epoch = log.read_epoch_of_batch(offset)?;
         Some(Successor { offset, leader_epoch })
     };
     holes.iter().take(MAX_SUCCESSORS).filter_map(read_successor).collect()
 }
 
 /// Reads the index of aborted transactions of a segment that ends at `end_offset`.
-fn known_txns_of(segment: &mut Segment, end_offset: i64) -> io::Result<KnownTxns> {
-    let read = segment.txns.read(Disk::Wait)?;
-    let damage = segment.damage();
+fn known_txns_of(log: &mut Log, index: usize, end_offset: i64) -> io::Result<KnownTxns> {
+    let read = log.read_aborts(index)?;
+    let damage = log.state().segments[index].damage();
     let is_complete = matches!(read, Aborts::Verified(_))
         && !damage.holes().iter().any(|hole| damage.is_unindexed(&hole.range, end_offset));
 
@@ -103,13 +101,13 @@ impl Splice {
         room: Room,
     ) -> io::Result<Self> {
         debug_assert!(
-            index + 1 < log.state.segments.len(),
+            index + 1 < log.state().segments.len(),
             "{}: only a closed segment is replaced",
-            log.state.name
+            log.name()
         );
-        let damage = log.state.segments[index].damage();
+        let damage = log.state().segments[index].damage();
         let is_only_a_gap = !damage.needs_rewrite()
-            && log.state.segments[index].size() > 0
+            && log.state().segments[index].size() > 0
             && damage.holes().iter().all(|hole| hole.bytes.is_empty());
         if !is_only_a_gap {
             return Self::new(log, Vec::new(), index..index + 1, peers, room);
@@ -135,32 +133,27 @@ impl Splice {
         let wanted = if peers.is_some() { open.map(visible).collect() } else { Vec::new() };
 
         let first_hole = holes.first().map_or(i64::MAX, |range| range.offsets.start);
-        let end_offset = log.state.segments[replaced.end].base_offset;
-        let start_offset = log.state.segments[replaced.start].base_offset.min(first_hole);
+        let end_offset = log.state().segments[replaced.end].base_offset;
+        let start_offset = log.state().segments[replaced.start].base_offset.min(first_hole);
         let last_hole = holes.last().filter(|range| range.offsets.end == end_offset);
 
-        let txns = log
-            .state
-            .segments
-            .range_mut(replaced.clone())
-            .next()
-            .map(|old| known_txns_of(old, end_offset));
+        let txns = replaced.clone().next().map(|index| known_txns_of(log, index, end_offset));
         let successors = successors_of(log, &holes);
-        let old = log.state.segments.range(replaced.clone()).next();
+        let old = log.state().segments.range(replaced.clone()).next();
         let modified_ms = old.map(Segment::modified_ms).filter(|ms| *ms > 0);
         let has_wrong_epoch = old.is_some_and(|old| old.damage().needs_rewrite());
 
         let blueprint = Blueprint {
-            dir: log.state.dir.clone(),
+            dir: log.dir().to_owned(),
             base_offset: old.map(|old| old.base_offset),
             pieces,
             first_offset,
-            epochs: log.state.epochs.clone(),
-            index_interval_bytes: log.state.config.index_interval_bytes,
+            epochs: log.state().epochs.clone(),
+            index_interval_bytes: log.config().index_interval_bytes,
             txns: txns.transpose()?.unwrap_or_default(),
         };
         let target = Target {
-            lineage: log.state.segments.lineage(),
+            lineage: log.state().segments.lineage(),
             replaces: Vec::from_iter(old.map(|old| old.serial)),
             offsets: start_offset..end_offset,
             damaged: holes.iter().map(visible).filter(|offsets| !offsets.is_empty()).collect(),
@@ -171,16 +164,16 @@ impl Splice {
             search: Search::new(wanted, peers.unwrap_or_default()),
             rebuild: Rebuild::new(blueprint),
             successors,
-            has_rebuilt_epochs: log.state.has_rebuilt_epochs,
+            has_rebuilt_epochs: log.state().has_rebuilt_epochs,
             earlier_epochs: Vec::new(),
             needs_rewrite: has_wrong_epoch
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
             gap_start: last_hole.map_or(end_offset, |hole| hole.offsets.start),
-            max_segment_bytes: log.state.config.segment_bytes,
-            room_bytes: room.measure(&log.state.dir)?,
+            max_segment_bytes: log.config().segment_bytes,
+            room_bytes: room.measure(log.dir())?,
             local_bytes: old.map_or(0, Segment::size),
             modified_ms: modified_ms
-                .unwrap_or_else(|| log.state.segments[replaced.end].modified_ms()),
+                .unwrap_or_else(|| log.state().segments[replaced.end].modified_ms()),
             stop: None,
         })
     }

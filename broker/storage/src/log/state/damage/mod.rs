@@ -4,6 +4,7 @@ pub(in crate::log) mod findings;
 mod missed;
 mod stale;
 
+use std::any::Any;
 use std::ops::Range;
 
 use broker_common::log_files::Flaw;
@@ -13,7 +14,6 @@ use proto_status::history::{self, Event, Kind, Partitions};
 use super::LogState;
 use crate::log::files::markers::Marker;
 use crate::log::files::missing::{DamagedRange, RepairState, describe_offsets, overlap};
-use crate::log::jobs::repair::copy::PendingCopy;
 use crate::log::segment::batches::shows_compaction;
 use crate::log::segment::{DamageEvent, Hole, Segment};
 use missed::Missed;
@@ -36,7 +36,7 @@ pub(in crate::log) struct LogDamage {
     pub(in crate::log) missed: Missed,
     pub(in crate::log) copy_count: u32,
     /// A copy that waits for room, or replaces one segment at a time.
-    pub(in crate::log) pending_copy: Option<Box<PendingCopy>>,
+    pub(in crate::log) pending_copy: Option<SavedCopy>,
     /// Gaps between segments that the scrub has found. Only another replica can show whether compaction has left them.
     pub(in crate::log) unconfirmed_gaps: Vec<Range<i64>>,
     /// The scrub has reached the end of the log, and has found such gaps.
@@ -275,3 +275,6 @@ impl LogState {
         ));
     }
 }
+
+/// The progress of a copy between two repairs. The log only keeps it, and drops it when it is outdated.
+pub(in crate::log) type SavedCopy = Box<dyn Any + Send + Sync>;

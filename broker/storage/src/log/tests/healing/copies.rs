@@ -78,16 +78,16 @@ impl Replica {
         let start =
             LeadersStart { offset: leader.log.log_start(), end_offset: leader.log.log_end() };
         if self.log.log_end() < start.offset {
-            self.log.fall_behind_start(start, true, NOW).unwrap();
+            fall_behind_start(&mut self.log, start, true, NOW).unwrap();
         }
 
         while let PeerAnswer::Records(records) = leader.answer(self.log.log_end()) {
             let batches = valid_batch_prefix(&records.bytes).unwrap();
             let notes = leader.log.empty_plan(Isolation::LogEnd).deletions;
             self.log.note_deletions(BrokerId(0), &notes).unwrap();
-            self.log.append_as_follower(&batches, NOW).unwrap();
+            append_fetched(&mut self.log, &batches, NOW).unwrap();
             self.log.set_high_watermark(records.high_watermark);
-            self.log.follow_start(start, true, NOW).unwrap();
+            follow_start(&mut self.log, start, true, NOW).unwrap();
         }
     }
 
@@ -215,7 +215,7 @@ fn crash_at_any_rename_of_a_copy_leaves_the_old_segments_or_the_new_ones() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let _ = replica.log.finish_repair(repaired, replica.now_ms);
+        let _ = finish_repair(&mut replica.log, repaired, replica.now_ms);
         let has_crashed = file::crash::at_rename(None);
 
         replica.open_again(false, false);
@@ -297,7 +297,7 @@ fn half_copied_log_shows_no_deleted_key_and_heals_after_a_restart() {
         let [mut replica, mut peer] = damaged_with_room_for_one_segment();
         for _ in 0..steps {
             let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
-            replica.log.finish_repair(repaired, replica.now_ms).unwrap();
+            finish_repair(&mut replica.log, repaired, replica.now_ms).unwrap();
         }
         assert!(replica.table().contains_key(&b"key-3"[..]), "the files have the fault");
         assert_eq!(replica.count_cuts(), 0, "the next segment needs that space");
@@ -399,9 +399,9 @@ fn follower_whose_copy_waits_is_still_compacted() {
     assert!(replica.log.state().stops_compaction());
 
     let room = Room::Simulated(u64::MAX);
-    let mut repair = replica.log.plan_repair(0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
+    let mut repair = plan_repair(&mut replica.log, 0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
     repair.on_answer(PeerAnswer::Unavailable);
-    replica.log.finish_repair(repair.finish(), NOW).unwrap();
+    finish_repair(&mut replica.log, repair.finish(), NOW).unwrap();
     assert!(!replica.log.state().stops_compaction() && !replica.log.damage_report().has_open_work);
 
     replica.spare_bytes = 0;
@@ -456,7 +456,7 @@ fn uncommitted_record_supersedes_no_value_that_the_leader_has_lost_in_silence() 
     replica.log.set_high_watermark(committed_end);
     replica.heal(&mut [&mut leader]);
 
-    replica.log.truncate_to(committed_end, NOW).unwrap();
+    truncate_to(&mut replica.log, committed_end, NOW).unwrap();
     assert!(replica.table() == expected);
 }
 

@@ -76,7 +76,7 @@ fn restored_transaction_stays_hidden_while_other_damage_waits() {
         replica.scrub();
 
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
-        replica.log.finish_repair(repaired, NOW).unwrap();
+        finish_repair(&mut replica.log, repaired, NOW).unwrap();
         if restarts {
             replica.restart(|_| {});
             inspect_suspects(&mut replica.log);
@@ -99,7 +99,7 @@ fn crash_after_the_swap_of_a_repair_still_corrects_the_transactions() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let _ = replica.log.finish_repair(repaired, NOW);
+        let _ = finish_repair(&mut replica.log, repaired, NOW);
         let has_crashed = file::crash::at_rename(None);
 
         replica.open_again(false, false);
@@ -147,7 +147,7 @@ fn transaction_ends_when_its_missing_marker_is_deleted() {
     assert_eq!(replica.log.last_stable(), 0);
 
     replica.log.delete_on_request(19).unwrap();
-    replica.log.delete_old_segments(NOW).unwrap();
+    delete_old_segments(&mut replica.log, NOW).unwrap();
     replica.restart(|_| {});
     replica.heal(&mut []);
     assert_eq!(replica.log.last_stable(), history.end);

@@ -85,7 +85,7 @@ fn follower_heals_a_damaged_offset_that_it_has_taken_for_a_missed_gap() {
         replica.log.state_mut().damage.missed.add(&(1..2), replica.dir.path()).unwrap();
         start(&mut replica, true, history.end, history.end);
 
-        replica.log.truncate_to(history.end, NOW).unwrap();
+        truncate_to(&mut replica.log, history.end, NOW).unwrap();
         replica.catch_up(&history);
         replica.heal(&mut [&mut leader]);
         assert!(!replica.log.has_damage(), "bit {bit}");
@@ -100,7 +100,7 @@ fn truncation_at_a_damaged_offset_leaves_no_gap() {
         let mut replica = with_flipped_offset(&history, true, bit);
         start(&mut replica, false, 0, 0);
 
-        replica.log.truncate_to(history.end, NOW).unwrap();
+        truncate_to(&mut replica.log, history.end, NOW).unwrap();
         replica.catch_up(&history);
         assert_eq!(replica.rows(), Replica::new(&history, config()).rows(), "bit {bit}");
     }
@@ -130,7 +130,7 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
     start(&mut replica, false, 6, 6);
     assert_eq!(replica.log.log_end(), 8);
 
-    replica.log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut replica.log, 6, NOW).unwrap();
     assert_eq!(replica.log.log_end(), 6);
     assert_eq!(replica.log.state().damage.missed.offsets(), Some(4..6));
 }

@@ -46,7 +46,7 @@ fn truncation_in_a_gap_of_compaction_is_not_damage() {
     history.batches.remove(1);
     let mut replica = Replica::new(&history, LogConfig { compact: true, ..config() });
     replica.log.set_cleaned_to(Some(4));
-    replica.log.truncate_to(4, NOW).unwrap();
+    truncate_to(&mut replica.log, 4, NOW).unwrap();
     assert_eq!((replica.scrub(), replica.log.log_end()), (0, 4));
 
     replica.log.roll(4, NOW).unwrap();

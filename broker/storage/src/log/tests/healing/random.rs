@@ -172,7 +172,7 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         let [first, second, third] = &mut replicas;
         inspect_suspects(&mut first.log);
         if let Some((repaired, _)) = first.fetch_repair(0, &mut [second, third]) {
-            first.log.finish_repair(repaired, NOW).unwrap();
+            finish_repair(&mut first.log, repaired, NOW).unwrap();
             assert!(expected.starts_with(&first.consume(0).0), "after a repair: {accidents:?}");
             first.restart(|_| {});
             inspect_suspects(&mut first.log);

@@ -93,7 +93,7 @@ fn resume_point_is_void_after_a_truncation_also_while_its_flush_runs() {
     let job = replica.log.take_flush_jobs().pop().unwrap();
     let synced = job.run();
 
-    replica.log.truncate_to(10, NOW).unwrap();
+    truncate_to(&mut replica.log, 10, NOW).unwrap();
     replica.catch_up(&history);
     replica.log.state_mut().producers.take_snapshot().unwrap();
     replica.log.on_flush_done(job.ticket(), synced, NOW).unwrap();

@@ -53,7 +53,7 @@ fn deleted_segments_are_not_missing_after_a_crash() {
     let mut replica =
         Replica::new(&History::plain(30), LogConfig { retention_bytes: 3000, ..config() });
     replica.log.flush(NOW).unwrap();
-    assert!(replica.log.delete_old_segments(NOW).unwrap() > 0);
+    assert!(delete_old_segments(&mut replica.log, NOW).unwrap() > 0);
 
     replica.open_again(false, false);
     assert!(!replica.log.has_damage());
@@ -71,7 +71,7 @@ fn repair_undoes_no_deletion_that_came_meanwhile() {
     let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
     replica.log.delete_on_request(start).unwrap();
-    replica.log.finish_repair(repaired, NOW).unwrap();
+    finish_repair(&mut replica.log, repaired, NOW).unwrap();
     replica.restart(|_| {});
     assert_eq!(replica.rows()[0].0, start);
 }
@@ -109,9 +109,9 @@ fn follower_sets_aside_what_only_its_leader_would_delete() {
             let offset = if is_outrun { 100 } else { replica.base_of(2) };
             let leader = LeadersStart { offset, end_offset: offset + 36 };
             if is_outrun {
-                replica.log.fall_behind_start(leader, true, now_ms).unwrap();
+                fall_behind_start(&mut replica.log, leader, true, now_ms).unwrap();
             } else {
-                replica.log.follow_start(leader, true, now_ms).unwrap();
+                follow_start(&mut replica.log, leader, true, now_ms).unwrap();
             }
             assert_eq!(replica.log.log_start(), offset);
 

@@ -3,7 +3,7 @@
 use broker_common::ids::BrokerId;
 
 use super::plan::{Action, Candidate, LogUsage, is_old_enough};
-use crate::log::{FileToDelete, LogError, StableSegment};
+use crate::log::{FileToDelete, LogError, StableSegment, delete_for_limit, stable_segments};
 use crate::shard::partition::Partition;
 
 /// The result of an [`Action`].
@@ -28,7 +28,8 @@ impl Partition {
 
     pub(super) fn usage(&mut self, wall_ms: i64) -> LogUsage {
         let clock = self.context.clock_watch.read(wall_ms);
-        let stable = self.is_limited().then(|| self.log.stable_segments(&clock).ok()).flatten();
+        let stable =
+            self.is_limited().then(|| stable_segments(&mut self.log, &clock).ok()).flatten();
         let candidate = |one: &StableSegment| Candidate {
             end_offset: one.end_offset,
             bytes: one.bytes,
@@ -62,7 +63,7 @@ impl Partition {
                         min_age_ms,
                     )
             };
-            segments = self.log.delete_for_limit(is_chosen, &clock)?;
+            segments = delete_for_limit(&mut self.log, is_chosen, &clock)?;
             if action.should_roll {
                 self.log.roll_for_limit(wall_ms)?;
             }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::records::{BatchBuilder, BatchOptions, Origin};
 
 use super::*;
-use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig, open_log};
+use crate::log::{Disk, Isolation, LoadOptions, Log, LogConfig, begin_at_leaders_start, open_log};
 use crate::partition::Assignment;
 use crate::shard::shared::context::ShardContext;
 use crate::shard::{FollowerFetch, Partition, ReadItem, Throttles, Window};
@@ -142,7 +142,7 @@ fn replica_that_begins_at_a_small_leader_keeps_the_shared_start() {
     for (sent, shared) in [(5, 5), (100, 100), (-1, 100)] {
         let dir = tempfile::tempdir().unwrap();
         let mut hosted = follower(dir.path());
-        hosted.log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+        begin_at_leaders_start(&mut hosted.log, 100, WRITTEN_MS).unwrap();
         assert_eq!(load(dir.path()).shared_start(), 0, "a restart before the first answer");
         hosted.append_as_follower(&Bytes::new(), LeaderEpoch(0), 100, sent, WRITTEN_MS).unwrap();
         assert_eq!(load(dir.path()).shared_start(), shared);
@@ -168,7 +168,7 @@ fn shortened_leader_finds_a_divergence_below_its_start() {
     assert_eq!(log.find_divergence(LeaderEpoch(0), 6).unwrap().unwrap().end_offset, 4);
     assert!(log.find_uncompared(LeaderEpoch(0)).is_none());
 
-    log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+    begin_at_leaders_start(log, 100, WRITTEN_MS).unwrap();
     log.start_epoch(LeaderEpoch(3)).unwrap();
     assert_eq!(log.find_uncompared(LeaderEpoch(2)).unwrap().end_offset, 99);
     assert!(log.find_uncompared(LeaderEpoch(3)).is_none());
@@ -190,7 +190,7 @@ fn guaranteed_age_counts_from_the_append_of_an_old_record() {
 fn follower_that_ends_at_a_new_leaders_start_keeps_its_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut hosted = follower(dir.path());
-    hosted.log.begin_at_leaders_start(100, WRITTEN_MS).unwrap();
+    begin_at_leaders_start(&mut hosted.log, 100, WRITTEN_MS).unwrap();
     let (leader, other) = (BrokerId(1), BrokerId(2));
     let (replicas, isr) = (vec![leader, other], vec![leader]);
     let role =

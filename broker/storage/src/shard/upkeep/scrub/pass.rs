@@ -9,6 +9,7 @@ use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::Progress;
 
 use super::pace::pause_after;
+use crate::log::inspection_from;
 use crate::shard::partition::Partition;
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::scrub::DirScrub;
@@ -127,7 +128,7 @@ impl<'a> Pass<'a> {
         let Place { partition, offset } = place.clone();
         let mut tries = 0;
         loop {
-            let describe = move |hosted: &mut Partition| Ok(hosted.log.inspection_from(offset));
+            let describe = move |hosted: &mut Partition| Ok(inspection_from(&hosted.log, offset));
             // An error means that the log was deleted.
             let Ok(Some(inspection)) = self.shards.blocking_run_on(&partition, describe) else {
                 return Ok(None);

@@ -68,14 +68,14 @@ struct Plan {
 impl Plan {
     fn new(log: &Log, now_ms: i64) -> Self {
         let mut places: VecDeque<Place> = VecDeque::new();
-        for (index, segment) in log.state.segments.iter().enumerate().rev() {
+        for (index, segment) in log.state().segments.iter().enumerate().rev() {
             // A lost file has no time.
             let later_ms = places.front().map_or(now_ms, |later| later.modified_ms);
             let modified_ms = Some(segment.modified_ms()).filter(|ms| *ms > 0).unwrap_or(later_ms);
-            let offsets = segment.base_offset..log.state.end_of_segment(index);
+            let offsets = segment.base_offset..log.state().end_of_segment(index);
             places.push_front(Place { offsets, serial: Some(segment.serial), modified_ms });
         }
-        if let Some(lost) = log.state.start.lost() {
+        if let Some(lost) = log.state().start.lost() {
             places.push_front(Place {
                 offsets: lost.offsets.clone(),
                 serial: None,
@@ -84,26 +84,26 @@ impl Plan {
         }
 
         let rules = Rules {
-            offsets: log.first_offset()..log.state.log_end,
-            high_watermark: log.high_watermark,
+            offsets: log.first_offset()..log.log_end(),
+            high_watermark: log.high_watermark(),
             last_stable: log.last_stable(),
             segment_starts: places.iter().map(|place| place.offsets.start).collect(),
-            missed: log.state.damage.missed.offsets(),
-            is_compacted: log.state.config.compact,
-            delete_retention_ms: log.state.config.delete_retention_ms,
+            missed: log.state().damage.missed.offsets(),
+            is_compacted: log.config().compact,
+            delete_retention_ms: log.config().delete_retention_ms,
             now_ms,
             max_candidates: MAX_COMPARISON_BYTES.min(limit_bytes() / COMPARISON_MEMORY_PARTS)
                 / BYTES_PER_CANDIDATE,
         };
         Self {
-            dir: log.state.dir.clone(),
-            config: log.state.config.clone(),
-            lineage: log.state.segments.lineage(),
-            epochs: log.state.epochs.clone(),
+            dir: log.dir().to_owned(),
+            config: log.config().clone(),
+            lineage: log.state().segments.lineage(),
+            epochs: log.state().epochs.clone(),
             pieces: Pieces::new(
                 log,
-                Vec::from_iter(log.state.start.lost().cloned()),
-                0..log.state.segments.len(),
+                Vec::from_iter(log.state().start.lost().cloned()),
+                0..log.state().segments.len(),
             ),
             places: places.into(),
             holes: log.damage_report().ranges.into_iter().map(|range| range.offsets).collect(),
@@ -194,7 +194,7 @@ impl Comparing {
 
 /// The segments that a copy has still to write. The log keeps this between two repairs, so that one comparison is enough.
 #[derive(Debug, Clone)]
-pub(in crate::log) struct PendingCopy {
+pub(super) struct PendingCopy {
     plan: Arc<Plan>,
     source: Arc<Source>,
     /// The indexes of the places.
@@ -204,6 +204,12 @@ pub(in crate::log) struct PendingCopy {
 }
 
 impl PendingCopy {
+    pub(super) fn saved_in(log: &Log) -> Option<&Self> {
+        let saved = log.state().damage.pending_copy.as_deref()?.downcast_ref();
+        debug_assert!(saved.is_some(), "{}: another type was saved", log.name());
+        saved
+    }
+
     /// Returns whether the comparison still holds. A compaction replaces the oldest segments first, so it cannot stay unnoticed.
     pub(super) fn can_continue(&self, log: &Log, peers: &[BrokerId]) -> bool {
         let target = self.plan.target_of(self.places.clone());
@@ -306,7 +312,7 @@ pub(super) struct LogCopy {
 
 impl LogCopy {
     pub(super) fn new(log: &Log, peers: &[BrokerId], room: Room, now_ms: i64) -> Self {
-        let pending = log.state.damage.pending_copy.as_deref();
+        let pending = PendingCopy::saved_in(log);
         let mut copy = Self {
             plan: pending.map_or_else(|| Arc::new(Plan::new(log, now_ms)), |one| one.plan.clone()),
             room,

@@ -1,13 +1,12 @@
 //! Takes the result of a copy into the log, on its owner's thread.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use super::{PendingCopy, Plan, Source};
 use crate::log::files::error::LogError;
 use crate::log::files::missing::{RepairState, describe_offsets, span_of};
 use crate::log::jobs::repair::RepairOutcome;
-use crate::log::jobs::repair::install::Replacement;
+use crate::log::jobs::repair::install::{Replacement, finish_replacement, on_repair_failed};
 use crate::log::jobs::repair::pieces::RebuildError;
 use crate::log::partition_log::Log;
 use crate::log::state::epoch::LeaderEpochs;
@@ -50,14 +49,12 @@ impl Copied {
         now_ms: i64,
     ) -> Result<RepairOutcome, LogError> {
         let Self { plan, ending } = self;
-        if plan.lineage != log.state.segments.lineage() {
+        if plan.lineage != log.state().segments.lineage() {
             return Ok(RepairOutcome::Changed);
         }
 
-        // The next scrub asks again, so a replica that is away does not stop compaction.
-        let gaps = std::mem::take(&mut log.state.damage.unconfirmed_gaps);
-        log.state.damage.are_gaps_due = false;
-        let was_pending = log.state.damage.pending_copy.take().is_some();
+        let was_pending = PendingCopy::saved_in(log).is_some();
+        let gaps = log.end_comparison();
 
         match ending {
             Ending::Written(new_log) => install(log, *new_log, now_ms),
@@ -70,19 +67,19 @@ impl Copied {
                 }
                 tracing::info!(
                     "[{}] This replica was compared with that of broker {}",
-                    log.state.name,
+                    log.name(),
                     source.broker
                 );
                 report_doubts(log, &source);
-                end_missed(log, plan.rules.missed.clone());
+                log.end_missed(plan.rules.missed.clone());
                 Ok(RepairOutcome::Changed)
             }
             Ending::NeedsRoll => {
-                log.state.damage.missed.obstacle = None;
-                let count = log.state.segments.len();
+                log.note_copy_obstacle(None);
+                let count = log.state().segments.len();
                 log.roll_for_limit(now_ms)?;
-                let is_rolled = log.state.segments.len() > count
-                    || log.state.segments[count - 1].base_offset >= plan.rules.offsets.end;
+                let is_rolled = log.state().segments.len() > count
+                    || log.state().segments[count - 1].base_offset >= plan.rules.offsets.end;
                 if is_rolled {
                     Ok(RepairOutcome::Changed)
                 } else {
@@ -91,16 +88,16 @@ impl Copied {
             }
             Ending::AwaitsPeer => stall(log, &plan, RepairState::WaitsForReplica, now_ms),
             Ending::AwaitsRoom(pending) => {
-                log.state.damage.pending_copy = Some(Box::new(pending));
+                log.save_copy(Some(Box::new(pending)));
                 let outcome = stall(log, &plan, RepairState::WaitsForRoom, now_ms)?;
                 // The first attempt has made progress, because the next one needs no comparison.
                 Ok(if was_pending { outcome } else { RepairOutcome::Changed })
             }
             Ending::NoSource => {
-                end_missed(log, plan.rules.missed.clone());
+                log.end_missed(plan.rules.missed.clone());
                 stall(log, &plan, RepairState::Lost, now_ms)
             }
-            Ending::Failed(error) => match log.on_repair_failed(error) {
+            Ending::Failed(error) => match on_repair_failed(log, error) {
                 Some(state) => stall(log, &plan, state, now_ms),
                 None => Ok(RepairOutcome::LOG_STALLED),
             },
@@ -113,7 +110,7 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let PendingCopy { plan, source, .. } = rest.clone();
 
     // The cleaner pauses from now on, so that it cannot void the next attempt.
-    log.state.damage.missed.obstacle = None;
+    log.note_copy_obstacle(None);
     if log.find_target(&replacement.target).is_none() {
         return Ok(RepairOutcome::Changed);
     }
@@ -122,46 +119,28 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     // All that the new segments need after a crash is stored before the swap.
     let deleted = epochs.entries().partition_point(|entry| entry.start_offset < log.first_offset());
     log.adopt_epochs(&epochs.entries()[deleted..])?;
-    if source.verdict.has_transactions {
-        log.state.note_unread(offsets.clone());
-    }
 
     // A copy that takes long may get a value, and find its tombstone removed. It is then compared once more.
     let is_slow = (now_ms - plan.rules.now_ms).abs() > plan.rules.delete_retention_ms / 2;
     let needs_check = is_slow && source.verdict.is_peer_whole();
     let is_last = rest.places.is_empty();
-    if needs_check || !is_last {
-        let unchecked = offsets.start..plan.places[rest.places.end].offsets.start;
-        log.state.damage.missed.add(&unchecked, &log.state.dir)?;
-        rest.missed = Some(span_of(rest.missed, &unchecked));
+    let unchecked = (needs_check || !is_last)
+        .then(|| offsets.start..plan.places[rest.places.end].offsets.start);
+    log.prepare_for_copy(&offsets, source.verdict.has_transactions, unchecked.as_ref())?;
+    if let Some(unchecked) = &unchecked {
+        rest.missed = Some(span_of(rest.missed, unchecked));
     }
-
-    log.note_copied(&offsets);
     let fills_holes = source.verdict.filled > 0 && !replacement.target.damaged.is_empty();
-    let outcome = log.finish_replacement(replacement, now_ms)?;
-    log.state.damage.copy_count += 1;
+    let outcome = finish_replacement(log, replacement, now_ms)?;
+    log.count_copy();
 
     if is_last {
         report_copy(log, &plan, &source);
-        end_missed(log, if needs_check { None } else { rest.missed });
+        log.end_missed(if needs_check { None } else { rest.missed });
     } else {
-        log.state.damage.pending_copy = Some(Box::new(rest));
+        log.save_copy(Some(Box::new(rest)));
     }
     Ok(if fills_holes { outcome } else { RepairOutcome::Changed })
-}
-
-/// Forgets the missed offsets, if the comparison has covered all of them.
-fn end_missed(log: &mut Log, covered: Option<Range<i64>>) {
-    let Some(missed) = log.state.damage.missed.offsets() else { return };
-    if covered.as_ref() != Some(&missed) {
-        return;
-    }
-
-    // Retention may have deleted the batches of a transaction whose marker was missed.
-    if log.state.producers.first_unstable_offset().is_some_and(|first| first < missed.end) {
-        log.state.note_unread(missed);
-    }
-    log.state.damage.missed.clear(&log.state.dir);
 }
 
 fn stall(
@@ -170,17 +149,17 @@ fn stall(
     state: RepairState,
     now_ms: i64,
 ) -> Result<RepairOutcome, LogError> {
-    if let Some(missed) = log.state.damage.missed.offsets() {
-        let is_new = log.state.damage.missed.obstacle.replace(state) != Some(state);
+    if let Some(missed) = log.state().damage.missed.offsets() {
+        let is_new = log.note_copy_obstacle(Some(state));
         let obstacle = match state {
             RepairState::WaitsForRoom => "Its new copy waits for free space",
             RepairState::Failed => "The broker cannot write its new copy",
             _ => "No other replica can show that now",
         };
         if is_new {
-            log.state.report_damage(&format!(
+            log.state().report_damage(&format!(
                 "This replica of {} may have missed deletions at the {}. {obstacle}, so consumers may get deleted keys while it has to lead.",
-                log.state.name,
+                log.name(),
                 describe_offsets(&missed)
             ));
         }
@@ -191,12 +170,12 @@ fn stall(
 }
 
 fn report_copy(log: &Log, plan: &Plan, source: &Source) {
-    let name = &log.state.name;
+    let name = log.name();
     let broker = source.broker;
     if !source.verdict.is_peer_whole() {
-        log.state.report_damage(&format!("No running replica of {name} is whole, so the broker has combined its own with that of broker {broker}."));
+        log.state().report_damage(&format!("No running replica of {name} is whole, so the broker has combined its own with that of broker {broker}."));
     } else if plan.holes.is_empty() {
-        log.state.report_progress(&format!(
+        log.state().report_progress(&format!(
             "This replica of {name} had missed deletions, and is copied again from broker {broker}."
         ));
     }
@@ -204,12 +183,12 @@ fn report_copy(log: &Log, plan: &Plan, source: &Source) {
 }
 
 fn report_doubts(log: &Log, source: &Source) {
-    let name = &log.state.name;
+    let name = log.name();
     if source.verdict.is_uncertain {
-        log.state.report_damage(&format!("No replica of {name} has seen all of its deletions, so a deleted key or an aborted record may have returned."));
+        log.state().report_damage(&format!("No replica of {name} has seen all of its deletions, so a deleted key or an aborted record may have returned."));
     }
     if let Some(offset) = source.verdict.rescued.own.first() {
-        log.state.report_damage(&format!(
+        log.state().report_damage(&format!(
             "The replica of {name} on broker {} does not have records that no later one supersedes, the first at offset {offset}. This replica keeps them.",
             source.broker
         ));

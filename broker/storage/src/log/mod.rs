@@ -99,6 +99,7 @@ pub use state::deletions::DeletionNotes;
 pub(crate) use state::deletions::HoldCost;
 #[cfg(test)]
 pub(crate) use state::epoch::LeaderEpochs;
+pub(crate) use state::exclusion::{JobKind, Rewrites};
 pub use state::known_producers::KnownProducers;
 pub(crate) use state::resume::bytes_to_check;
 pub use state::segments::FileToDelete;

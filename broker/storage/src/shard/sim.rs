@@ -29,7 +29,7 @@ use super::shared::subscription::{Found, Round, Slot};
 use super::shared::throttle::{Throttles, Window};
 use crate::log::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, Disk, FlushJob,
-    FlushTicket, FromFiles, Job, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,
+    FlushTicket, FromFiles, Job, JobKind, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,
     last_of_producers, remove_unfinished,
 };
 use crate::partition::Withdrawal;
@@ -242,7 +242,7 @@ impl SimShard {
         max_swaps: usize,
     ) -> Option<i64> {
         let hosted = self.worker.partitions.get(partition)?;
-        if !hosted.may_compact() || hosted.log.state().stops_compaction() {
+        if !hosted.may_compact() || !hosted.may_run(JobKind::Compaction) {
             return None;
         }
 

@@ -10,6 +10,7 @@ use crate::log::files::error::LogError;
 use crate::log::segment::Segment;
 use crate::log::segment::txn_index::TxnChecksum;
 use crate::log::segment::views::SealedSegment;
+use crate::log::state::exclusion::{JobKind, Rewrites};
 use crate::log::state::segments::Lineage;
 
 /// The description of a log that its owner gives to the cleaner.
@@ -31,7 +32,7 @@ pub struct LogSummary {
     /// The checksums of all indexes of aborted transactions, the active one's included, if each has one.
     pub(in crate::log) txn_checksums: Option<Vec<TxnChecksum>>,
     pub(in crate::log) lineage: Lineage,
-    pub(in crate::log) copy_count: u32,
+    pub(in crate::log) rewrites: Rewrites,
 }
 
 /// A segment that takes the place of others.
@@ -70,13 +71,14 @@ impl Log {
                 .map(|segment| segment.txns.checksum())
                 .collect(),
             lineage: self.state.segments.lineage(),
-            copy_count: self.copy_count(),
+            rewrites: self.state.rewrites(),
         }
     }
 
     /// Returns whether the log was neither truncated nor copied again since the summary.
     fn continues(&self, summary: &LogSummary) -> bool {
-        self.state.segments.lineage() == summary.lineage && self.copy_count() == summary.copy_count
+        self.state.segments.lineage() == summary.lineage
+            && !self.state.rewrites().voids_compaction(summary.rewrites)
     }
 
     /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction
@@ -99,11 +101,6 @@ impl Log {
     /// Where `cleaner-offset-checkpoint` says that compaction is; `None` where it has no entry.
     pub fn cleaned_to(&self) -> Option<i64> {
         self.state.cleaned_to
-    }
-
-    /// Returns the offset after the last tombstone or marker that was purged.
-    pub(crate) fn purged_end(&self) -> i64 {
-        self.state.purged.end()
     }
 
     /// Records that the log is compacted up to `offset`, unless it was truncated or replaced since the summary.
@@ -160,7 +157,7 @@ impl Log {
         cleaned: &CleanedSegment,
     ) -> Option<Range<usize>> {
         // Damage that was found meanwhile must stay visible.
-        if !self.continues(summary) || self.state.stops_compaction() {
+        if !self.continues(summary) || !self.state.allows(JobKind::Compaction) {
             return None;
         }
 

@@ -412,11 +412,6 @@ impl Log {
         self.state.producers.count_with(all);
     }
 
-    /// Returns how often a copy has replaced records since the log was opened.
-    pub(crate) fn copy_count(&self) -> u32 {
-        self.state.damage.copy_count
-    }
-
     /// Copies the state that is not in the records from `other`, which this log replaces at the end of a move.
     pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
         self.state.config = other.state.config.clone();

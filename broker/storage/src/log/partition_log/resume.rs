@@ -7,6 +7,7 @@ use super::Log;
 use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::segment::file_name;
+use crate::log::state::exclusion::JobKind;
 use crate::log::state::producer::{StoredBatches, snapshot_path};
 use crate::log::state::resume::PendingPoint;
 
@@ -24,7 +25,7 @@ impl Log {
     }
 
     pub(crate) fn can_add_resume_point(&self) -> bool {
-        !self.poisoned && !self.is_disk_full() && !self.has_damage()
+        !self.poisoned && !self.is_disk_full() && self.state.allows(JobKind::ResumePoint)
     }
 
     /// Queues the flush that makes the log's end a resume point, unless such a flush is running.

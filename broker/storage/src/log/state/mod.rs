@@ -4,6 +4,7 @@ pub(super) mod cut;
 pub(super) mod damage;
 pub(super) mod deletions;
 pub(super) mod epoch;
+pub(super) mod exclusion;
 pub(super) mod known_producers;
 pub(super) mod producer;
 pub(super) mod replay;

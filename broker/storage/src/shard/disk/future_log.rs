@@ -8,8 +8,8 @@ use bytes::Bytes;
 use proto_runtime::process::clock::now_ms;
 
 use crate::log::{
-    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, append_fetched, file,
-    truncate_to, valid_batch_prefix,
+    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, Rewrites, append_fetched,
+    file, truncate_to, valid_batch_prefix,
 };
 use crate::partition::follower::{EpochEnd, cut_by_epoch};
 use crate::shard::partition::Partition;
@@ -72,8 +72,7 @@ pub(super) enum Replaced {
 pub(super) struct Original {
     pub(super) start: i64,
     cleaned_to: Option<i64>,
-    copy_count: u32,
-    purged_end: i64,
+    rewrites: Rewrites,
 }
 
 impl Original {
@@ -81,8 +80,7 @@ impl Original {
         Self {
             start: log.first_offset(),
             cleaned_to: log.cleaned_to(),
-            copy_count: log.copy_count(),
-            purged_end: log.purged_end(),
+            rewrites: log.state().rewrites(),
         }
     }
 }
@@ -97,7 +95,7 @@ pub(super) fn swap_on_shard(
 ) -> Result<Replaced, LogError> {
     let log = &mut hosted.log;
     log.check_usable()?;
-    if log.copy_count() != original.copy_count || log.purged_end() > original.purged_end {
+    if log.state().rewrites().voids_move(original.rewrites) {
         return Ok(Replaced::Outdated(copy, Original::of(log)));
     }
 

@@ -6,8 +6,8 @@ use broker_common::ids::BrokerId;
 
 use super::{Partition, Role};
 use crate::log::{
-    Findings, LogError, Repair, RepairOutcome, Repaired, Room, fills_inherited_gap, finish_repair,
-    plan_repair,
+    Findings, JobKind, LogError, Repair, RepairOutcome, Repaired, Room, fills_inherited_gap,
+    finish_repair, plan_repair,
 };
 
 /// A damaged leader looks for a successor for this long. Two damaged replicas then exchange the leadership no more often.
@@ -78,7 +78,7 @@ impl Partition {
         if is_whole {
             self.context.damage.remove(&self.name);
         }
-        if !self.log.state().stops_compaction() {
+        if self.may_run(JobKind::Compaction) {
             self.context.cleaner.retry(&self.name);
         }
         is_whole

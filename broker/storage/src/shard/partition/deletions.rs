@@ -1,7 +1,7 @@
 //! The part that a replica's role has in the rule for tombstones and markers. `log/deletions.rs` has the rule and its proof.
 
 use super::{Partition, Role};
-use crate::log::{DeletionNotes, LogError};
+use crate::log::{DeletionNotes, JobKind, LogError};
 use crate::mutants::{self, Mutant};
 
 impl Partition {
@@ -9,17 +9,19 @@ impl Partition {
     pub(in crate::shard) fn purgeable_end(&self) -> i64 {
         match self.role() {
             _ if mutants::is_active(Mutant::PurgeDuringAbsence) => self.log.high_watermark(),
-            _ if self.is_being_copied() => 0,
+            _ if !self.may_run(JobKind::Purge) => 0,
             Role::Leader(leader) if leader.is_isr_complete() => self.log.high_watermark(),
             Role::Follower { .. } => self.leaders_purgeable_end,
             Role::Leader(_) | Role::Unknown => 0,
         }
     }
 
-    /// Whether a move copies the log. Its copy would keep the values of purged tombstones. But a move that waits for room must
-    /// not fill this disk too, so it starts over after a purge.
-    pub(in crate::shard) fn is_being_copied(&self) -> bool {
-        self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir))
+    /// Returns whether the other work on this log lets a job run now.
+    pub(in crate::shard) fn may_run(&self, job: JobKind) -> bool {
+        // A move that waits for room must not fill this disk too. So it does not count, and starts over after a purge.
+        let is_moving =
+            || self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir));
+        job.may_run(self.log.state(), is_moving)
     }
 
     /// Takes the notes and the high watermark of a leader's answer, before its batches are appended.

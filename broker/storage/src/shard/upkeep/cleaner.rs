@@ -15,7 +15,7 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
 
 use crate::log::{
-    CleanError, CleanedSegment, CleanerHost, DirtyRange, FromFiles, HoldCost, Job, LastOf,
+    CleanError, CleanedSegment, CleanerHost, DirtyRange, FromFiles, HoldCost, Job, JobKind, LastOf,
     LogSummary, Stats, file, last_of_producers, remove_unfinished,
 };
 use crate::shard::serve::command::Command;
@@ -233,8 +233,8 @@ impl Thread {
                 summary: hosted.log.summary(),
                 producers: last_of_producers(&hosted.log),
                 purgeable_end: hosted.purgeable_end(),
-                is_moving: hosted.is_being_copied(),
-                has_damage: hosted.log.state().stops_compaction(),
+                is_moving: !hosted.may_run(JobKind::Purge),
+                has_damage: !hosted.may_run(JobKind::Compaction),
             }))
         });
         // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
@@ -419,7 +419,7 @@ impl Thread {
     fn retry_if_whole(&self, partition: &TopicPartition) {
         let has_damage = self
             .shards
-            .blocking_run_on(partition, |hosted| Ok(hosted.log.state().stops_compaction()));
+            .blocking_run_on(partition, |hosted| Ok(!hosted.may_run(JobKind::Compaction)));
         if matches!(has_damage, Ok(false)) {
             self.cleaner().retry(partition);
         }

@@ -3,7 +3,9 @@
 use broker_common::clock::AgeClock;
 use broker_common::ids::BrokerId;
 
-use crate::log::{LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept};
+use crate::log::{
+    JobKind, LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept,
+};
 use crate::mutants::{self, Mutant};
 use crate::shard::partition::{Partition, Role};
 
@@ -56,7 +58,7 @@ impl Partition {
     }
 
     pub(in crate::shard) fn may_compact(&self) -> bool {
-        let is_ready = || !self.log.is_poisoned() && !self.log.state().waits_for_check();
+        let is_ready = || !self.log.is_poisoned() && self.may_run(JobKind::CleanerVisit);
         self.log.config().compact && is_ready() && !self.is_paused()
     }
 
@@ -68,9 +70,8 @@ impl Partition {
         report: &RetentionReport,
         clock: &AgeClock,
     ) -> Result<(), LogError> {
-        // A move holds tombstones, which must not push live keys beyond `retention.bytes`. Apache's broker pauses here too.
-        let holds_for_move = self.log.config().compact && self.is_being_copied();
-        if self.is_paused() || holds_for_move {
+        let job = JobKind::Retention { is_compacted: self.log.config().compact };
+        if self.is_paused() || !self.may_run(job) {
             return Ok(());
         }
         if self.context.full.contains_log(self.log.dir()) {

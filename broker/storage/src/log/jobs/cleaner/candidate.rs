@@ -164,6 +164,7 @@ mod tests {
 
     use super::*;
     use crate::log::files::config::LogConfig;
+    use crate::log::state::exclusion::Rewrites;
     use crate::log::state::segments::Lineage;
 
     /// Ten segments of ten offsets and 100 bytes each, the times of which are their first offsets; the active one
@@ -187,7 +188,7 @@ mod tests {
             deletion_bytes: 0,
             txn_checksums: None,
             lineage: Lineage::default(),
-            copy_count: 0,
+            rewrites: Rewrites::default(),
         }
     }
 

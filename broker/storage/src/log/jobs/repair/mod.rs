@@ -49,10 +49,10 @@ use crate::log::files::missing::{DamagedRange, describe_offsets};
 use crate::log::partition_log::Log;
 use crate::log::partition_log::append::valid_batch_prefix;
 use crate::log::segment::SegmentDamage;
+use crate::log::state::exclusion::JobKind;
 use copy::result::Copied;
 use copy::{LogCopy, PendingCopy};
 use derivation::{Derivation, Derived};
-use inspection::next_inspection;
 use install::{Replacement, finish_replacement, without};
 use splice::{Splice, is_settled};
 
@@ -249,7 +249,7 @@ pub fn plan_repair(
     let has_passed_missed =
         log.state().damage.missed.offsets().is_some_and(|missed| missed.end <= log.log_end());
     let is_due = has_holes || has_passed_missed || log.state().damage.are_gaps_due;
-    if !is_due || next_inspection(log).is_some() {
+    if !is_due || !log.state().allows(JobKind::Copy) {
         return Ok(None);
     }
     Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(log, peers, room, now_ms))))))
@@ -264,11 +264,7 @@ fn plan_derivation(
         return Ok(Some(Derivation::of_indexes(log, index)));
     }
 
-    // The rest builds on earlier batches, and damage among those would mislead it again.
-    if log.state().has_damaged_files()
-        || log.is_disk_full()
-        || log.state().damage.pending_copy.is_some()
-    {
+    if !log.state().allows(JobKind::Replay) || log.is_disk_full() {
         return Ok(None);
     }
     if let Some(unread) = log.state().damage.unread.offsets() {

@@ -67,16 +67,11 @@ impl LogDamage {
 impl LogState {
     /// Returns whether any part of the log is damaged or suspect, or waits for a check.
     pub(crate) fn has_damage(&self) -> bool {
-        self.stops_compaction() || self.damage.missed.offsets().is_some()
-    }
-
-    /// Returns whether compaction would hide damage, or disturb a check.
-    pub(crate) fn stops_compaction(&self) -> bool {
-        self.has_damaged_files() || self.waits_for_check()
+        self.has_damaged_files() || self.waits_for_check() || self.damage.missed.offsets().is_some()
     }
 
     /// Returns whether state has to be derived again, or the log can be compared with another replica.
-    pub(crate) fn waits_for_check(&self) -> bool {
+    pub(super) fn waits_for_check(&self) -> bool {
         self.damage.unread.offsets().is_some()
             || (self.damage.missed.offsets().is_some() && self.damage.missed.obstacle.is_none())
             || self.damage.are_gaps_due

@@ -286,7 +286,7 @@ fn copy_replaces_one_segment_at_a_time_if_only_one_fits() {
     let [mut replica, mut peer] = damaged_with_room_for_one_segment();
     let fetched = replica.heal(&mut [&mut peer]);
 
-    assert!(replica.log.copy_count() > 2 && !replica.log.has_damage());
+    assert!(replica.log.state().damage.copy_count > 2 && !replica.log.has_damage());
     assert_eq!(replica.rows(), peer.rows());
     assert!((fetched as u64) < 3 * peer.log.size(), "one comparison serves all segments");
 }
@@ -396,13 +396,16 @@ fn follower_whose_copy_waits_is_still_compacted() {
     history.put(None, "key-3", None);
     leader.remove_tombstones(&mut history);
     replica.follow(&mut leader);
-    assert!(replica.log.state().stops_compaction());
+    assert!(!replica.log.state().allows(JobKind::Compaction));
 
     let room = Room::Simulated(u64::MAX);
     let mut repair = plan_repair(&mut replica.log, 0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
     repair.on_answer(PeerAnswer::Unavailable);
     finish_repair(&mut replica.log, repair.finish(), NOW).unwrap();
-    assert!(!replica.log.state().stops_compaction() && !replica.log.damage_report().has_open_work);
+    assert!(
+        replica.log.state().allows(JobKind::Compaction)
+            && !replica.log.damage_report().has_open_work
+    );
 
     replica.spare_bytes = 0;
     replica.heal(&mut [&mut leader]);

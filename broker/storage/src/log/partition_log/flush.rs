@@ -103,11 +103,11 @@ impl Log {
         }
 
         self.flush_jobs.clear(); // this one covers them
-        let job = self.job_up_to_end();
+        let job = self.plan_flush();
         self.poison_on_error(job).map(Some)
     }
 
-    pub(super) fn job_up_to_end(&mut self) -> io::Result<FlushJob> {
+    pub(super) fn plan_flush(&mut self) -> io::Result<FlushJob> {
         let first = self.state.segments.index_of(self.recovery_point).unwrap_or(0);
         let mut files = Vec::new();
         for index in first..self.state.segments.active_index() {

@@ -21,6 +21,7 @@ impl Log {
 
         let has_point =
             self.resume.offset.is_some_and(|at| self.state.producers.has_snapshot_at(at));
+        // Without a point, recovery reads the active segment from its start, whatever was flushed.
         if has_point { self.resume.later_bytes } else { self.resume.later_bytes.max(active_bytes) }
     }
 
@@ -58,7 +59,7 @@ impl Log {
         }
 
         self.state.segments.note_dir_changed();
-        let mut job = self.job_up_to_end()?;
+        let mut job = self.plan_flush()?;
         let base = self.state.segments.active().base_offset;
         let names = [".index", ".timeindex", ".txnindex"].map(|suffix| file_name(base, suffix));
         job.paths.extend(names.map(|name| self.state.dir.join(name)));

@@ -81,12 +81,16 @@ impl SpaceWatch {
             self.update(dir, &volume, volume.shortage(self.min_free), now);
             let watched = self.dirs.entry(dir.to_owned()).or_default();
             let last = watched.last_check.replace((now, volume.free_bytes));
-            if let (Some((then, free)), None) = (last, watched.state.shortage()) {
-                let min_free = volume.min_free_bytes(self.min_free);
-                let spare = volume.free_bytes.saturating_sub(min_free);
-                let used = free.saturating_sub(volume.free_bytes);
-                interval = interval.min(check_interval(spare, used, now - then));
+            // A full directory has no reserve that a quicker check could save.
+            if watched.state.shortage().is_some() {
+                continue;
             }
+            let Some((then, free)) = last else { continue };
+
+            let min_free = volume.min_free_bytes(self.min_free);
+            let spare = volume.free_bytes.saturating_sub(min_free);
+            let used = free.saturating_sub(volume.free_bytes);
+            interval = interval.min(check_interval(spare, used, now - then));
         }
         interval
     }

@@ -14,12 +14,12 @@
 //!   while the flush ran.
 //! - Leader epochs and their first offsets both grow. A flush writes their file before the recovery point passes them, and
 //!   recovery reads the later ones from the batches.
-//! - The log has every record between its start and its end, or it knows which it is missing (`damage/`).
-//! - Only batches are evidence. Every other file is a hint, which the log checks or derives again (`hints.rs`, `aborts.rs`).
-//! - Compaction purges a tombstone only when every assigned replica has it (`deletions.rs`).
-//! - A truncation sets its records aside before it removes them (`set_aside.rs`).
+//! - The log has every record between its start and its end, or it knows which it is missing (`state/damage/`).
+//! - Only batches are evidence. Every other file is a hint, which the log checks or derives again (`files/hints.rs`, `partition_log/aborts.rs`).
+//! - Compaction purges a tombstone only when every assigned replica has it (`state/deletions.rs`).
+//! - A truncation sets its records aside before it removes them (`jobs/set_aside.rs`).
 //! - After a failed write or fsync the log takes no append until it is opened again: the content of the disk is unknown.
-//!   A write that only finds the disk full is cut off, and appends resume when there is room (`full_disk.rs`).
+//!   A write that only finds the disk full is cut off, and appends resume when there is room (`partition_log/full_disk.rs`).
 //!
 //! # Design
 //!
@@ -28,13 +28,26 @@
 //! [`FlushJob`], a [`FileToDelete`], a compaction [`Job`]. A read returns a [`ReadPlan`] of file, position and length, so the
 //! connection can send the records without copying them.
 //!
+//! # Floors
+//!
+//! Each folder uses only those below it. A job reads the log's state, works, and gives its result to a method of [`Log`]. The log
+//! calls no job: it returns what is due. `state/exclusion.rs` says which jobs may run at the same time.
+//!
+//! | floor | has |
+//! | --- | --- |
+//! | `jobs/` | opening and recovery, retention, compaction, repair, and setting aside |
+//! | `partition_log/` | [`Log`] with its private fields: append, read, roll, truncate, replace segments, and flush |
+//! | `state/` | the list of segments, producers, leader epochs, the start, purged deletions, known damage, and resume points |
+//! | `segment/` | one data file with its indexes and its holes, and the walks through its batches |
+//! | `files/` | each operation on the disk, markers, checkpoints, settings, and errors |
+//!
 //! # Differences from Apache's log
 //!
 //! - Indexes grow as ordinary files, and are not mapped: a page fault would stall all partitions of the shard. A crash loses
 //!   only entries past the recovery point, which are rebuilt. After a roll or a close the bytes are Java's.
 //! - After a kill, recovery reads headers and compares few checksums, since the kernel still has all that was
 //!   written. After a reboot or an unplugged disk it checks everything past the recovery point. So it keeps no torn batch.
-//! - Recovery begins at a resume point inside a segment (`resume.rs`), so its time does not grow with the log.
+//! - Recovery begins at a resume point inside a segment (`state/resume.rs`), so its time does not grow with the log.
 //! - Rebuilding the index of a flushed segment cuts nothing off, where Java's cuts at the first damaged batch. That batch
 //!   is repaired, and the acknowledged records after it stay.
 //! - A full disk does not fail the log. So retention can still free space, and no restart is needed.

@@ -10,8 +10,20 @@
 //! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
 //! memory make only their own caller wait.
 //!
-//! Handlers call `shards`, which sends a `command` to a `runner`. The runner's `worker` owns each `partition`. The `manager`
-//! starts and stops the shards. Their jobs are in the folders `serve`, `startup`, `disk` and `upkeep`.
+//! # Floors
+//!
+//! Each folder uses only those below it. `sim.rs` lies above all of them.
+//!
+//! | floor | has |
+//! | --- | --- |
+//! | `manager/` | the start and the stop of the shards, and the creation and deletion of logs |
+//! | `startup/` | the search for what the disks may have lost, and the loading of their logs |
+//! | `worker/` | the loop of a shard, which carries out its commands |
+//! | `upkeep/` | the work that timers start: retention, compaction, the scrub, and the limit of a disk |
+//! | `disk/` | syncs, checkpoints, moves, removals, and the watch of free space |
+//! | `serve/` | [`Shards`] for the handlers, the commands, the state of a shard, and its appends and fetches |
+//! | `partition/` | one [`Partition`]: its log, its role, and the requests that wait for it |
+//! | `shared/` | requests, settings, the log directories, and the state that threads share |
 //!
 //! # Waits for the disk
 //!
@@ -19,7 +31,7 @@
 //!   (`daily_work_makes_no_sync_on_the_thread_of_a_shard`). A shard still creates, renames and writes files, for which the system
 //!   may wait.
 //! - A shard syncs where its next command relies on the result. That is a truncation and what it sets aside, the exchange of a
-//!   repaired, copied or moved log, the markers that `log/markers.rs` names, and the stop.
+//!   repaired, copied or moved log, the markers that `log/files/markers.rs` names, and the stop.
 //! - A shard reads from the disk for a truncation, for an old retry, and for the first append after a start, which needs the
 //!   segment's first header. So does a fetch whose pages have left the memory again at each of its attempts.
 #![allow(

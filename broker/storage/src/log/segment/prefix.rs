@@ -1,4 +1,4 @@
-//! The state of a segment's files at a resume point (`log/resume.rs`).
+//! The state of a segment's files at a resume point (`log/state/resume.rs`).
 
 use std::io;
 use std::path::Path;

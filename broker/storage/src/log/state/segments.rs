@@ -223,7 +223,7 @@ impl Segments {
     }
 
     /// Replaces the closed segments with these indexes. A crash between two steps leaves the old segments or the new ones, because
-    /// a start continues from what it finds (`swap.rs`).
+    /// a start continues from what it finds (`log/jobs/swap.rs`).
     pub(in crate::log) fn replace(
         &mut self,
         replaced: Range<usize>,

@@ -11,7 +11,7 @@
 //! | A follower without leader epochs truncates to it. | both | The follower cuts committed records. | `log_without_epochs_takes_no_note` |
 //! | A cut below it counts as committed. Such a cut is reported, and is kept on a full disk. | ours | A leader with an older disk causes a cut that looks harmless. | `crash_keeps_the_high_watermark_of_a_note`, `note_follows_rolls_and_truncations` |
 //! | The file lists the partitions that a disk has had (`shard/startup/inventory.rs`). | ours | Only the names count. | `file_is_written_for_all_but_a_few_recent_commits` |
-//! | The file's time is the last write before a start (`shard/upkeep/clock_watch.rs`). | ours | With an earlier time, the start doubts the clock sooner. | `file_is_written_for_all_but_a_few_recent_commits` |
+//! | The file's time is the last write before a start (`shard/shared/clock_watch.rs`). | ours | With an earlier time, the start doubts the clock sooner. | `file_is_written_for_all_but_a_few_recent_commits` |
 //!
 //! - A note outlasts a kill at once, and a power cut after the file system's next commit, which takes 5 s on ext4.
 //! - A note has the modification time of the file that it continues. So any broker that replaces the file voids all notes, Java's

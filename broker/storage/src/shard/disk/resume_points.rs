@@ -1,4 +1,4 @@
-//! Chooses the logs that get a resume point (`log/resume.rs`), so that a start after a power cut reads at most 150 MB of a log
+//! Chooses the logs that get a resume point (`log/state/resume.rs`), so that a start after a power cut reads at most 150 MB of a log
 //! directory. Pure.
 //!
 //! Each point costs a few syncs, whatever it spares. So a directory gets none while it is within its budget, and then the logs with

@@ -1,5 +1,5 @@
 //! Log directories that run out of room. One is full before a write fails: its replicas take no further records
-//! (`full_disk.rs`), and all that makes room continues. It ends by itself. Java gives the directory up, and its retention
+//! (`shard/partition/full_disk.rs`), and all that makes room continues. It ends by itself. Java gives the directory up, and its retention
 //! with it.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The part that a replica's role has in the rule for tombstones and markers. `log/deletions.rs` has the rule and its proof.
+//! The part that a replica's role has in the rule for tombstones and markers. `log/state/deletions.rs` has the rule and its proof.
 
 use super::{Partition, Role};
 use crate::log::{DeletionNotes, JobKind, LogError};

@@ -8,7 +8,7 @@ use super::{all_sources, files, none, root};
 const PAGE: &str = "docs/design/deletions.md";
 
 /// Calls that remove, truncate or replace a file, and the calls of the logs that lead to them.
-const RUST_CALLS: [&str; 17] = [
+const RUST_CALLS: [&str; 21] = [
     "remove_file(",
     "remove_dir(",
     "remove_dir_all(",
@@ -24,7 +24,11 @@ const RUST_CALLS: [&str; 17] = [
     "rename_if_exists(",
     "rename_dir(",
     ".truncate_to(",
-    ".truncate_fully(",
+    "truncate_to(log",
+    "truncate_fully(",
+    "Op::RemoveFile(",
+    "Op::RemoveDirAll(",
+    "Op::Rename",
     ".truncate_data(",
 ];
 
@@ -35,25 +39,25 @@ const SHELL_WORDS: [&str; 7] = ["rm", "mv", "rsync", "shred", "truncate", "dd", 
 /// callers' decisions.
 const WITHOUT_USER_DATA: &[&str] = &[
     // layers of file access, and callers of a truncation that sets its records aside
-    "broker/storage/src/log/append.rs",
-    "broker/storage/src/log/file.rs",
-    "broker/storage/src/log/segments.rs",
+    "broker/storage/src/log/files/ops.rs",
+    "broker/storage/src/log/files/file.rs",
+    "broker/storage/src/log/state/segments.rs",
     "proto/runtime/src/process/files.rs",
     "zk-server/src/store/real.rs",
     // state that the logs determine
     "broker/server/src/share/partition.rs",
-    "broker/storage/src/log/load.rs",
-    "broker/storage/src/log/producer.rs",
-    "broker/storage/src/log/producer/snapshots.rs",
-    "broker/storage/src/log/damage/derivation.rs",
+    "broker/storage/src/log/jobs/load.rs",
+    "broker/storage/src/log/state/producer.rs",
+    "broker/storage/src/log/state/producer/snapshots.rs",
+    "broker/storage/src/log/jobs/repair/derivation.rs",
     // markers, notes and logs of the servers
     "scripts/deploy/planner/src/machine/notifier.rs",
     "scripts/deploy/machine/notifier.sh",
     "broker/server/src/membership/session.rs",
     "broker/server/src/service/local_logs.rs",
-    "broker/storage/src/log/checkpoint.rs",
-    "broker/storage/src/log/markers.rs",
-    "broker/storage/src/shard/upkeep/clock_watch.rs",
+    "broker/storage/src/log/files/checkpoint.rs",
+    "broker/storage/src/log/files/markers.rs",
+    "broker/storage/src/shard/shared/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
@@ -68,6 +72,8 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/tools/src/container/mod.rs",
     "zk-server/src/tools/container/mod.rs",
     // temporary files, and renames that replace nothing
+    "broker/storage/src/log/segment/names.rs",
+    "broker/storage/src/shard/manager/retirement.rs",
     "scripts/deploy/planner/src/machine/peers.rs",
     "broker/tools/src/backup/salvage.rs",
     "scripts/deploy/machine/backup.sh",

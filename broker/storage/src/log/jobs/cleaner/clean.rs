@@ -2,7 +2,7 @@
 //! Mirrors Java's `Cleaner`.
 //!
 //! Reads the segments that the log's owner no longer writes, and writes `.cleaned` files next to them. The owner swaps them
-//! in (`owner.rs`), unless the log was truncated meanwhile.
+//! in (`log/partition_log/compaction.rs`), unless the log was truncated meanwhile.
 
 use std::collections::HashMap;
 use std::io;

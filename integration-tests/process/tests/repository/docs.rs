@@ -480,7 +480,12 @@ fn loggers_name_modules_that_exist() {
         modules
             .filter_map(|rest| rest.split('"').next())
             .filter(|module| {
-                let path = module.replace("::", "/");
+                // The published names of these modules leave out their floors.
+                let path = match *module {
+                    "log::load" => "log/jobs/load".to_owned(),
+                    "log::producer" => "log/state/producer".to_owned(),
+                    _ => module.replace("::", "/"),
+                };
                 let is_in = |folder: &str| {
                     let path = format!("{folder}/{path}");
                     root().join(&path).exists() || root().join(format!("{path}.rs")).exists()

@@ -21,7 +21,6 @@ use tracing::warn;
 
 use super::shared::context::ShardContext;
 use super::shared::requests::{AppendCondition, AppendItem, ReadItem};
-use super::shared::subscription::StandingRead;
 use crate::log::{
     AppendInfo, Disk, Gauge, Isolation, LastWrite, LeadersStart, Log, LogConfig, LogError,
     ProducerTxnStatus, ReadLimits, ReadPlan, follow_start,
@@ -384,35 +383,6 @@ impl Partition {
             min_isr: self.min_isr(),
             log_end: self.log.log_end(),
         }
-    }
-
-    /// Returns whether a request waits for the latest changes. If none does, the changes are forgotten.
-    pub(super) fn should_wake_waiters(&mut self) -> bool {
-        let has_waiters = self.reads.len() + self.uncommitted.len() + self.unsynced.len() > 0;
-        // Only followers see uncommitted records.
-        let has_records_for_followers = self.grown && self.reads.has_followers();
-        let waits = (self.newly_committed && has_waiters) || has_records_for_followers;
-        if !waits {
-            self.newly_committed = false;
-            self.grown = false;
-        }
-        waits
-    }
-
-    /// Moves the standing reads that the last changes concern to `out`. Followers are sent the high watermark too.
-    pub(super) fn take_concerned_reads(&mut self, out: &mut Vec<StandingRead>) {
-        if self.newly_committed || self.grown {
-            self.record_idle_followers();
-            self.reads.move_to(out, self.newly_committed);
-        }
-        self.newly_committed = false;
-        self.grown = false;
-    }
-
-    /// Has sessions read this partition with their next request.
-    pub(super) fn announce_change(&mut self) {
-        self.record_idle_followers();
-        self.reads.announce_change();
     }
 
     /// Counts the last request of each follower's session as a fetch of this partition, where the session did not read it

@@ -2,6 +2,7 @@
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 
+use super::Partition;
 use crate::log::{Isolation, Log};
 use crate::shard::shared::subscription::StandingRead;
 
@@ -86,5 +87,36 @@ impl StandingReads {
             let broker = read.item.follower?.broker;
             Some((broker, read.item.offset, read.fetched_ms()?))
         })
+    }
+}
+
+impl Partition {
+    /// Returns whether a request waits for the latest changes. If none does, the changes are forgotten.
+    pub(in crate::shard) fn should_wake_waiters(&mut self) -> bool {
+        let has_waiters = self.reads.len() + self.uncommitted.len() + self.unsynced.len() > 0;
+        // Only followers see uncommitted records.
+        let has_records_for_followers = self.grown && self.reads.has_followers();
+        let waits = (self.newly_committed && has_waiters) || has_records_for_followers;
+        if !waits {
+            self.newly_committed = false;
+            self.grown = false;
+        }
+        waits
+    }
+
+    /// Moves the standing reads that the last changes concern to `out`. Followers are sent the high watermark too.
+    pub(in crate::shard) fn take_concerned_reads(&mut self, out: &mut Vec<StandingRead>) {
+        if self.newly_committed || self.grown {
+            self.record_idle_followers();
+            self.reads.move_to(out, self.newly_committed);
+        }
+        self.newly_committed = false;
+        self.grown = false;
+    }
+
+    /// Has sessions read this partition with their next request.
+    pub(in crate::shard) fn announce_change(&mut self) {
+        self.record_idle_followers();
+        self.reads.announce_change();
     }
 }

@@ -123,7 +123,7 @@ impl Replica {
     fn catch_up(&mut self, history: &History) {
         for bytes in &history.batches {
             if base_offset(bytes) >= self.log.log_end() {
-                self.log.append_as_follower(&bytes.clone().into(), NOW).unwrap();
+                append_fetched(&mut self.log, &bytes.clone().into(), NOW).unwrap();
             }
         }
         self.log.set_high_watermark(history.end);

@@ -112,7 +112,7 @@ fn fetched_batch_that_overlaps_a_damaged_offset_leaves_no_gap() {
     let mut replica = with_flipped_offset(&history.before(8), true, 0);
     start(&mut replica, false, 0, 0);
 
-    replica.log.append_as_follower(&history.batches[4].clone().into(), NOW).unwrap();
+    append_fetched(&mut replica.log, &history.batches[4].clone().into(), NOW).unwrap();
     replica.catch_up(&history);
     assert_eq!(replica.rows(), Replica::new(&history, config()).rows());
 }
@@ -124,7 +124,7 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
     let after_gap = Bytes::from(history.batches[3].clone());
     let notes = DeletionNotes { purged_end: Some(6), ..DeletionNotes::default() };
     replica.log.note_deletions(BrokerId(0), &notes).unwrap();
-    replica.log.append_as_follower(&after_gap, NOW).unwrap();
+    append_fetched(&mut replica.log, &after_gap, NOW).unwrap();
 
     // The batch would end at 6 without the gap.
     start(&mut replica, false, 6, 6);

@@ -76,7 +76,7 @@ fn add_resume_point(log: &mut Log) {
 
 /// Inspects the suspect segments, as a broker does soon after a read or a start has met a flaw.
 fn inspect_suspects(log: &mut Log) {
-    while let Some(inspection) = log.next_inspection() {
+    while let Some(inspection) = next_inspection(log) {
         log.apply_findings(inspection.run(&mut |_| true).unwrap());
     }
 }
@@ -185,14 +185,14 @@ impl World {
                 let start = self.log().log_start();
                 let to = start + ((self.end - start) as f64 * share) as i64;
                 self.log().advance_log_start(to).unwrap();
-                self.log().delete_old_segments(NOW).unwrap();
+                delete_old_segments(self.log(), NOW).unwrap();
                 self.log().take_files_to_delete().iter().for_each(FileToDelete::remove);
                 self.model.retain(|r| r.0 >= to);
             }
             Op::RetainBytes(n) => {
                 let config = LogConfig { retention_bytes: i64::from(*n), ..config() };
                 self.log().set_config(config);
-                self.log().delete_old_segments(NOW).unwrap();
+                delete_old_segments(self.log(), NOW).unwrap();
                 let start = self.log().log_start();
                 self.model.retain(|r| r.0 >= start);
             }
@@ -219,7 +219,7 @@ impl World {
         let start = self.log().log_start();
         let to = start + ((self.end - start) as f64 * share) as i64;
         if to < self.end {
-            self.log().truncate_to(to, NOW).unwrap();
+            truncate_to(self.log(), to, NOW).unwrap();
             // The batch that holds the offset goes as a whole.
             let cut = self.batches.iter().copied().filter(|b| *b <= to).max().unwrap_or(to);
             self.end = cut;
@@ -238,7 +238,7 @@ impl World {
             clean,
             ..options(config())
         };
-        let mut log = Log::load(self.dir.path(), options).unwrap();
+        let mut log = open_log(self.dir.path(), options).unwrap();
         log.set_high_watermark(log.log_end());
         self.log = Some(log);
     }
@@ -247,25 +247,29 @@ impl World {
     fn crash(&mut self, share: f64, garbage: &[u8]) {
         let mut old = self.log.take().unwrap();
         let recovery_point = old.offsets().recovery_point;
-        let active = old.segments.len() - 1;
-        let size = old.segments[active].size();
-        let flushed = if recovery_point <= old.segments[active].base_offset {
+        let active = old.state().segments.len() - 1;
+        let size = old.state().segments[active].size();
+        let flushed = if recovery_point <= old.state().segments[active].base_offset {
             0
         } else {
-            old.segments[active]
+            old.state_mut().segments[active]
                 .locate(recovery_point, Disk::Wait)
                 .unwrap()
                 .map_or(size, |b| b.position)
         };
-        let path =
-            self.dir.path().join(segment::file_name(old.segments[active].base_offset, ".log"));
+        let path = self
+            .dir
+            .path()
+            .join(segment::file_name(old.state().segments[active].base_offset, ".log"));
         let keep = flushed + ((size - flushed) as f64 * share) as u64;
         let file = OpenOptions::new().write(true).open(&path).unwrap();
         file.set_len(keep).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&file, garbage, keep).unwrap();
         for suffix in [".index", ".timeindex"] {
-            let path =
-                self.dir.path().join(segment::file_name(old.segments[active].base_offset, suffix));
+            let path = self
+                .dir
+                .path()
+                .join(segment::file_name(old.state().segments[active].base_offset, suffix));
             std::fs::write(path, garbage).unwrap();
         }
         self.reopen(&old, false);
@@ -294,7 +298,7 @@ proptest! {
     #[test]
     fn behaves_as_the_model(ops in prop::collection::vec((op(), 0.0..1.0f64), 1..40)) {
         let dir = tempfile::tempdir().unwrap();
-        let log = Log::load(dir.path(), options(config())).unwrap();
+        let log = open_log(dir.path(), options(config())).unwrap();
         let mut world = World { dir, log: Some(log), model: Vec::new(), batches: Vec::new(), end: 0 };
         for (op, from) in &ops {
             world.step(op);
@@ -305,7 +309,7 @@ proptest! {
 
 fn fresh(config: LogConfig) -> (tempfile::TempDir, Log) {
     let dir = tempfile::tempdir().unwrap();
-    let log = Log::load(dir.path(), options(config)).unwrap();
+    let log = open_log(dir.path(), options(config)).unwrap();
     (dir, log)
 }
 
@@ -345,7 +349,7 @@ fn retention_by_time_keeps_what_is_young() {
         append(&mut log, &[vec![1; 300]], NOW - 3000 + i * 100);
     }
     let before = log.segment_count();
-    assert!(log.delete_old_segments(NOW).unwrap() > 0);
+    assert!(delete_old_segments(&mut log, NOW).unwrap() > 0);
     assert!(log.segment_count() < before);
     assert!(log.log_start() > 5 && log.log_start() <= 20, "{}", log.log_start());
     let marked =
@@ -354,7 +358,7 @@ fn retention_by_time_keeps_what_is_young() {
     log.take_files_to_delete().iter().for_each(FileToDelete::remove);
     assert!(!file::list(dir.path(), false).unwrap().iter().any(|n| n.ends_with(".deleted")));
     // Everything is old: a new empty segment takes over at the end.
-    log.delete_old_segments(NOW + 100_000).unwrap();
+    delete_old_segments(&mut log, NOW + 100_000).unwrap();
     assert_eq!((log.log_start(), log.log_end(), log.segment_count(), log.size()), (30, 30, 1, 0));
     assert!(read_all(&mut log, 30, 100).is_empty());
 }
@@ -399,11 +403,11 @@ fn producer_state_survives_a_crash() {
         )
         .unwrap();
     }
-    let before = log.producers.producers().clone();
+    let before = log.state().producers.producers().clone();
     drop(log);
-    let log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
-    assert_eq!(log.producers.producers().len(), 1);
-    assert_eq!(log.producers.producers()[&7].last_sequence(), before[&7].last_sequence());
+    let log = open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    assert_eq!(log.state().producers.producers().len(), 1);
+    assert_eq!(log.state().producers.producers()[&7].last_sequence(), before[&7].last_sequence());
 }
 
 #[test]
@@ -439,7 +443,7 @@ fn readers_of_committed_records_get_aborted_transactions() {
     let plan = log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap();
     assert_eq!(plan.aborted, Some(vec![want]));
     drop(log);
-    let mut log = Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    let mut log = open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     log.set_high_watermark(4);
     assert_eq!(
         log.read(0, 1000, Isolation::TxnCommitted, true, Disk::Wait).unwrap().aborted,
@@ -469,15 +473,15 @@ fn a_follower_keeps_bytes_and_epochs() {
     let (_dir, mut follower) = fresh(LogConfig { segment_bytes: 400, ..config() });
     let path = leader.dir().join(segment::file_name(0, ".log"));
     let bytes = valid_batch_prefix(&std::fs::read(&path).unwrap().into()).unwrap();
-    assert_eq!(follower.append_as_follower(&bytes, NOW).unwrap(), leader.log_end());
+    assert_eq!(append_fetched(&mut follower, &bytes, NOW).unwrap(), leader.log_end());
     assert_eq!(follower.leader_epochs(), leader.leader_epochs());
     assert_eq!(follower.leader_epochs().len(), 3);
     assert!(follower.segment_count() > 1);
     assert!(matches!(
-        follower.append_as_follower(&bytes, NOW),
+        append_fetched(&mut follower, &bytes, NOW),
         Err(LogError::UnexpectedOffset { .. })
     ));
-    follower.truncate_to(11, NOW).unwrap();
+    truncate_to(&mut follower, 11, NOW).unwrap();
     assert_eq!(follower.latest_epoch(), Some(LeaderEpoch(1)));
     follower.set_high_watermark(5);
     assert!(
@@ -494,7 +498,7 @@ fn only_a_leader_refuses_a_batch_that_is_larger_than_a_segment() {
         batch(&[vec![1; 500]], NOW, BatchOptions { base_offset, ..Default::default() })
     };
     for offset in 0..3 {
-        assert_eq!(log.append_as_follower(&large(offset), NOW).unwrap(), offset + 1);
+        assert_eq!(append_fetched(&mut log, &large(offset), NOW).unwrap(), offset + 1);
     }
     assert_eq!(log.segment_count(), 3);
 
@@ -509,8 +513,8 @@ fn a_follower_begins_with_a_whole_batch() {
     let bytes = batch(&vec![vec![1; 9]; 10], NOW, BatchOptions::default());
     for end in [0, 3, 9] {
         let (_dir, mut follower) = fresh(config());
-        follower.truncate_fully(end, NOW).unwrap();
-        assert_eq!(follower.append_as_follower(&bytes, NOW).unwrap(), 10);
+        truncate_fully(&mut follower, end, NOW).unwrap();
+        assert_eq!(append_fetched(&mut follower, &bytes, NOW).unwrap(), 10);
         assert_eq!(follower.log_start(), 0);
     }
 }
@@ -527,9 +531,9 @@ fn a_time_index_that_lies_is_rebuilt() {
     std::fs::write(dir.path().join(segment::file_name(0, ".timeindex")), [0; 24]).unwrap();
     let config = LogConfig { retention_ms: 1000, ..config() };
     let mut log =
-        Log::load(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
+        open_log(dir.path(), LoadOptions { recovery_point: end, ..options(config) }).unwrap();
     log.set_high_watermark(end);
-    assert_eq!(log.delete_old_segments(NOW).unwrap(), 0);
+    assert_eq!(delete_old_segments(&mut log, NOW).unwrap(), 0);
     assert_eq!(read_all(&mut log, 0, 1000).len(), 20);
 }
 
@@ -564,12 +568,12 @@ fn next_roll_flushes_segments_of_a_killed_process() {
         panic!("{jobs:?}");
     };
     let files = format!("{job:?}");
-    for segment in log.segments.iter().take(segments) {
+    for segment in log.state().segments.iter().take(segments) {
         let name = format!("{:020}.log", segment.base_offset);
         assert!(files.contains(&name), "{name} is not flushed: {files}");
     }
     log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
-    assert_eq!(log.offsets().recovery_point, log.segments[segments].base_offset);
+    assert_eq!(log.offsets().recovery_point, log.state().segments[segments].base_offset);
     // from then on each segment is flushed once
     while log.segment_count() < segments + 2 {
         append(&mut log, &[vec![0; 150]], NOW);
@@ -596,7 +600,7 @@ fn a_flush_of_another_log_changes_nothing() {
 #[test]
 fn only_the_last_appends_of_this_process_are_taken_for_in_memory() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = Log::load(dir.path(), options(LogConfig::default())).unwrap();
+    let mut log = open_log(dir.path(), options(LogConfig::default())).unwrap();
     for n in 0..40 {
         append(&mut log, &[vec![n]], NOW);
     }
@@ -613,5 +617,5 @@ fn only_the_last_appends_of_this_process_are_taken_for_in_memory() {
 
 fn reload(dir: &Path) -> Log {
     let options = LoadOptions { clean: false, ..options(config()) };
-    Log::load(dir, options).unwrap()
+    open_log(dir, options).unwrap()
 }

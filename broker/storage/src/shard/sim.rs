@@ -13,24 +13,24 @@ use proto_runtime::process::disk_space::Shortage;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 
-use super::command::{
-    AppendItem, AppendReply, Command, ReadItem, ReadResults, Tries, WhenAppended,
-};
-use super::context::{IsrEvent, ShardContext};
-use super::disk::flusher::DiskTask;
 use super::partition::Partition;
 use super::serve::budget::Budget;
+use super::serve::command::{Command, DiskTask};
 use super::serve::offers::Waves;
-use super::serve::subscription::{Found, Round, Slot};
-use super::serve::throttle::{Throttles, Window};
-use super::upkeep::clock_watch::ClockWatch;
-use super::upkeep::control::Event;
-use super::upkeep::damage::DamageBoard;
-use super::worker::{Worker, not_here_error};
+use super::serve::state::Worker;
+use super::shared::clock_watch::ClockWatch;
+use super::shared::context::{IsrEvent, ShardContext};
+use super::shared::damage::DamageBoard;
+use super::shared::events::Event;
+use super::shared::requests::{
+    AppendItem, AppendReply, ReadItem, ReadResults, Tries, WhenAppended, not_here_error,
+};
+use super::shared::subscription::{Found, Round, Slot};
+use super::shared::throttle::{Throttles, Window};
 use crate::log::{
     CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange, Disk, FlushJob,
-    FlushTicket, FromFiles, Job, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,
-    remove_unfinished,
+    FlushTicket, FromFiles, Job, JobKind, Log, LogError, LogSummary, MAX_SEGMENT_BYTES, Offsets,
+    last_of_producers, remove_unfinished,
 };
 use crate::partition::Withdrawal;
 
@@ -242,7 +242,7 @@ impl SimShard {
         max_swaps: usize,
     ) -> Option<i64> {
         let hosted = self.worker.partitions.get(partition)?;
-        if !hosted.may_compact() || hosted.log.stops_compaction() {
+        if !hosted.may_compact() || !hosted.may_run(JobKind::Compaction) {
             return None;
         }
 
@@ -253,7 +253,7 @@ impl SimShard {
             return None;
         }
 
-        let producers = hosted.log.last_of_producers();
+        let producers = last_of_producers(&hosted.log);
         let job = Job {
             summary,
             dirty,
@@ -272,7 +272,9 @@ impl SimShard {
 
         let _ = self.run_on(partition, move |hosted| {
             match result {
-                Ok((end, stats)) => hosted.log.record_cleaned(&job.summary, end, stats),
+                Ok((end, stats)) => {
+                    hosted.log.record_cleaned(&job.summary, end, stats.deletion_bytes)
+                }
                 Err(CleanError::Damaged { segment, .. }) => hosted.log.suspect_offset(segment),
                 Err(_) => {}
             }

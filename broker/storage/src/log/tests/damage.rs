@@ -32,7 +32,7 @@ fn twenty(config: LogConfig) -> (tempfile::TempDir, usize) {
 
 fn load(dir: &Path, clean: bool, recovery_point: i64) -> Log {
     let options = LoadOptions { clean, recovery_point, ..options(config()) };
-    let mut log = Log::load(dir, options).unwrap();
+    let mut log = open_log(dir, options).unwrap();
     log.set_high_watermark(log.log_end());
     inspect_suspects(&mut log);
     log
@@ -118,7 +118,7 @@ fn a_log_whose_first_batch_is_damaged_is_written_and_truncated() {
     append(&mut log, &[vec![20; 300]], NOW);
     assert_eq!(offsets(&mut log, 2), Vec::from_iter(2..21));
     for end in [10, 2] {
-        assert!(log.truncate_to(end, NOW).unwrap());
+        assert!(truncate_to(&mut log, end, NOW).unwrap());
         append(&mut log, &[vec![1; 300]], NOW);
         assert_eq!(log.log_end(), end + 1);
     }
@@ -132,7 +132,7 @@ fn valid_batches_that_recovery_truncates_are_saved() {
     let before = std::fs::read(&data).unwrap();
     let second = {
         let log = load(dir.path(), true, 20);
-        log.segments[1].base_offset
+        log.state().segments[1].base_offset
     };
     let second = std::fs::read(dir.path().join(segment::file_name(second, ".log"))).unwrap();
     let mut log = load(dir.path(), false, 0);
@@ -166,7 +166,7 @@ fn a_start_beyond_the_end_deletes_nothing_after_a_clean_stop() {
         let (dir, _) = twenty(config());
         let options =
             LoadOptions { clean, log_start: 1000, recovery_point: 20, ..options(config()) };
-        let mut log = Log::load(dir.path(), options).unwrap();
+        let mut log = open_log(dir.path(), options).unwrap();
         log.set_high_watermark(log.log_end());
         assert_eq!((log.log_start(), log.log_end()), want);
         assert_eq!(offsets(&mut log, want.0).len() as i64, want.1 - want.0);
@@ -189,7 +189,7 @@ fn power_cut_that_takes_only_deleted_records_is_no_damage() {
     data.set_len(10 * size as u64).unwrap();
     let options =
         LoadOptions { clean: false, log_start: 20, recovery_point: 10, ..options(config()) };
-    let log = Log::load(dir.path(), options).unwrap();
+    let log = open_log(dir.path(), options).unwrap();
     assert_eq!((log.log_start(), log.log_end()), (20, 20));
     assert!(kept(dir.path()).is_empty() && !log.has_damage());
 }
@@ -202,7 +202,7 @@ fn retention_keeps_the_marker_of_a_requested_start() {
     }
     let start = log.log_end() - 1;
     log.delete_on_request(start).unwrap();
-    assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+    assert_eq!(delete_old_segments(&mut log, NOW).unwrap(), 1);
     assert!(dir.path().join(format!("log-start-{start}")).exists());
 }
 
@@ -219,8 +219,8 @@ fn wrong_index_misplaces_no_truncation() {
     std::fs::write(&index, entry.repeat(count)).unwrap();
 
     // A follower's truncation waits for the new index. The removal of a failed append cannot wait.
-    assert!(matches!(log.truncate_to(5, NOW), Err(LogError::Missing { .. })));
-    log.segments.active_mut().truncate_to(5, None, NOW).unwrap();
+    assert!(matches!(truncate_to(&mut log, 5, NOW), Err(LogError::Missing { .. })));
+    log.state_mut().segments.active_mut().truncate_to(5, None, NOW).unwrap();
     assert_eq!(std::fs::read(path(dir.path(), ".log")).unwrap().len(), 5 * size);
 }
 

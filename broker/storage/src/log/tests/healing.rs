@@ -11,6 +11,7 @@ use proto::kafka::ErrorCode;
 use proto::records::{EndTxnMarker, control_batch, set_base_offset, set_leader_epoch};
 
 use super::*;
+use crate::log::state::epoch;
 
 mod absences;
 mod copies;
@@ -122,7 +123,7 @@ impl Replica {
     fn catch_up(&mut self, history: &History) {
         for bytes in &history.batches {
             if base_offset(bytes) >= self.log.log_end() {
-                self.log.append_as_follower(&bytes.clone().into(), NOW).unwrap();
+                append_fetched(&mut self.log, &bytes.clone().into(), NOW).unwrap();
             }
         }
         self.log.set_high_watermark(history.end);
@@ -147,12 +148,12 @@ impl Replica {
             ..options(self.log.config().clone())
         };
         let stored = Checkpointed { cleaned_to: self.log.cleaned_to(), high_watermark: 0 };
-        self.log = Log::load_observed(self.dir.path(), options, stored, &|_| true).unwrap();
+        self.log = open_log_observed(self.dir.path(), options, stored, &|_| true).unwrap();
         self.log.set_high_watermark(offsets.high_watermark);
     }
 
     fn base_of(&self, segment: usize) -> i64 {
-        self.log.segments[segment].base_offset
+        self.log.state().segments[segment].base_offset
     }
 
     fn path(&self, segment: usize, suffix: &str) -> PathBuf {
@@ -167,8 +168,9 @@ impl Replica {
 
     /// Flips a bit in the batch with this offset.
     fn flip(&mut self, offset: i64, byte: u64) {
-        let index = self.log.segments.index_of(offset).unwrap();
-        let batch = self.log.segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
+        let index = self.log.state().segments.index_of(offset).unwrap();
+        let batch =
+            self.log.state_mut().segments[index].locate(offset, Disk::Wait).unwrap().unwrap();
         flip_bit(&self.path(index, ".log"), batch.position + byte, 0);
         self.log.forget_checks();
     }
@@ -235,7 +237,7 @@ impl Replica {
     fn scrub(&mut self) -> usize {
         let mut offset = 0;
         let mut count = 0;
-        while let Some(inspection) = self.log.inspection_from(offset) {
+        while let Some(inspection) = inspection_from(&self.log, offset) {
             offset = inspection.base_offset() + 1;
             count += self.log.apply_findings(inspection.run(&mut |_| true).unwrap());
         }
@@ -250,7 +252,7 @@ impl Replica {
     ) -> Option<(Repaired, usize)> {
         let ids: Vec<BrokerId> = (0..peers.len() as i32).map(BrokerId).collect();
         let room = Room::Simulated(self.spare_bytes);
-        let mut repair = self.log.plan_repair(offset, &ids, room, self.now_ms).unwrap()?;
+        let mut repair = plan_repair(&mut self.log, offset, &ids, room, self.now_ms).unwrap()?;
         let mut fetched = 0;
         while let Some((peer, wanted)) = repair.question() {
             let answer = peers[peer.get() as usize].answer(wanted.start);
@@ -274,7 +276,7 @@ impl Replica {
             };
             fetched += bytes;
             if let RepairOutcome::Stalled { next_offset } =
-                self.log.finish_repair(repaired, self.now_ms).unwrap()
+                finish_repair(&mut self.log, repaired, self.now_ms).unwrap()
             {
                 offset = next_offset;
             }
@@ -342,12 +344,12 @@ fn flipped_bit_in_any_field_is_not_served_and_is_repaired() {
 fn unreadable_end_of_a_log_gives_out_no_offset_again() {
     let history = History::plain(19);
     let [mut replica, mut peer] = pair(&history);
-    let last = replica.path(replica.log.segments.active_index(), ".log");
+    let last = replica.path(replica.log.state().segments.active_index(), ".log");
     simulated_sectors::set_unreadable(&last, 0).unwrap();
 
     // After a crash, nothing shows where the log has ended.
     let after_crash = LoadOptions { clean: false, ..options(config()) };
-    assert!(Log::load(replica.dir.path(), after_crash).is_err());
+    assert!(open_log(replica.dir.path(), after_crash).is_err());
 
     replica.restart(|_| {});
     assert_eq!(replica.log.log_end(), history.end);
@@ -417,7 +419,7 @@ fn aborted_records_stay_hidden_while_their_marker_is_missing() {
     (0..12).for_each(|_| history.add_records(None));
     let [mut replica, mut peer] = pair(&history);
     let expected = peer.rows();
-    assert_eq!(replica.log.segments.index_of(18), Some(1));
+    assert_eq!(replica.log.state().segments.index_of(18), Some(1));
 
     replica.restart(|replica| replica.remove_segment(1));
     inspect_suspects(&mut replica.log);
@@ -445,7 +447,7 @@ fn crash_at_any_rename_of_a_repair_leaves_a_log_that_heals() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let finished = replica.log.finish_repair(repaired, NOW);
+        let finished = finish_repair(&mut replica.log, repaired, NOW);
         let has_crashed = file::crash::at_rename(None);
 
         // Apache's broker would take the data without its indexes.
@@ -599,11 +601,11 @@ fn gap_of_the_leader_does_not_count_against_the_followers_disk() {
     follower.log.skip_missing(20, &[], NOW).unwrap();
     follower.catch_up(&history);
     let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
-    assert!(follower.log.fills_inherited_gap(&repaired));
-    follower.log.finish_repair(repaired, NOW).unwrap();
+    assert!(fills_inherited_gap(&follower.log, &repaired));
+    finish_repair(&mut follower.log, repaired, NOW).unwrap();
 
     follower.flip(18, 100);
     follower.scrub();
     let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
-    assert!(!follower.log.fills_inherited_gap(&repaired));
+    assert!(!fills_inherited_gap(&follower.log, &repaired));
 }

@@ -44,13 +44,13 @@ fn truncation_sets_aside_exactly_what_it_removes() {
         [100, 40_000].into_iter().flat_map(|size| [0, 5, 6, 9, 17].map(|to| (size, to)))
     {
         let (dir, mut log) = filled(18, size);
-        log.truncate_to(to, NOW).unwrap();
+        truncate_to(&mut log, to, NOW).unwrap();
         let cuts = set_aside::list(dir.path()).unwrap();
         assert!(cuts.len() == 1 && cuts[0].is_committed(), "{cuts:?}");
         append(&mut log, &[vec![99; size]], NOW);
         assert_eq!(offsets_in(&mut log), Vec::from_iter(0..=to));
         log.close(NOW).unwrap();
-        let mut log = Log::load(dir.path(), options(sized(size))).unwrap();
+        let mut log = open_log(dir.path(), options(sized(size))).unwrap();
         assert_eq!(offsets_in(&mut log), Vec::from_iter(0..=to));
         assert_eq!(all_set_aside(dir.path()), Vec::from_iter(to..18));
     }
@@ -61,7 +61,7 @@ fn whole_segments_and_large_tails_are_not_copied() {
     let (dir, mut log) = filled(18, 40_000);
     let inode = |path: &Path| path.metadata().unwrap().ino();
     let before = [5, 10, 15].map(|base| inode(&dir.path().join(segment::file_name(base, ".log"))));
-    log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut log, 6, NOW).unwrap();
     let cut = set_aside::list(dir.path()).unwrap().remove(0);
     let after: Vec<u64> = cut.files.iter().map(|file| inode(file)).collect();
     assert_eq!(after[1..], before[1..]);
@@ -75,14 +75,14 @@ fn crash_at_any_rename_of_a_truncation_loses_no_record() {
             let (dir, mut log) = filled(18, size);
             file::crash::at_rename(Some(step));
             let done = if is_full_cut {
-                log.truncate_fully(0, NOW)
+                truncate_fully(&mut log, 0, NOW)
             } else {
-                log.truncate_to(6, NOW).map(drop)
+                truncate_to(&mut log, 6, NOW).map(drop)
             };
             file::crash::at_rename(None);
             drop(log);
             let options = LoadOptions { clean: false, ..options(sized(size)) };
-            let mut found = offsets_in(&mut Log::load(dir.path(), options).unwrap());
+            let mut found = offsets_in(&mut open_log(dir.path(), options).unwrap());
             assert!(found.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{step}: {found:?}");
             assert!(is_full_cut || found.len() >= 6, "{step}: {found:?}");
             assert!(!dir.path().join("set-aside/unfinished").exists());
@@ -103,7 +103,7 @@ fn full_truncation_keeps_only_records_from_the_new_start_on() {
     for (start, kept) in [(30, 0..0), (18, 0..0), (7, 7..18), (0, 3..18)] {
         let (dir, mut log) = filled(18, 100);
         log.advance_log_start(3).unwrap();
-        log.truncate_fully(start, NOW).unwrap();
+        truncate_fully(&mut log, start, NOW).unwrap();
         assert_eq!(all_set_aside(dir.path()), Vec::from_iter(kept));
     }
 }
@@ -114,13 +114,13 @@ fn full_disk_delays_the_cut_of_committed_records_only() {
     log.tolerate_full_disk(BrokerId(1));
     log.set_high_watermark(12);
     file::crash::set_disk_full(true);
-    assert!(matches!(log.truncate_to(11, NOW), Err(LogError::DiskFull { .. })));
-    assert!(matches!(log.truncate_fully(0, NOW), Err(LogError::DiskFull { .. })));
+    assert!(matches!(truncate_to(&mut log, 11, NOW), Err(LogError::DiskFull { .. })));
+    assert!(matches!(truncate_fully(&mut log, 0, NOW), Err(LogError::DiskFull { .. })));
     assert_eq!(log.log_end(), 18);
-    log.truncate_to(12, NOW).unwrap();
+    truncate_to(&mut log, 12, NOW).unwrap();
     assert_eq!((log.log_end(), all_set_aside(dir.path())), (12, vec![]));
     file::crash::set_disk_full(false);
-    log.truncate_to(11, NOW).unwrap();
+    truncate_to(&mut log, 11, NOW).unwrap();
     assert_eq!(all_set_aside(dir.path()), [11]);
 }
 
@@ -128,26 +128,26 @@ fn full_disk_delays_the_cut_of_committed_records_only() {
 fn uncommitted_tail_is_kept_and_marked() {
     let (dir, mut log) = filled(4, 100);
     log.set_high_watermark(2);
-    log.truncate_to(2, NOW).unwrap();
-    log.truncate_to(1, NOW).unwrap();
+    truncate_to(&mut log, 2, NOW).unwrap();
+    truncate_to(&mut log, 1, NOW).unwrap();
     let cuts = set_aside::list(dir.path()).unwrap();
     let found: Vec<_> = cuts.iter().map(|cut| (cut.is_committed(), offsets_of(cut))).collect();
     assert_eq!(found, [(false, vec![2, 3]), (true, vec![1])]);
     log.set_keeps_cuts(false);
-    log.truncate_to(0, NOW).unwrap();
+    truncate_to(&mut log, 0, NOW).unwrap();
     assert_eq!(set_aside::list(dir.path()).unwrap(), cuts);
 }
 
 #[test]
 fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
     let (dir, mut log) = filled(18, 100);
-    log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut log, 6, NOW).unwrap();
     let other = tempfile::tempdir().unwrap();
     let folder = other.path().join("t-0.1-future");
     file::create_dir(&folder).unwrap();
-    let mut copy = Log::load(&folder, options(config())).unwrap();
+    let mut copy = open_log(&folder, options(config())).unwrap();
     append(&mut copy, &[vec![0; 100]], NOW);
-    copy.truncate_to(0, NOW).unwrap();
+    truncate_to(&mut copy, 0, NOW).unwrap();
     for _ in 0..2 {
         copy_cuts(dir.path(), &folder).unwrap();
         assert_eq!(all_set_aside(&folder), Vec::from_iter(6..18));
@@ -158,7 +158,7 @@ fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
 fn second_recovery_at_the_same_position_overwrites_no_kept_file() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join(segment::file_name(0, ".log"));
-    let load = || Log::load(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
+    let load = || open_log(dir.path(), LoadOptions { clean: false, ..options(config()) }).unwrap();
     for count in [3, 2] {
         let mut log = load();
         for i in 0..count {
@@ -194,7 +194,7 @@ fn start_removes_only_leftovers_of_a_broker() {
     for name in foreign.into_iter().chain(own.iter().map(String::as_str)) {
         std::fs::write(dir.path().join(name), "text").unwrap();
     }
-    Log::load(dir.path(), options(sized(100))).unwrap();
+    open_log(dir.path(), options(sized(100))).unwrap();
     assert!(foreign.iter().all(|name| dir.path().join(name).exists()));
     assert!(!own.iter().any(|name| dir.path().join(name).exists()));
 }
@@ -206,6 +206,6 @@ fn swap_file_that_has_lost_its_end_destroys_no_segment() {
     let bytes = std::fs::read(dir.path().join(segment::file_name(0, ".log"))).unwrap();
     let swap = dir.path().join(segment::file_name(0, ".log.swap"));
     std::fs::write(swap, &bytes[..bytes.len() / 2]).unwrap();
-    Log::load(dir.path(), options(sized(100))).unwrap();
+    open_log(dir.path(), options(sized(100))).unwrap();
     assert_eq!(all_set_aside(dir.path()), Vec::from_iter(0..5));
 }

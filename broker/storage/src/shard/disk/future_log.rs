@@ -8,7 +8,8 @@ use bytes::Bytes;
 use proto_runtime::process::clock::now_ms;
 
 use crate::log::{
-    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, file, valid_batch_prefix,
+    Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, Rewrites, append_fetched,
+    file, truncate_to, valid_batch_prefix,
 };
 use crate::partition::follower::{EpochEnd, cut_by_epoch};
 use crate::shard::partition::Partition;
@@ -49,11 +50,11 @@ pub(super) fn apply_to_copy(
         let end = EpochEnd::from_wire(end.epoch.get(), end.end_offset);
         let own_end = end.epoch.and_then(|epoch| copy.end_offset_for_epoch(epoch));
         let cut = cut_by_epoch(end, own_end, copy.log_end(), copy.log_start());
-        copy.truncate_to(cut.offset, now_ms())?;
+        truncate_to(copy, cut.offset, now_ms())?;
         return Ok(0);
     }
     if !records.is_empty() {
-        copy.append_as_follower(records, now_ms())?;
+        append_fetched(copy, records, now_ms())?;
     }
     Ok(records.len())
 }
@@ -71,8 +72,7 @@ pub(super) enum Replaced {
 pub(super) struct Original {
     pub(super) start: i64,
     cleaned_to: Option<i64>,
-    copy_count: u32,
-    purged_end: i64,
+    rewrites: Rewrites,
 }
 
 impl Original {
@@ -80,8 +80,7 @@ impl Original {
         Self {
             start: log.first_offset(),
             cleaned_to: log.cleaned_to(),
-            copy_count: log.copy_count(),
-            purged_end: log.purged_end(),
+            rewrites: log.state().rewrites(),
         }
     }
 }
@@ -96,7 +95,7 @@ pub(super) fn swap_on_shard(
 ) -> Result<Replaced, LogError> {
     let log = &mut hosted.log;
     log.check_usable()?;
-    if log.copy_count() != original.copy_count || log.purged_end() > original.purged_end {
+    if log.state().rewrites().voids_move(original.rewrites) {
         return Ok(Replaced::Outdated(copy, Original::of(log)));
     }
 
@@ -148,17 +147,18 @@ mod tests {
     use proto::records::{BatchBuilder, BatchOptions, set_leader_epoch};
 
     use super::*;
+    use crate::log::open_log;
 
     /// Returns a log with one record for each of these leader epochs.
     fn log_with(dir: &Path, epochs: &[i32]) -> Log {
         let options = empty_log_options(&TopicPartition::new("t", 0), LogConfig::default());
-        let mut log = Log::load(dir, options).unwrap();
+        let mut log = open_log(dir, options).unwrap();
         for (base_offset, epoch) in (0..).zip(epochs) {
             let mut builder = BatchBuilder::new(BatchOptions { base_offset, ..Default::default() });
             builder.append(1, None, Some(b"value"), std::iter::empty());
             let mut bytes = builder.build().unwrap();
             set_leader_epoch(&mut bytes, *epoch);
-            log.append_as_follower(&bytes.into(), 1).unwrap();
+            append_fetched(&mut log, &bytes.into(), 1).unwrap();
         }
         log
     }

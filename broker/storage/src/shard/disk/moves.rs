@@ -22,13 +22,13 @@ use super::future_log::{
     swap_on_shard,
 };
 use super::retirement::Fate;
-use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file};
-use crate::shard::command::{Command, ReadItem, Tries};
-use crate::shard::manager::Dirs;
-use crate::shard::shards::Shards;
-use crate::shard::startup::dirs::{delete_name, future_name, stray_name};
-use crate::shard::upkeep::control::Event;
-use crate::shard::worker::not_here_error;
+use crate::log::{Isolation, Log, LogError, ReadPlan, checkpoint, file, open_log, truncate_fully};
+use crate::shard::serve::command::Command;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::dirs::{delete_name, future_name, stray_name};
+use crate::shard::shared::events::Event;
+use crate::shard::shared::placement::Dirs;
+use crate::shard::shared::requests::{ReadItem, Tries, not_here_error};
 
 /// Pause of a move that is held back, or whose partition has no role for now.
 const THROTTLED_MOVE_PAUSE: Duration = Duration::from_millis(100);
@@ -425,7 +425,7 @@ impl Shared {
                         Replaced::Outdated(back, now) => {
                             copy = back;
                             original = now;
-                            copy.truncate_fully(original.start, now_ms())?;
+                            truncate_fully(&mut copy, original.start, now_ms())?;
                         }
                     }
                 }
@@ -436,7 +436,7 @@ impl Shared {
                 }
                 // it was deleted from the log's start, or cut to less than the copy has
                 Err(LogError::OffsetOutOfRange { start, .. }) => {
-                    copy.truncate_fully(start, now_ms())?;
+                    truncate_fully(&mut copy, start, now_ms())?;
                 }
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
@@ -478,8 +478,8 @@ impl Shared {
             checkpoint::write_partition_metadata(folder, &topic_id)?;
         }
 
-        let mut copy = Log::load(folder, empty_log_options(partition, config))?;
-        copy.truncate_fully(original.start, now_ms())?;
+        let mut copy = open_log(folder, empty_log_options(partition, config))?;
+        truncate_fully(&mut copy, original.start, now_ms())?;
         Ok((copy, original))
     }
 

@@ -1,7 +1,7 @@
 //! High watermarks that a crash finds only in the notes of the logs.
 
 use super::*;
-use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint};
+use crate::log::{CheckpointStamp, LoadOptions, Log, checkpoint, open_log, truncate_to};
 
 /// A log directory whose checkpoint has the high watermark 0 for one log.
 struct World {
@@ -27,7 +27,7 @@ impl World {
             now_ms: 0,
         };
         let stamp = CheckpointStamp::read(dir.path()).unwrap();
-        Self { log: Log::load(&folder, options).unwrap(), stamp, dir }
+        Self { log: open_log(&folder, options).unwrap(), stamp, dir }
     }
 
     /// Ten records, of which a note calls seven committed. `None`: the file system has no attributes.
@@ -74,7 +74,7 @@ fn crash_keeps_the_high_watermark_of_a_note() {
 fn note_follows_rolls_and_truncations() {
     for (cut_at, expected) in [(10, 7), (9, 7), (7, 7), (5, 5), (1, 1), (0, 0)] {
         let Some(mut world) = World::with_note() else { return };
-        world.log.truncate_to(cut_at, 0).unwrap();
+        truncate_to(&mut world.log, cut_at, 0).unwrap();
         world.append(20);
         assert_eq!(world.crash(), expected, "cut at {cut_at}");
     }

@@ -3,7 +3,9 @@
 use broker_common::clock::AgeClock;
 use broker_common::ids::BrokerId;
 
-use crate::log::{LogError, RetentionReport};
+use crate::log::{
+    JobKind, LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept,
+};
 use crate::mutants::{self, Mutant};
 use crate::shard::partition::{Partition, Role};
 
@@ -56,7 +58,7 @@ impl Partition {
     }
 
     pub(in crate::shard) fn may_compact(&self) -> bool {
-        let is_ready = || !self.log.is_poisoned() && !self.log.waits_for_check();
+        let is_ready = || !self.log.is_poisoned() && self.may_run(JobKind::CleanerVisit);
         self.log.config().compact && is_ready() && !self.is_paused()
     }
 
@@ -68,13 +70,12 @@ impl Partition {
         report: &RetentionReport,
         clock: &AgeClock,
     ) -> Result<(), LogError> {
-        // A move holds tombstones, which must not push live keys beyond `retention.bytes`. Apache's broker pauses here too.
-        let holds_for_move = self.log.config().compact && self.is_being_copied();
-        if self.is_paused() || holds_for_move {
+        let job = JobKind::Retention { is_compacted: self.log.config().compact };
+        if self.is_paused() || !self.may_run(job) {
             return Ok(());
         }
         if self.context.full.contains_log(self.log.dir()) {
-            self.log.delete_emptied_segments(clock.wall_ms())?;
+            delete_emptied_segments(&mut self.log, clock.wall_ms())?;
         }
         report.apply(&mut self.log, clock)
     }
@@ -82,11 +83,12 @@ impl Partition {
     /// Explains why the oldest segment is not deleted at this time of day.
     pub fn explain_kept(&mut self, wall_ms: i64) -> Result<String, LogError> {
         if let Some(why) = self.why_paused() {
-            return Ok(self
-                .log
-                .describe_kept(&format!("{why}, so nothing is deleted or compacted")));
+            return Ok(describe_kept(
+                &self.log,
+                &format!("{why}, so nothing is deleted or compacted"),
+            ));
         }
-        let kept = self.log.explain_kept(&self.context.clock_watch.read(wall_ms))?;
+        let kept = explain_kept(&mut self.log, &self.context.clock_watch.read(wall_ms))?;
         Ok(kept + &self.explain_limit())
     }
 }

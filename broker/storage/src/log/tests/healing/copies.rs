@@ -78,16 +78,16 @@ impl Replica {
         let start =
             LeadersStart { offset: leader.log.log_start(), end_offset: leader.log.log_end() };
         if self.log.log_end() < start.offset {
-            self.log.fall_behind_start(start, true, NOW).unwrap();
+            fall_behind_start(&mut self.log, start, true, NOW).unwrap();
         }
 
         while let PeerAnswer::Records(records) = leader.answer(self.log.log_end()) {
             let batches = valid_batch_prefix(&records.bytes).unwrap();
             let notes = leader.log.empty_plan(Isolation::LogEnd).deletions;
             self.log.note_deletions(BrokerId(0), &notes).unwrap();
-            self.log.append_as_follower(&batches, NOW).unwrap();
+            append_fetched(&mut self.log, &batches, NOW).unwrap();
             self.log.set_high_watermark(records.high_watermark);
-            self.log.follow_start(start, true, NOW).unwrap();
+            follow_start(&mut self.log, start, true, NOW).unwrap();
         }
     }
 
@@ -215,7 +215,7 @@ fn crash_at_any_rename_of_a_copy_leaves_the_old_segments_or_the_new_ones() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let _ = replica.log.finish_repair(repaired, replica.now_ms);
+        let _ = finish_repair(&mut replica.log, repaired, replica.now_ms);
         let has_crashed = file::crash::at_rename(None);
 
         replica.open_again(false, false);
@@ -226,6 +226,7 @@ fn crash_at_any_rename_of_a_copy_leaves_the_old_segments_or_the_new_ones() {
             assert!(
                 replica
                     .log
+                    .state()
                     .segments
                     .iter()
                     .all(|segment| segment.size() <= config().segment_bytes + 61)
@@ -285,7 +286,7 @@ fn copy_replaces_one_segment_at_a_time_if_only_one_fits() {
     let [mut replica, mut peer] = damaged_with_room_for_one_segment();
     let fetched = replica.heal(&mut [&mut peer]);
 
-    assert!(replica.log.copy_count() > 2 && !replica.log.has_damage());
+    assert!(replica.log.state().damage.copy_count > 2 && !replica.log.has_damage());
     assert_eq!(replica.rows(), peer.rows());
     assert!((fetched as u64) < 3 * peer.log.size(), "one comparison serves all segments");
 }
@@ -296,7 +297,7 @@ fn half_copied_log_shows_no_deleted_key_and_heals_after_a_restart() {
         let [mut replica, mut peer] = damaged_with_room_for_one_segment();
         for _ in 0..steps {
             let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
-            replica.log.finish_repair(repaired, replica.now_ms).unwrap();
+            finish_repair(&mut replica.log, repaired, replica.now_ms).unwrap();
         }
         assert!(replica.table().contains_key(&b"key-3"[..]), "the files have the fault");
         assert_eq!(replica.count_cuts(), 0, "the next segment needs that space");
@@ -377,7 +378,7 @@ fn copy_takes_no_value_whose_tombstone_its_source_has_missed_in_silence() {
     history.put(None, "key-3", None);
     replica.remove_tombstones(&mut history);
     peer.follow(&mut replica);
-    peer.log.damage.missed.clear(peer.dir.path());
+    peer.log.state_mut().damage.missed.clear(peer.dir.path());
     let expected = replica.table();
     assert_ne!(peer.table(), expected);
 
@@ -395,13 +396,16 @@ fn follower_whose_copy_waits_is_still_compacted() {
     history.put(None, "key-3", None);
     leader.remove_tombstones(&mut history);
     replica.follow(&mut leader);
-    assert!(replica.log.stops_compaction());
+    assert!(!replica.log.state().allows(JobKind::Compaction));
 
     let room = Room::Simulated(u64::MAX);
-    let mut repair = replica.log.plan_repair(0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
+    let mut repair = plan_repair(&mut replica.log, 0, &[BrokerId(0)], room, NOW).unwrap().unwrap();
     repair.on_answer(PeerAnswer::Unavailable);
-    replica.log.finish_repair(repair.finish(), NOW).unwrap();
-    assert!(!replica.log.stops_compaction() && !replica.log.damage_report().has_open_work);
+    finish_repair(&mut replica.log, repair.finish(), NOW).unwrap();
+    assert!(
+        replica.log.state().allows(JobKind::Compaction)
+            && !replica.log.damage_report().has_open_work
+    );
 
     replica.spare_bytes = 0;
     replica.heal(&mut [&mut leader]);
@@ -448,14 +452,14 @@ fn uncommitted_record_supersedes_no_value_that_the_leader_has_lost_in_silence() 
     });
 
     replica.follow(&mut leader);
-    replica.log.damage.missed.add(&(60..61), replica.dir.path()).unwrap();
+    replica.log.state_mut().damage.missed.add(&(60..61), replica.dir.path()).unwrap();
     let committed_end = history.end;
     history.add_keys(0..60);
     replica.catch_up(&history);
     replica.log.set_high_watermark(committed_end);
     replica.heal(&mut [&mut leader]);
 
-    replica.log.truncate_to(committed_end, NOW).unwrap();
+    truncate_to(&mut replica.log, committed_end, NOW).unwrap();
     assert!(replica.table() == expected);
 }
 
@@ -481,7 +485,8 @@ fn zeros_that_end_in_the_offset_of_a_batch_hide_no_loss() {
     let mut history = History::default();
     history.add_keys(0..30);
     let [mut replica, mut peer] = compacted_pair(&history);
-    let position = replica.log.segments[0].locate(3, Disk::Wait).unwrap().unwrap().position;
+    let position =
+        replica.log.state_mut().segments[0].locate(3, Disk::Wait).unwrap().unwrap().position;
     let path = replica.path(0, ".log");
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[..position as usize + 8].fill(0);
@@ -558,7 +563,11 @@ fn damage_randomly(replica: &mut Replica, die: u16) {
     let Some(segment) = usize::from(die / 4).checked_rem(closed) else { return };
     match die % 4 {
         0 => replica.restart(|replica| replica.remove_segment(segment)),
-        1 => flip_bit(&replica.path(segment, ".log"), replica.log.segments[segment].size() - 1, 0),
+        1 => flip_bit(
+            &replica.path(segment, ".log"),
+            replica.log.state().segments[segment].size() - 1,
+            0,
+        ),
         2 => replica.restart(|replica| flip_bit(&replica.path(segment, ".log"), 30, 0)),
         _ => {}
     }
@@ -586,7 +595,7 @@ fn segment_that_vanishes_under_a_reader_is_still_missing_after_a_kill() {
         replica.compact();
         replica.restart(|_| {});
 
-        replica.log.segments[index].close_handles();
+        replica.log.state_mut().segments[index].close_handles();
         replica.remove_segment(index);
         assert!(replica.consume(0).1.is_some());
         if is_inspected {

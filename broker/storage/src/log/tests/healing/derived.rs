@@ -76,7 +76,7 @@ fn restored_transaction_stays_hidden_while_other_damage_waits() {
         replica.scrub();
 
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
-        replica.log.finish_repair(repaired, NOW).unwrap();
+        finish_repair(&mut replica.log, repaired, NOW).unwrap();
         if restarts {
             replica.restart(|_| {});
             inspect_suspects(&mut replica.log);
@@ -99,7 +99,7 @@ fn crash_after_the_swap_of_a_repair_still_corrects_the_transactions() {
         let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
 
         file::crash::at_rename(Some(rename));
-        let _ = replica.log.finish_repair(repaired, NOW);
+        let _ = finish_repair(&mut replica.log, repaired, NOW);
         let has_crashed = file::crash::at_rename(None);
 
         replica.open_again(false, false);
@@ -147,7 +147,7 @@ fn transaction_ends_when_its_missing_marker_is_deleted() {
     assert_eq!(replica.log.last_stable(), 0);
 
     replica.log.delete_on_request(19).unwrap();
-    replica.log.delete_old_segments(NOW).unwrap();
+    delete_old_segments(&mut replica.log, NOW).unwrap();
     replica.restart(|_| {});
     replica.heal(&mut []);
     assert_eq!(replica.log.last_stable(), history.end);
@@ -267,7 +267,7 @@ fn kill_keeps_the_epochs_of_a_gap_of_the_leader() {
     let history = one_epoch_per_batch();
     let mut peer = Replica::new(&history, config());
     let mut follower = Replica::new(&history.before(18), config());
-    let epochs = peer.log.epochs.entries_for(&(18..20)).to_vec();
+    let epochs = peer.log.state().epochs.entries_for(&(18..20)).to_vec();
     follower.log.skip_missing(20, &epochs, NOW).unwrap();
     follower.catch_up(&history);
 
@@ -302,7 +302,8 @@ fn flipped_bit_in_a_header_hides_no_abort_marker_from_a_recovery() {
     let bits = (0..61).map(|byte| (byte, 0)).chain([(16, 1)]);
     for (offset, (byte, bit)) in bits.flat_map(|place| [(5, place), (6, place)]) {
         let mut replica = Replica::new(&history, config());
-        let batch = replica.log.segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
+        let batch =
+            replica.log.state_mut().segments[0].locate(offset, Disk::Wait).unwrap().unwrap();
         flip_bit(&replica.path(0, ".log"), batch.position + byte, bit);
         replica.open_again(false, true);
         assert!(expected.starts_with(&replica.consume(0).0), "offset {offset}, byte {byte}");

@@ -7,8 +7,9 @@ fn with_flipped_offset(history: &History, compact: bool, bit: u8) -> Replica {
     let mut replica = Replica::new(history, LogConfig { compact, ..config() });
     replica.log.close(NOW).unwrap();
 
-    let last = replica.log.segments.active_index();
-    let position = replica.log.segments[last].size() - history.batches.last().unwrap().len() as u64;
+    let last = replica.log.state().segments.active_index();
+    let position =
+        replica.log.state().segments[last].size() - history.batches.last().unwrap().len() as u64;
     flip_bit(&replica.path(last, ".log"), position + 7 - u64::from(bit / 8), bit % 8);
     replica
 }
@@ -18,7 +19,7 @@ fn start(replica: &mut Replica, clean: bool, recovery_point: i64, high_watermark
     let config = replica.log.config().clone();
     let options = LoadOptions { clean, whole: true, recovery_point, ..options(config) };
     let stored = Checkpointed { cleaned_to: None, high_watermark };
-    replica.log = Log::load_observed(replica.dir.path(), options, stored, &|_| true).unwrap();
+    replica.log = open_log_observed(replica.dir.path(), options, stored, &|_| true).unwrap();
 }
 
 #[test]
@@ -81,10 +82,10 @@ fn follower_heals_a_damaged_offset_that_it_has_taken_for_a_missed_gap() {
     let mut leader = Replica::new(&history, LogConfig { compact: true, ..config() });
     for bit in [0, 3, 17, 30] {
         let mut replica = with_flipped_offset(&history, true, bit);
-        replica.log.damage.missed.add(&(1..2), replica.dir.path()).unwrap();
+        replica.log.state_mut().damage.missed.add(&(1..2), replica.dir.path()).unwrap();
         start(&mut replica, true, history.end, history.end);
 
-        replica.log.truncate_to(history.end, NOW).unwrap();
+        truncate_to(&mut replica.log, history.end, NOW).unwrap();
         replica.catch_up(&history);
         replica.heal(&mut [&mut leader]);
         assert!(!replica.log.has_damage(), "bit {bit}");
@@ -99,7 +100,7 @@ fn truncation_at_a_damaged_offset_leaves_no_gap() {
         let mut replica = with_flipped_offset(&history, true, bit);
         start(&mut replica, false, 0, 0);
 
-        replica.log.truncate_to(history.end, NOW).unwrap();
+        truncate_to(&mut replica.log, history.end, NOW).unwrap();
         replica.catch_up(&history);
         assert_eq!(replica.rows(), Replica::new(&history, config()).rows(), "bit {bit}");
     }
@@ -111,7 +112,7 @@ fn fetched_batch_that_overlaps_a_damaged_offset_leaves_no_gap() {
     let mut replica = with_flipped_offset(&history.before(8), true, 0);
     start(&mut replica, false, 0, 0);
 
-    replica.log.append_as_follower(&history.batches[4].clone().into(), NOW).unwrap();
+    append_fetched(&mut replica.log, &history.batches[4].clone().into(), NOW).unwrap();
     replica.catch_up(&history);
     assert_eq!(replica.rows(), Replica::new(&history, config()).rows());
 }
@@ -123,13 +124,13 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
     let after_gap = Bytes::from(history.batches[3].clone());
     let notes = DeletionNotes { purged_end: Some(6), ..DeletionNotes::default() };
     replica.log.note_deletions(BrokerId(0), &notes).unwrap();
-    replica.log.append_as_follower(&after_gap, NOW).unwrap();
+    append_fetched(&mut replica.log, &after_gap, NOW).unwrap();
 
     // The batch would end at 6 without the gap.
     start(&mut replica, false, 6, 6);
     assert_eq!(replica.log.log_end(), 8);
 
-    replica.log.truncate_to(6, NOW).unwrap();
+    truncate_to(&mut replica.log, 6, NOW).unwrap();
     assert_eq!(replica.log.log_end(), 6);
-    assert_eq!(replica.log.damage.missed.offsets(), Some(4..6));
+    assert_eq!(replica.log.state().damage.missed.offsets(), Some(4..6));
 }

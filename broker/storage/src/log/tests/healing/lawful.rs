@@ -11,7 +11,7 @@ fn batch_with_value(value: &[u8]) -> Vec<u8> {
 }
 
 fn append_to_last_segment(replica: &Replica, bytes: &[u8]) {
-    let path = replica.path(replica.log.segments.active_index(), ".log");
+    let path = replica.path(replica.log.state().segments.active_index(), ".log");
     OpenOptions::new().append(true).open(path).unwrap().write_all(bytes).unwrap();
 }
 
@@ -46,7 +46,7 @@ fn truncation_in_a_gap_of_compaction_is_not_damage() {
     history.batches.remove(1);
     let mut replica = Replica::new(&history, LogConfig { compact: true, ..config() });
     replica.log.set_cleaned_to(Some(4));
-    replica.log.truncate_to(4, NOW).unwrap();
+    truncate_to(&mut replica.log, 4, NOW).unwrap();
     assert_eq!((replica.scrub(), replica.log.log_end()), (0, 4));
 
     replica.log.roll(4, NOW).unwrap();
@@ -65,7 +65,7 @@ fn formerly_compacted_log_without_checkpoints_survives_a_crash() {
     }
 
     let after_crash = LoadOptions { clean: false, whole: false, ..options(config()) };
-    let log = Log::load(dir.path(), after_crash).unwrap();
+    let log = open_log(dir.path(), after_crash).unwrap();
     let mut replica = Replica { dir, log, now_ms: NOW, spare_bytes: u64::MAX };
     replica.log.set_high_watermark(history.end);
     assert_eq!(replica.scrub(), 0);

@@ -125,7 +125,8 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         let third = history.end / 3;
         let own = third * number as i64..third * (number as i64 + 1);
         let is_own = |index: &usize| {
-            own.start <= replica.base_of(*index) && replica.log.end_of_segment(*index) <= own.end
+            own.start <= replica.base_of(*index)
+                && replica.log.state().end_of_segment(*index) <= own.end
         };
         let segments: Vec<usize> = (0..replica.log.segment_count() - 1).filter(is_own).collect();
         let (faults, restart) = &accidents[number];
@@ -171,7 +172,7 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
         let [first, second, third] = &mut replicas;
         inspect_suspects(&mut first.log);
         if let Some((repaired, _)) = first.fetch_repair(0, &mut [second, third]) {
-            first.log.finish_repair(repaired, NOW).unwrap();
+            finish_repair(&mut first.log, repaired, NOW).unwrap();
             assert!(expected.starts_with(&first.consume(0).0), "after a repair: {accidents:?}");
             first.restart(|_| {});
             inspect_suspects(&mut first.log);

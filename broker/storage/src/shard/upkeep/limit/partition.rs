@@ -1,10 +1,10 @@
 //! One partition under the limit of its disk.
 
-use broker_common::ids::{BrokerId, LeaderEpoch};
+use broker_common::ids::BrokerId;
 
 use super::plan::{Action, Candidate, LogUsage, is_old_enough};
-use crate::log::{EpochEnd, FileToDelete, LogError, StableSegment};
-use crate::shard::{Partition, ReadItem};
+use crate::log::{FileToDelete, LogError, StableSegment, delete_for_limit, stable_segments};
+use crate::shard::partition::Partition;
 
 /// The result of an [`Action`].
 #[derive(Debug)]
@@ -28,7 +28,8 @@ impl Partition {
 
     pub(super) fn usage(&mut self, wall_ms: i64) -> LogUsage {
         let clock = self.context.clock_watch.read(wall_ms);
-        let stable = self.is_limited().then(|| self.log.stable_segments(&clock).ok()).flatten();
+        let stable =
+            self.is_limited().then(|| stable_segments(&mut self.log, &clock).ok()).flatten();
         let candidate = |one: &StableSegment| Candidate {
             end_offset: one.end_offset,
             bytes: one.bytes,
@@ -62,7 +63,7 @@ impl Partition {
                         min_age_ms,
                     )
             };
-            segments = self.log.delete_for_limit(is_chosen, &clock)?;
+            segments = delete_for_limit(&mut self.log, is_chosen, &clock)?;
             if action.should_roll {
                 self.log.roll_for_limit(wall_ms)?;
             }
@@ -79,18 +80,6 @@ impl Partition {
                 .unwrap_or_default(),
             files: self.log.take_files_to_delete(),
         })
-    }
-
-    /// Returns the cut for a follower whose records this leader cannot compare. A member of the ISR has the committed ones.
-    pub(in crate::shard) fn find_uncompared(
-        &self,
-        item: &ReadItem,
-        epoch: LeaderEpoch,
-    ) -> Option<EpochEnd> {
-        let end = self.log.find_uncompared(epoch)?;
-        let leader = self.leader().ok()?;
-        let is_in_isr = leader.isr().committed().contains(&item.follower?.broker);
-        if is_in_isr { None } else { Some(end) }
     }
 
     /// Returns a follower that has records which the limit has deleted on this leader, with its start.

@@ -8,10 +8,12 @@ use proto_runtime::format::text::{format_count, format_size};
 use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::Progress;
 
-use super::DirScrub;
 use super::pace::pause_after;
-use super::schedule::{Job, Place};
-use crate::shard::{Partition, Shards};
+use crate::log::inspection_from;
+use crate::shard::partition::Partition;
+use crate::shard::serve::shards::Shards;
+use crate::shard::shared::scrub::DirScrub;
+use crate::shard::shared::scrub::schedule::{Job, Place};
 
 /// Bytes that the opening of a segment's files counts as, so that thousands of empty logs are paced too.
 const SEGMENT_COST_BYTES: u64 = 64 << 10;
@@ -25,7 +27,7 @@ struct Interrupted;
 
 /// A log at the beginning of the pass.
 struct Listed {
-    partition: TopicPartition,
+    pub(super) partition: TopicPartition,
     bytes: u64,
     /// Later segments belong to the next pass. Otherwise a quick producer could keep the pass in one log.
     end_offset: i64,
@@ -126,7 +128,7 @@ impl<'a> Pass<'a> {
         let Place { partition, offset } = place.clone();
         let mut tries = 0;
         loop {
-            let describe = move |hosted: &mut Partition| Ok(hosted.log.inspection_from(offset));
+            let describe = move |hosted: &mut Partition| Ok(inspection_from(&hosted.log, offset));
             // An error means that the log was deleted.
             let Ok(Some(inspection)) = self.shards.blocking_run_on(&partition, describe) else {
                 return Ok(None);

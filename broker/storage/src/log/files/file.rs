@@ -74,7 +74,7 @@ impl NotCached {
 
     /// Brings the bytes into memory, with those around them.
     pub fn load(&self) -> io::Result<()> {
-        let file = File::open(&self.path).map_err(|e| with_path_context(&self.path, "open", e))?;
+        let file = ops::open(&self.path).map_err(|e| with_path_context(&self.path, "open", e))?;
         let mut at = self.position - self.position % READ_BLOCK_BYTES;
         let end = self.position + self.len as u64;
         let mut block = vec![0; READ_BLOCK_BYTES as usize];
@@ -158,7 +158,7 @@ impl DataFile {
         }
 
         let opened = if self.is_read_only {
-            File::open(&self.path)
+            ops::open(&self.path)
         } else {
             ops::create(&self.path, Existing::Keep)
         };
@@ -537,7 +537,7 @@ pub(in crate::log) fn sync(file: &File) -> io::Result<()> {
 
 /// Waits until a file's bytes are on stable storage, if it is there.
 pub(in crate::log) fn sync_path(path: &Path) -> io::Result<()> {
-    match File::open(path) {
+    match ops::open(path) {
         Ok(file) => Op::SyncAll(&file).run().map_err(|e| with_path_context(path, "fsync", e)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(with_path_context(path, "open", e)),
@@ -579,7 +579,7 @@ pub(crate) fn write_plain(path: &Path, contents: &[u8]) -> io::Result<()> {
 
 /// A small file's bytes; `None` if there is no such file.
 pub(crate) fn read_if_exists(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match fs::read(path) {
+    match ops::with_descriptor(path, fs::read) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(with_path_context(path, "read", e)),
@@ -643,7 +643,7 @@ pub(crate) fn size_of_logs(dir: &Path, from: i64) -> io::Result<u64> {
 /// move parts of a log to another disk and leave one.
 pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|e| with_path_context(dir, "list", e))? {
+    for entry in ops::read_dir(dir).map_err(|e| with_path_context(dir, "list", e))? {
         let entry = entry.map_err(|e| with_path_context(dir, "list", e))?;
         let mut kind = entry.file_type().map_err(|e| with_path_context(dir, "list", e))?;
         if kind.is_symlink() {

@@ -19,10 +19,6 @@ pub(crate) fn os_error_of(error: &io::Error) -> Option<i32> {
     }
 }
 
-pub(in crate::log) fn is_out_of_descriptors(error: &io::Error) -> bool {
-    matches!(os_error_of(error), Some(nix::libc::EMFILE | nix::libc::ENFILE))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,7 +12,7 @@ use std::path::Path;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::libc;
 
-use super::ops::Op;
+use super::ops::{self, Op};
 use super::path_error::{os_error_of, with_path_context};
 
 /// The unit in which reads fail, and the alignment of direct reads.
@@ -105,7 +105,7 @@ pub(in crate::log) fn copy_readable(
 
 /// Removes a file from the page cache, so that later reads get what the disk has.
 pub(in crate::log) fn evict(path: &Path) {
-    if let Ok(file) = File::open(path) {
+    if let Ok(file) = ops::open(path) {
         // The advice is a hint, and nothing rests on it.
         let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
     }
@@ -123,9 +123,13 @@ impl DirectFile {
     /// Opens a file, or returns `None` if there is none. A file system without direct reads serves ordinary ones.
     pub(in crate::log) fn open(path: &Path) -> io::Result<Option<Self>> {
         // A new access time would cost a write for each file, but only the file's owner may prevent it.
-        let open = |flags| OpenOptions::new().read(true).custom_flags(flags).open(path);
+        let open = |flags| {
+            ops::with_descriptor(path, |path| {
+                OpenOptions::new().read(true).custom_flags(flags).open(path)
+            })
+        };
         let direct = open(libc::O_DIRECT | libc::O_NOATIME).or_else(|_| open(libc::O_DIRECT));
-        let file = match direct.or_else(|_| File::open(path)) {
+        let file = match direct.or_else(|_| ops::open(path)) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(with_path_context(path, "open", error)),

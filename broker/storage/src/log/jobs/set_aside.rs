@@ -14,6 +14,7 @@ use broker_common::set_aside::{self, Cause, FOLDER, NOTE_FILE, Note};
 
 use crate::log::files::error::LogError;
 use crate::log::files::file;
+use crate::log::files::ops::with_descriptor;
 use crate::log::partition_log::Log;
 use crate::log::partition_log::set_aside::Scope;
 use crate::log::segment::file_name;
@@ -80,7 +81,7 @@ pub(super) fn prepare_whole_segments(
 /// Builds the folder of a cut under a temporary name, syncs it, and gives it its number. The log is not changed.
 fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
     let parent = log.dir().join(FOLDER);
-    let last = set_aside::numbered_folders(log.dir())?.pop();
+    let last = with_descriptor(log.dir(), set_aside::numbered_folders)?.pop();
     let number = last.as_ref().map_or(1, |(number, _)| number.saturating_add(1));
     let dir = parent.join(number.to_string());
     let unfinished = parent.join(UNFINISHED);
@@ -151,7 +152,7 @@ pub(in crate::log) fn remove_unfinished_cut(partition_dir: &Path) {
 
 /// Copies the cuts of a log into the folder of its copy in another log directory. Durable when it returns.
 pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
-    let cuts = set_aside::list(from)?;
+    let cuts = with_descriptor(from, set_aside::list)?;
     for cut in &cuts {
         let target = to.join(cut.path.strip_prefix(from).map_err(io::Error::other)?);
         if cut.number.is_none() {

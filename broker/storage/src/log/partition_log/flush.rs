@@ -1,26 +1,20 @@
 //! Flushes a log. The log plans a sync, another thread runs it, and its end raises the recovery point.
 
-use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use proto_runtime::metrics::Latency;
 
 use super::Log;
 use crate::log::files::error::LogError;
 use crate::log::files::file::{self, UnsyncedFile, WriteBack};
-use crate::log::files::path_error::is_out_of_descriptors;
+use crate::log::files::ops;
 use crate::log::segment::Segment;
 use crate::log::state::epoch::EpochWrite;
 use crate::log::state::resume::PendingPoint;
 use crate::log::state::segments::Lineage;
-
-/// A flush waits this long for a free descriptor, and retries at this interval.
-const MAX_DESCRIPTOR_WAIT: Duration = Duration::from_secs(10);
-
-const DESCRIPTOR_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An fsync to be done away from the log's owner; its end is reported with [`Log::on_flush_done`].
 #[derive(Debug)]
@@ -44,26 +38,17 @@ impl FlushJob {
     #[allow(clippy::disallowed_methods, reason = "measures the disk")]
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
-
-        // Only an open fails for lack of descriptors, so no failed sync is repeated.
-        while let Err(error) = self.sync_files() {
-            if !is_out_of_descriptors(&error) || begun.elapsed() > MAX_DESCRIPTOR_WAIT {
-                return Err(error);
-            }
-            std::thread::sleep(DESCRIPTOR_RETRY_INTERVAL);
-        }
-
+        self.sync_files()?;
         if let Some(times) = &self.times {
             times.record(begun.elapsed());
         }
         Ok(())
     }
 
-    #[allow(clippy::disallowed_methods, reason = "opens the small files")]
     fn sync_files(&self) -> io::Result<()> {
         // Files that go to the disk together share one commit of the file system's journal.
         if !self.paths.is_empty() {
-            for opened in self.paths.iter().filter_map(|path| File::open(path).ok()) {
+            for opened in self.paths.iter().filter_map(|path| ops::open(path).ok()) {
                 WriteBack::last_piece(Arc::new(opened)).start();
             }
             self.files.iter().for_each(UnsyncedFile::start_write_back);

@@ -5,11 +5,10 @@
 //! The file `empty-strays` of a log directory has the line `version 1`, and then the name that each folder would have got.
 //! The callers hold the lock for names. A lost line makes the broker refuse the replica, and loses no record.
 
-use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
-use crate::log::ops::Op;
+use crate::log::ops::{self, Op};
 use crate::log::{checkpoint, file};
 
 const FILE: &str = "empty-strays";
@@ -39,7 +38,7 @@ pub(in crate::shard) fn add(log_dir: &Path, stray_name: &str) -> io::Result<()> 
         write_names(log_dir, &names[names.len() / 2..])?;
     }
 
-    let file = OpenOptions::new().append(true).open(path)?;
+    let file = ops::open_to_append(&path)?;
     Op::Write(&file, format!("{stray_name}\n").as_bytes()).run()
 }
 

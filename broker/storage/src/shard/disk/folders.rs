@@ -8,7 +8,7 @@
 //!   system that ignores case cannot lead `Orders` to the folder of `orders`. A folder with a partition's name and only foreign
 //!   files is not loaded.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::checkpoint::parse_lines;
 use broker_common::recover_orders::Extent;
 
-use crate::log::{checkpoint, file};
+use crate::log::{checkpoint, file, ops};
 
 const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 const TOPIC_ID_FILE: &str = "partition.metadata";
@@ -65,7 +65,7 @@ pub(in crate::shard) fn is_log(folder: &Path) -> io::Result<bool> {
         parse_segment_name(name).is_some()
             || [TOPIC_ID_FILE, EPOCHS_FILE].iter().any(|file| name.starts_with(file))
     };
-    for entry in fs::read_dir(folder)? {
+    for entry in ops::read_dir(folder)? {
         if !entry?.file_name().to_str().is_some_and(is_of_log) {
             return has_records(folder);
         }
@@ -94,7 +94,7 @@ pub(in crate::shard) fn has_records(folder: &Path) -> io::Result<bool> {
 
 /// Whether a log has never had a record, and its folder has nothing but the files of such a log.
 pub(in crate::shard) fn is_unused(folder: &Path) -> io::Result<bool> {
-    for entry in fs::read_dir(folder)? {
+    for entry in ops::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
         let name = name.to_string_lossy();
@@ -185,7 +185,7 @@ fn visit_batches_from(
     const OFFSET_AND_LENGTH_BYTES: u64 = 12;
     const ATTRIBUTES_AND_DELTA_BYTES: i64 = 6;
 
-    let mut file = File::open(path)?;
+    let mut file = ops::open(path)?;
     let mut left = file.metadata()?.len().saturating_sub(position);
     file.seek(SeekFrom::Start(position))?;
     let mut reader = BufReader::new(file);

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::stat::{major, minor};
 use tokio::sync::watch;
 
-use crate::log::checkpoint;
+use crate::log::{checkpoint, ops};
 use crate::shard::shared::dirs::LogDirs;
 
 /// The kernel gives each boot an id; containers have that of their host.
@@ -31,7 +31,8 @@ pub struct BootNotes {
 
 /// The id of this boot, or an empty string where the system has none.
 pub fn boot_id() -> String {
-    let boot = std::fs::read_to_string(BOOT_ID).unwrap_or_default();
+    let boot =
+        ops::with_descriptor(Path::new(BOOT_ID), std::fs::read_to_string).unwrap_or_default();
     boot.trim().to_owned()
 }
 

@@ -27,7 +27,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,7 +36,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::{INVENTORY, TopicPartition};
 use broker_common::zk::log_reports::{Condition, RunRecord};
 
-use crate::log::ops::Op;
+use crate::log::ops::{self, Op};
 use crate::log::{checkpoint, file};
 use crate::mutants::{self, Mutant};
 use crate::shard::shared::dirs::{DirKind, parse_dir};
@@ -240,7 +239,7 @@ impl Disk {
             return self.rewrite();
         };
 
-        let file = OpenOptions::new().append(true).open(self.path())?;
+        let file = ops::open_to_append(&self.path())?;
         Op::Write(&file, text.as_bytes()).run()?;
         Op::SyncData(&file).run()?;
         self.lines = Some(lines);
@@ -498,7 +497,7 @@ pub(in crate::shard) fn note_shrunk_log(log_dir: &Path, partition: &TopicPartiti
         Op::Write(&file, line_for("missing", partition).as_bytes()).run()?;
         Op::SyncData(&file).run()
     };
-    let opened = OpenOptions::new().append(true).open(log_dir.join(INVENTORY));
+    let opened = ops::open_to_append(&log_dir.join(INVENTORY));
     if let Ok(Err(error)) = opened.map(append) {
         tracing::warn!("The inventory cannot record that {partition} has lost records: {error}");
     }

@@ -1,9 +1,9 @@
 //! Renames a folder of a lower layer of overlayfs, which the system refuses with EXDEV.
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
-use crate::log::files::ops::Op;
+use crate::log::files::ops::{self, Op};
 use crate::log::files::path_error::with_path_context;
 
 /// Name of the copy while it is incomplete. It is inside the original, where no loader looks at folders.
@@ -30,7 +30,7 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn link_all(from: &Path, to: &Path) -> io::Result<()> {
-    let entries: Vec<_> = fs::read_dir(from)?.collect::<io::Result<_>>()?;
+    let entries: Vec<_> = ops::read_dir(from)?.collect::<io::Result<_>>()?;
     Op::CreateDir(to).run()?;
     for entry in entries {
         let target = to.join(entry.file_name());

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use super::{DataFile, WriteBack, sync, sync_dir};
+use crate::log::files::ops;
 use crate::log::files::path_error::with_path_context;
 
 #[derive(Debug)]
@@ -25,7 +26,7 @@ impl DataFile {
 
 impl UnsyncedFile {
     pub(in crate::log::files) fn open(&self) -> io::Result<Arc<File>> {
-        self.handle.upgrade().map_or_else(|| File::open(&self.path).map(Arc::new), Ok)
+        self.handle.upgrade().map_or_else(|| ops::open(&self.path).map(Arc::new), Ok)
     }
 
     /// Hands the file's last pages to the disk. The sync reports any error.

@@ -146,7 +146,7 @@ fn crash_on_either_side_of_zookeepers_write_raises_no_doubt() {
 #[test]
 fn torn_line_is_ignored_and_does_not_hide_later_ones() {
     let mut machine = Machine::used();
-    let file = OpenOptions::new().append(true).open(machine.path("a").join(INVENTORY));
+    let file = fs::OpenOptions::new().append(true).open(machine.path("a").join(INVENTORY));
     file.unwrap().write_all(b"has t 2").unwrap();
     assert_eq!(machine.holdings(), [WHOLE, WHOLE, NEVER_HAD]);
     machine.start(&[]);

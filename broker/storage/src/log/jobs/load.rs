@@ -135,6 +135,11 @@ pub fn open_log_observed(
         if !clean && loader.state.start.lost().is_none() {
             loader.state.producers.remove_snapshots(|offset| offset < *first_base)?;
         }
+    } else if let Some(start) = loader.state.start.recorded() {
+        // The crash has interrupted an emptying, after the removal of the last segment.
+        if !clean && start > recovery_point {
+            loader.state.start.raise(start);
+        }
     }
 
     // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.

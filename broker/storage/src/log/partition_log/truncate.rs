@@ -6,7 +6,7 @@ use std::io;
 use super::Log;
 use super::read::Isolation;
 use crate::log::files::error::LogError;
-use crate::log::files::file::Disk;
+use crate::log::files::file::{self, Disk};
 use crate::log::segment::{Segment, to_io_error};
 use crate::log::state::cut::Prepared;
 
@@ -97,6 +97,10 @@ impl Log {
         self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offset));
         self.state.epochs.truncate_from_end(offset);
 
+        if head.is_some() {
+            self.sync_cut(aside.as_ref())?;
+        }
+
         // The next records may have an earlier epoch. An outdated file would assign them to the epoch that was cut off.
         self.write_epochs_after_cut()?;
         self.free_space.written_end = offset;
@@ -108,6 +112,12 @@ impl Log {
         self.renew_commit_note(note);
         self.assert_layout();
         self.finish_set_aside(aside)
+    }
+
+    /// Makes the names in a cut durable, before the write of the epochs syncs the folder that those files have left.
+    fn sync_cut(&mut self, aside: Option<&Prepared>) -> Result<(), LogError> {
+        let synced = aside.map_or(Ok(()), |aside| file::sync_path(aside.dir()));
+        self.poison_on_error(synced)
     }
 
     /// Returns the end of the last batch or hole that a cut at this offset has left.
@@ -135,11 +145,16 @@ impl Log {
         aside: Option<Prepared>,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        self.record_start(offset)?;
+        // A start takes the offsets between the recorded start and the first segment for lost. So an earlier start is recorded
+        // last, and the first segment stays for as long as any other.
+        let is_earlier = offset < self.first_segment();
+        if !is_earlier {
+            self.record_start(offset)?;
+        }
         self.state.damage.on_emptied(offset);
         tracing::info!("[{}] Truncating fully, to start at offset {offset}", self.state.name);
 
-        let opened = self.state.segments.remove_all(aside.as_ref()).and_then(|()| {
+        let opened = self.state.segments.remove_all(aside.as_ref(), is_earlier).and_then(|()| {
             let created = Segment::create(&self.state.dir, offset, now_ms);
             if !self.is_out_of_room(&created) {
                 return created;
@@ -171,6 +186,10 @@ impl Log {
         self.high_watermark = offset;
         self.state.epochs.clear();
         self.assert_offsets();
+        if is_earlier {
+            self.record_start(offset)?;
+        }
+        self.sync_cut(aside.as_ref())?;
         self.write_epochs_after_cut()?;
 
         let done = self.state.producers.truncate_fully(offset);

@@ -214,11 +214,18 @@ impl Segments {
     }
 
     /// Removes all segments. The caller then adds a new one, which may have the name of a removed one.
-    pub(in crate::log) fn remove_all(&mut self, aside: Option<&Prepared>) -> io::Result<()> {
+    pub(in crate::log) fn remove_all(
+        &mut self,
+        aside: Option<&Prepared>,
+        is_newest_first: bool,
+    ) -> io::Result<()> {
         self.lineage.truncations += 1;
         self.dir_changed = true;
 
-        let removed = std::mem::take(&mut self.list);
+        let mut removed = Vec::from(std::mem::take(&mut self.list));
+        if is_newest_first {
+            removed.reverse();
+        }
         removed.into_iter().try_for_each(|segment| self.retire(segment, aside))
     }
 

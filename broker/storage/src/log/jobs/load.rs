@@ -150,6 +150,7 @@ pub fn open_log_observed(
         stored_epochs_end: recovery_point,
         stored_batch_ends: [recovery_point, high_watermark],
         resume_point,
+        markers: &markers,
         now_ms,
         observer,
     };

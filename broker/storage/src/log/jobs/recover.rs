@@ -15,6 +15,7 @@ use super::load::{Loader, Observer};
 use crate::log::files::checkpoint::PARTITION_METADATA;
 use crate::log::files::error::LogError;
 use crate::log::files::file;
+use crate::log::files::markers::Marker;
 use crate::log::files::path_error::with_path_context;
 use crate::log::segment::batches::{is_thinned, marker_of, shows_compaction};
 use crate::log::segment::header_walk::Sequences;
@@ -40,6 +41,7 @@ pub(in crate::log) struct Recovery<'a> {
     /// The recovery point and the high watermark. They are ends of batches, unless a truncation has left one in a gap.
     pub(in crate::log) stored_batch_ends: [i64; 2],
     pub(in crate::log) resume_point: Option<ResumePoint>,
+    pub(in crate::log) markers: &'a [Marker],
     pub(in crate::log) now_ms: i64,
     pub(in crate::log) observer: Observer<'a>,
 }
@@ -447,6 +449,7 @@ impl Loader {
             let has_later_records = rest.iter().any(|later| later.size() > 0);
             let is_torn = end.position < segment.size() && end.flaw != Some(Flaw::Unreadable);
             let has_lost_end = end.position == segment.size()
+                && !self.is_known_hole(&segment, end.offset..next_base, recovery)?
                 && self.has_lost_end(next_base, &end, has_later_records)?;
             if whole || !(is_torn || has_lost_end) {
                 let gap = end.offset..next_base;
@@ -474,6 +477,18 @@ impl Loader {
             return self.end_log_with(segment, end);
         }
         Ok(())
+    }
+
+    /// Returns whether the log was missing exactly these offsets before the crash. The records after them may be synced.
+    fn is_known_hole(
+        &self,
+        segment: &Segment,
+        gap: Range<i64>,
+        recovery: &Recovery<'_>,
+    ) -> io::Result<bool> {
+        let is_marked = recovery.markers.contains(&Marker::DamagedSegment(segment.base_offset))
+            && recovery.markers.contains(&Marker::Unread(gap.clone()));
+        Ok(is_marked && self.state.is_end_lost(segment, gap)?)
     }
 
     /// Returns whether a power cut explains that a segment ends before the next one begins. A later file may reach the disk first.

@@ -2,7 +2,7 @@
 //!
 //! | name | the folder is synced | if the change fails |
 //! | --- | --- | --- |
-//! | `log-start-N` | by the next flush | The log stops. On a full disk, it deletes its segments all the same. |
+//! | `log-start-N` | by the next flush, or before the checkpoint has that start | The log stops. On a full disk, it deletes its segments all the same. |
 //! | `shared-start-N` | when the file is created | The log stops. On a full disk, the limit deletes nothing. |
 //! | `damaged-segment-N` | by the next flush | The next read or scrub finds the damage again. |
 //! | `unread-offsets-N-M` | at each change, and before the removal | The log warns. |

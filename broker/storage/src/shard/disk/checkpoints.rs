@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use super::high_watermarks::StoredMarks;
 use crate::log::checkpoint::{self, Offsets};
+use crate::log::file;
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::requests::LogCheckpoint;
@@ -84,6 +85,21 @@ fn checkpointed_value(name: &str, log: &LogCheckpoint) -> Option<i64> {
     }
 }
 
+/// Syncs the marker of a new start beyond the synced records. Without it, a power cut leaves a log that ends before its
+/// checkpointed start, which counts as damage.
+fn sync_start_marker(log: &LogCheckpoint, stored: Option<&Offsets>) -> std::io::Result<()> {
+    let start = log.offsets.log_start;
+    let is_stored = stored.and_then(|starts| starts.get(&log.partition)) == Some(&start);
+    if is_stored || start <= log.offsets.recovery_point.max(log.first_segment) {
+        return Ok(());
+    }
+
+    // The log may have been deleted or moved meanwhile.
+    file::sync_dir(&log.dir).or_else(|error| {
+        if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
+    })
+}
+
 /// Writes those of the checkpoint files `names` whose content has changed. Returns the number of written bytes.
 pub(in crate::shard) fn write_checkpoints(
     dir: &Path,
@@ -108,6 +124,9 @@ pub(in crate::shard) fn write_checkpoints(
         let has_none = name == checkpoint::SOLE_ISR && offsets.is_empty();
         let is_needless = has_none && !written.files.contains_key(&key);
         if !is_needless && written.files.get(&key) != Some(&offsets) {
+            if name == checkpoint::LOG_START {
+                here.clone().try_for_each(|log| sync_start_marker(log, written.files.get(&key)))?;
+            }
             bytes += checkpoint::write_offsets(dir, name, &offsets)?;
             written.files.insert(key, offsets);
         }

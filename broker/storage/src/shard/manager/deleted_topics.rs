@@ -1,7 +1,7 @@
 //! Lists, removes and reopens the kept logs of deleted topics.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use broker_common::names::TopicPartition;
 use broker_common::recover_orders::deleted_topics::{
@@ -12,7 +12,7 @@ use proto_runtime::process::clock::now_ms;
 
 use super::LogManager;
 use crate::log::{LogConfig, LogError, checkpoint, file};
-use crate::shard::disk::folders;
+use crate::shard::disk::folders::{self, read_saved};
 use crate::shard::shared::deleted_topics::{is_kept, note_path, read_note};
 use crate::shard::shared::dirs::kept_name;
 use crate::shard::shared::placement::Dirs;
@@ -67,12 +67,6 @@ impl Dirs {
         self.add_folder(&folder);
         Ok(folder)
     }
-}
-
-/// Returns the offset that the deletion has saved in a log's folder, or 0.
-fn read_saved(folder: &Path, name: &str) -> io::Result<i64> {
-    let offsets = checkpoint::read_offsets(folder, name)?.unwrap_or_default();
-    Ok(offsets.into_values().next().unwrap_or(0))
 }
 
 impl LogManager {
@@ -158,17 +152,19 @@ impl LogManager {
             let folder = dirs.rename_kept(&partition, id)?;
             let log_start = read_saved(&folder, checkpoint::LOG_START)?;
             let recovery_point = read_saved(&folder, checkpoint::RECOVERY_POINT)?;
-            file::remove_if_exists(&folder.join(checkpoint::LOG_START))?;
+            let saved_start = folder.join(checkpoint::LOG_START);
             file::remove_if_exists(&folder.join(checkpoint::RECOVERY_POINT))?;
 
             let job = Job::for_kept_log(partition, folder, log_start, recovery_point);
-            load_one(&job, &dirs, &shards, config, &|_| true).map(drop)
+            load_one(&job, &dirs, &shards, config, &|_| true).map(|_| saved_start)
         })
         .await?;
 
         // This makes the rename durable, and gives the checkpoints the offsets of the reopened log.
         self.forget_deleted().await;
-        Ok(opened)
+
+        // Until now, a start has needed this file to keep deleted records deleted.
+        run_blocking(move || Ok(file::remove_if_exists(&opened?).map(drop)?)).await
     }
 
     async fn delete_placeholder(

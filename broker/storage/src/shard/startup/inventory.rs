@@ -36,6 +36,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::{INVENTORY, TopicPartition};
 use broker_common::zk::log_reports::{Condition, RunRecord};
 
+use super::cuts::lower_to_cuts;
 use crate::log::ops::{self, Op};
 use crate::log::{checkpoint, file};
 use crate::mutants::{self, Mutant};
@@ -203,7 +204,13 @@ impl Disk {
         });
         let folders = folders.collect();
         let read = |name| checkpoint::read_offsets(&facts.path, name).ok()?.ok();
-        let synced = read(checkpoint::RECOVERY_POINT).unwrap_or_default();
+        let mut synced = read(checkpoint::RECOVERY_POINT).unwrap_or_default();
+        if !checkpoint::was_clean_shutdown(&facts.path) {
+            for (partition, offset) in &mut synced {
+                let folder = facts.path.join(partition.to_string());
+                *offset = lower_to_cuts(&folder, checkpoint::RECOVERY_POINT, *offset);
+            }
+        }
 
         // Apache's broker and earlier releases list their partitions only in the checkpoints.
         let committed = read(checkpoint::HIGH_WATERMARK).unwrap_or_default();

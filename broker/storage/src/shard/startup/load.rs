@@ -13,6 +13,7 @@ use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
 
 use super::boot;
+use super::cuts::lower_to_cuts;
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
     CheckpointStamp, Checkpointed, LoadOptions, LogConfig, LogError, Observer,
@@ -255,10 +256,26 @@ impl DirCheckpoints {
         })
     }
 
+    /// Returns the start of a log. One that was returning with its topic at a crash has its start only in its own folder.
+    fn find_log_start(&self, folder: &Path, checkpointed: i64) -> std::io::Result<i64> {
+        let saved = folders::read_saved(folder, checkpoint::LOG_START)?;
+        if !self.clean && saved > checkpointed {
+            return Ok(saved);
+        }
+        if saved > 0 {
+            file::remove_if_exists(&folder.join(checkpoint::LOG_START))?;
+        }
+        Ok(checkpointed)
+    }
+
     /// Returns the job that loads the log in `folder`.
     fn job_for(&self, partition: TopicPartition, folder: PathBuf) -> std::io::Result<Job> {
         let offset_in = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
-        let recovery_point = offset_in(&self.recovery_points);
+        let mut recovery_point = offset_in(&self.recovery_points);
+        if !self.clean {
+            recovery_point = lower_to_cuts(&folder, checkpoint::RECOVERY_POINT, recovery_point);
+        }
+        let log_start = self.find_log_start(&folder, offset_in(&self.log_starts))?;
         let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
         let move_note = file::read_if_exists(&folder.join(REPLACED_BY))?;
         let to_check = if self.clean { 0 } else { bytes_to_check(&folder, recovery_point)? };
@@ -266,7 +283,7 @@ impl DirCheckpoints {
         Ok(Job {
             dir: folder,
             to_check,
-            log_start: offset_in(&self.log_starts),
+            log_start,
             recovery_point,
             high_watermark: noted.unwrap_or_else(|| offset_in(&self.high_watermarks)),
             cleaned_to: self.cleaned.get(&partition).copied(),
@@ -486,7 +503,10 @@ pub(in crate::shard) fn load_one(
     let mut log = open_log_observed(&job.dir, options, stored, observer)?;
 
     // Unless the machine has lost power, the log still has all that was committed.
-    let committed = if job.clean || job.whole { job.high_watermark } else { 0 };
+    let mut committed = if job.clean || job.whole { job.high_watermark } else { 0 };
+    if !job.clean && log.log_end() < committed {
+        committed = lower_to_cuts(&job.dir, checkpoint::HIGH_WATERMARK, committed);
+    }
     let has_shrunk = log.log_end() < job.recovery_point.max(committed);
     log.note_lost_at_load(has_shrunk);
 

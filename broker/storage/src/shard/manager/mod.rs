@@ -8,7 +8,7 @@ mod retirement;
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
 use broker_common::clock::Clock;
@@ -28,7 +28,6 @@ use super::serve::command::Command;
 use super::serve::shards::Shards;
 use super::serve::state::Worker;
 use super::shared::context::ShardContext;
-use super::shared::deleted_topics::DeletedTopics;
 use super::shared::dirs::{LogDirs, StartError};
 use super::shared::events::Event;
 use super::shared::placement::Dirs;
@@ -135,23 +134,7 @@ impl LogManager {
             senders.push(sender);
         }
 
-        let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
-        let offline = log_dirs.offline().map(Path::to_owned).collect();
-        let dirs = Arc::new(Dirs {
-            log_dirs,
-            counts: Mutex::new(counts),
-            folders: Mutex::default(),
-            naming: Mutex::default(),
-            events: events.clone(),
-            preferred: Mutex::default(),
-            loaded: Mutex::default(),
-            starts: Mutex::default(),
-            retired: Mutex::default(),
-            failed: watch::Sender::new(offline),
-            full: full.clone(),
-            deleted: DeletedTopics::new(settings.set_aside, settings.min_free_bytes),
-        });
-
+        let dirs = Arc::new(Dirs::new(log_dirs, events.clone(), full.clone(), settings));
         let shards = Shards::new(senders, inline, routes, threads, flush_times, context);
         shards.context().scrubber.attach(&dirs, settings.scrub);
         let (later, interrupted) = load_all(&dirs, &shards, &config, settings)?;

@@ -11,6 +11,7 @@ use super::deleted_topics::DeletedTopics;
 use super::dirs::LogDirs;
 use super::events::Event;
 use super::full_dirs::FullDirs;
+use super::settings::LogManagerSettings;
 use crate::log::{LogError, checkpoint, file};
 
 /// The log directories and how many partitions each has.
@@ -38,6 +39,30 @@ pub(in crate::shard) struct Dirs {
 }
 
 impl Dirs {
+    pub(in crate::shard) fn new(
+        log_dirs: LogDirs,
+        events: mpsc::Sender<Event>,
+        full: Arc<FullDirs>,
+        settings: &LogManagerSettings,
+    ) -> Self {
+        let counts = log_dirs.paths().map(|p| (p.to_owned(), 0)).collect();
+        let offline = log_dirs.offline().map(Path::to_owned).collect();
+        Self {
+            log_dirs,
+            counts: Mutex::new(counts),
+            folders: Mutex::default(),
+            naming: Mutex::default(),
+            events,
+            preferred: Mutex::default(),
+            loaded: Mutex::default(),
+            starts: Mutex::default(),
+            retired: Mutex::default(),
+            failed: watch::Sender::new(offline),
+            full,
+            deleted: DeletedTopics::new(settings.set_aside, settings.min_free_bytes),
+        }
+    }
+
     /// The directory of a partition, made where it is not there.
     pub(in crate::shard) fn ensure_partition_dir(
         &self,

@@ -20,6 +20,7 @@ mod moves;
 mod read_costs;
 mod recovery;
 mod retention;
+mod stops;
 mod transactions;
 
 fn tp(partition: i32) -> TopicPartition {

@@ -1,8 +1,13 @@
 //! The only code of this crate that changes or syncs the disk: [`create`], [`copy`] and [`Op::run`].
 //!
 //! A crash can fall between any two of these calls. Early write-back is not among them, because the system may do it at any time.
+//! `shard/tests/stops.rs` stops the broker before each of them.
+//!
 //! Each opening passes [`with_descriptor`], so a short lack of descriptors fails no operation.
 #![allow(clippy::disallowed_methods, reason = "the log's file layer")]
+
+#[cfg(test)]
+pub(crate) mod tests;
 
 use std::fs::{self, File};
 use std::io::{self, IoSlice, Read, Write};
@@ -25,7 +30,11 @@ pub(crate) fn with_descriptor<'a, T>(
     open: impl Fn(&'a Path) -> io::Result<T>,
 ) -> io::Result<T> {
     static GIVEN_UP_AT: Mutex<Option<Instant>> = Mutex::new(None);
-    retry_opening(MAX_DESCRIPTOR_WAIT, &GIVEN_UP_AT, || open(path))
+    retry_opening(MAX_DESCRIPTOR_WAIT, &GIVEN_UP_AT, || {
+        #[cfg(test)]
+        tests::refuse_first_attempt(path)?;
+        open(path)
+    })
 }
 
 fn retry_opening<T>(
@@ -80,6 +89,8 @@ pub(crate) enum Existing {
 
 /// Opens a file for writes, and creates it if it is missing.
 pub(crate) fn create(path: &Path, existing: Existing) -> io::Result<File> {
+    #[cfg(test)]
+    let _change = tests::begin_creation(path, existing);
     with_descriptor(path, |path| match existing {
         Existing::Keep => {
             File::options().read(true).write(true).create(true).truncate(false).open(path)
@@ -91,6 +102,8 @@ pub(crate) fn create(path: &Path, existing: Existing) -> io::Result<File> {
 
 /// Copies up to `len` bytes between the cursors of two files, and returns their number.
 pub(super) fn copy(from: &File, mut to: &File, len: u64) -> io::Result<u64> {
+    #[cfg(test)]
+    let _change = tests::begin_write(to);
     io::copy(&mut from.take(len), &mut to)
 }
 
@@ -131,6 +144,15 @@ pub(crate) enum Op<'a, 'b> {
 impl Op<'_, '_> {
     #[inline]
     pub(crate) fn run(self) -> io::Result<()> {
+        #[cfg(test)]
+        if let Some(recorder) = tests::Recorder::of(&self) {
+            return recorder.run(self);
+        }
+        self.apply()
+    }
+
+    #[inline]
+    fn apply(self) -> io::Result<()> {
         match self {
             Self::Write(mut file, bytes) => file.write_all(bytes),
             Self::WriteAt(file, slices, position) => write_all(file, slices, position),

@@ -435,38 +435,6 @@ fn aborted_records_stay_hidden_while_their_marker_is_missing() {
 }
 
 #[test]
-fn crash_at_any_rename_of_a_repair_leaves_a_log_that_heals() {
-    let history = History::plain(20);
-    let mut peer = Replica::new(&history, config());
-    let expected = peer.rows();
-    for rename in 0.. {
-        let mut replica = Replica::new(&history, config());
-        replica.log.flush(NOW).unwrap();
-        replica.flip(18, 100);
-        replica.scrub();
-        let (repaired, _) = replica.fetch_repair(0, &mut [&mut peer]).unwrap();
-
-        file::crash::at_rename(Some(rename));
-        let finished = finish_repair(&mut replica.log, repaired, NOW);
-        let has_crashed = file::crash::at_rename(None);
-
-        // Apache's broker would take the data without its indexes.
-        let names = file::list(replica.dir.path(), false).unwrap();
-        let has = |end: &str| names.iter().any(|name| name.ends_with(end));
-        assert!(!(has(".log.swap") && has("index.tmp")) || has(".cleaned"), "{names:?}");
-
-        replica.open_again(false, false);
-        assert!(expected.starts_with(&replica.consume(0).0));
-        replica.heal(&mut [&mut peer]);
-        assert_eq!(replica.rows(), expected, "rename {rename}");
-        if !has_crashed {
-            assert_eq!(finished.unwrap(), RepairOutcome::Healed);
-            break;
-        }
-    }
-}
-
-#[test]
 fn follower_passes_a_hole_of_its_leader_and_knows_it() {
     let history = History::plain(20);
     let [mut leader, mut third] = pair(&history);

@@ -46,42 +46,6 @@ proptest! {
     }
 }
 
-/// Returns the log of the next start, if the kill comes just after `roll` has created the segment at `base`.
-fn kill_in_roll(log: &mut Log, base: i64, roll: impl FnOnce(&mut Log)) -> Log {
-    // A folder stops the roll at the new segment's files.
-    let obstacle = log.dir().join(segment::file_name(base, ".index"));
-    std::fs::create_dir(&obstacle).unwrap();
-    roll(log);
-    std::fs::remove_dir(&obstacle).unwrap();
-    std::fs::write(obstacle.with_extension("log"), "").unwrap();
-
-    open_log(log.dir(), after_a_kill(log.offsets(), config())).unwrap()
-}
-
-#[test]
-fn kill_during_a_skip_keeps_the_epochs_of_the_gap() {
-    let (_dir, mut log) = fresh(config());
-    append(&mut log, &[vec![1]], NOW);
-    let epochs = [broker_common::log_files::EpochEntry { epoch: LeaderEpoch(4), start_offset: 1 }];
-
-    let started =
-        kill_in_roll(&mut log, 5, |log| assert!(log.skip_missing(5, &epochs, NOW).is_err()));
-    assert_eq!((started.log_end(), started.latest_epoch()), (5, Some(LeaderEpoch(4))));
-}
-
-#[test]
-fn kill_during_a_roll_leaves_no_gap_before_the_new_segment() {
-    let (_dir, mut log) = fresh(config());
-    append(&mut log, &[vec![1]], NOW);
-    let staged = batch(&[vec![2]], NOW, BatchOptions::default());
-    log.stage_as_leader(&staged, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
-
-    let mut started = kill_in_roll(&mut log, 2, |log| assert!(log.roll(2, NOW).is_err()));
-    inspect_suspects(&mut started);
-    assert!(!started.has_damage());
-    assert_eq!((started.log_end(), started.size()), (2, log.size()));
-}
-
 /// With thousands of partitions each write, and each wait for the disk, counts.
 #[test]
 fn nothing_is_written_for_a_log_that_is_as_it_was() {

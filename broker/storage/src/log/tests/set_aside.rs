@@ -69,36 +69,6 @@ fn whole_segments_and_large_tails_are_not_copied() {
 }
 
 #[test]
-fn crash_at_any_rename_of_a_truncation_loses_no_record() {
-    for (size, is_full_cut) in [(100, false), (40_000, false), (100, true)] {
-        for step in 0.. {
-            let (dir, mut log) = filled(18, size);
-            file::crash::at_rename(Some(step));
-            let done = if is_full_cut {
-                truncate_fully(&mut log, 0, NOW)
-            } else {
-                truncate_to(&mut log, 6, NOW).map(drop)
-            };
-            file::crash::at_rename(None);
-            drop(log);
-            let options = LoadOptions { clean: false, ..options(sized(size)) };
-            let mut found = offsets_in(&mut open_log(dir.path(), options).unwrap());
-            assert!(found.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{step}: {found:?}");
-            assert!(is_full_cut || found.len() >= 6, "{step}: {found:?}");
-            assert!(!dir.path().join("set-aside/unfinished").exists());
-            found.extend(all_set_aside(dir.path()));
-            found.sort_unstable();
-            found.dedup();
-            assert_eq!(found, Vec::from_iter(0..18), "{step}");
-            if done.is_ok() {
-                assert!(step > 3);
-                break;
-            }
-        }
-    }
-}
-
-#[test]
 fn full_truncation_keeps_only_records_from_the_new_start_on() {
     for (start, kept) in [(30, 0..0), (18, 0..0), (7, 7..18), (0, 3..18)] {
         let (dir, mut log) = filled(18, 100);

@@ -187,7 +187,7 @@ impl Log {
 
     /// Appends what was fetched from the leader, bytes as they are: whole batches, whose checksums
     /// [`valid_batch_prefix`] has compared. All that goes into one segment is written with one call. Returns
-    /// the new log end.
+    /// the new log end. A batch that overlaps the end is refused, so a shard calls the job `append_fetched`.
     pub fn append_as_follower(&mut self, records: &Bytes, now_ms: i64) -> Result<i64, LogError> {
         self.check_usable()?;
         self.check_room()?;

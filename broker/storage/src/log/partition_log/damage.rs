@@ -169,7 +169,10 @@ impl Log {
     /// Records the result of an inspection, and returns the number of new findings.
     pub(crate) fn apply_findings(&mut self, findings: Findings) -> usize {
         let count = self.state.apply_findings(findings);
-        self.assert_layout();
+        // A failed operation may have stopped halfway while the inspection ran.
+        if !self.poisoned {
+            self.assert_layout();
+        }
         count
     }
 

@@ -162,7 +162,7 @@ fn paths_in(code: &str) -> Vec<(String, String)> {
             }
         } else if path.contains("::") && !["", "as"].contains(&word) && !is_visibility {
             let path = path.trim_end_matches("::self");
-            found.push((path.to_owned(), path.rsplit("::").next().unwrap().to_owned()));
+            found.push((path.to_owned(), path.rsplit("::").next().unwrap_or(path).to_owned()));
         }
 
         if piece.ends_with('}') {
@@ -190,7 +190,8 @@ fn absolute<'a>(module: &[&'a str], path: &'a str) -> Vec<&'a str> {
 /// Returns the paths inside the module `top` that lead to a higher floor, or to none.
 fn against_floors(files: &[(String, String)], top: &str, floors: &[&str]) -> Vec<String> {
     let floor_of = |name: &str| floors.iter().position(|floor| *floor == name);
-    let (_, root) = files.iter().find(|(file, _)| *file == format!("{top}/mod.rs")).unwrap();
+    let root = files.iter().find(|(file, _)| *file == format!("{top}/mod.rs"));
+    let (_, root) = root.expect("a root of the module");
     let exports = paths_in(root);
     let resolve = |name: &str| {
         let Some((path, _)) = exports.iter().find(|(_, export)| export == name) else {

@@ -6,7 +6,7 @@
 #   scripts/test.sh ignored         only the tests that are marked as ignored, which each release needs: hours
 #   scripts/test.sh all             both, with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
-#   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel in an emulator: an hour
+#   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel and the basic tests in an emulator: two hours
 #   scripts/test.sh STAGE...        the basic and the extended tests of these stages, and the build that they need
 #   scripts/test.sh --list          the stages
 #

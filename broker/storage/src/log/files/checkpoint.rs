@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use broker_common::ids::BrokerEpoch;
@@ -28,6 +29,12 @@ pub(in crate::log) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Offsets of partitions, as one of the checkpoint files of a log directory has them.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// Returns a line that identifies the present version of the checkpoint file `name` next to a log's `folder`, if there is one.
+pub(crate) fn version_line(folder: &Path, name: &str) -> Option<String> {
+    let file = folder.with_file_name(name).metadata().ok()?;
+    Some(format!("{name}={}.{:09}\n", file.mtime(), file.mtime_nsec()))
+}
 
 /// Replaces a checkpoint file atomically, and returns its size.
 pub(crate) fn write_offsets(dir: &Path, name: &str, offsets: &Offsets) -> io::Result<usize> {

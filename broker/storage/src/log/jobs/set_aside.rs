@@ -12,6 +12,7 @@ use std::path::Path;
 
 use broker_common::set_aside::{self, Cause, FOLDER, NOTE_FILE, Note};
 
+use crate::log::files::checkpoint::{HIGH_WATERMARK, RECOVERY_POINT, version_line};
 use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::files::ops::with_descriptor;
@@ -117,7 +118,11 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
         prepared.bytes += segment.size();
     }
 
-    file::write_plain(&written[0], note.to_text().as_bytes())?;
+    // After a crash, a start has to recognize the checkpoints that this cut has outdated.
+    let outdated = [RECOVERY_POINT, HIGH_WATERMARK].map(|name| version_line(log.dir(), name));
+    let mut text = note.to_text();
+    text.extend(outdated.into_iter().flatten());
+    file::write_plain(&written[0], text.as_bytes())?;
 
     // No flush of the log covers a file that has moved into the cut, so those files are synced now.
     log.sync_segments(first_moved..scope.whole.end)?;

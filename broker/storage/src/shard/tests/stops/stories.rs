@@ -62,6 +62,11 @@ fn cut_explains_no_loss_of_other_records() {
             }
             let data = ops::create(&story.on_log(|log| log.first_file()), Existing::Keep).unwrap();
             Op::Truncate(&data, kept_bytes).run().unwrap();
+
+            // The clock has stepped back since the cut.
+            let note = story.on_log(|log| log.dir().join("set-aside/1/note"));
+            let later = std::time::UNIX_EPOCH + Duration::from_secs(2_000_000_000);
+            ops::open(&note).unwrap().set_modified(later).unwrap();
         });
         assert_eq!(machine.start_and_observe().alarms, ["loss at the load", "older copy"]);
     }

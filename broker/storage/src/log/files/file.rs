@@ -549,6 +549,14 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     Op::SyncDir(dir).run().map_err(|e| with_path_context(dir, "fsync", e))
 }
 
+/// Syncs a directory that another thread may have removed.
+pub(crate) fn sync_dir_if_exists(dir: &Path) -> io::Result<()> {
+    match sync_dir(dir) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+        synced => synced,
+    }
+}
+
 /// Replaces a small file as a whole: temporary file, fsync, rename, fsync of the directory.
 pub(crate) fn write_atomically(path: &Path, contents: &[u8]) -> io::Result<()> {
     replace(path, contents).map_err(|e| with_path_context(path, "write", e))

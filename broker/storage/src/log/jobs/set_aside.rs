@@ -176,7 +176,7 @@ pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
     }
 
     if !cuts.is_empty() {
-        file::sync_path(&to.join(FOLDER))?;
+        file::sync_dir_if_exists(&to.join(FOLDER))?;
         file::sync_dir(to)?;
     }
     Ok(())

@@ -116,7 +116,7 @@ impl Log {
 
     /// Makes the names in a cut durable, before the write of the epochs syncs the folder that those files have left.
     fn sync_cut(&mut self, aside: Option<&Prepared>) -> Result<(), LogError> {
-        let synced = aside.map_or(Ok(()), |aside| file::sync_path(aside.dir()));
+        let synced = aside.map_or(Ok(()), |aside| file::sync_dir_if_exists(aside.dir()));
         self.poison_on_error(synced)
     }
 

@@ -43,7 +43,7 @@ impl Prepared {
             return Ok(());
         }
         // the limits may have removed the cut already
-        file::sync_path(&self.dir)?;
+        file::sync_dir_if_exists(&self.dir)?;
         file::sync_dir(log_dir)
     }
 }

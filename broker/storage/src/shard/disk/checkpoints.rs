@@ -95,9 +95,7 @@ fn sync_start_marker(log: &LogCheckpoint, stored: Option<&Offsets>) -> std::io::
     }
 
     // The log may have been deleted or moved meanwhile.
-    file::sync_dir(&log.dir).or_else(|error| {
-        if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
-    })
+    file::sync_dir_if_exists(&log.dir)
 }
 
 /// Writes those of the checkpoint files `names` whose content has changed. Returns the number of written bytes.

@@ -143,7 +143,10 @@ impl Recorder {
         self.note_moment();
         match op {
             Op::SyncData(_) => self.update(|disk| disk.sync(path, false)),
-            Op::SyncAll(_) => self.update(|disk| disk.sync(path, true)),
+            Op::SyncAll(_) => {
+                assert!(!path.is_dir(), "some file systems refuse this sync of {path:?}");
+                self.update(|disk| disk.sync(path, true));
+            }
             Op::SyncDir(_) => {
                 open(path)?;
                 self.update(|disk| disk.sync(path, true));

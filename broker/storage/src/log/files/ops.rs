@@ -3,7 +3,7 @@
 //! A crash can fall between any two of these calls. Early write-back is not among them, because the system may do it at any time.
 //! `shard/tests/stops.rs` stops the broker before each of them.
 //!
-//! Each opening passes [`with_descriptor`], so a short lack of descriptors fails no operation.
+//! A log opens its files through [`with_descriptor`], so a short lack of descriptors does not fail it.
 #![allow(clippy::disallowed_methods, reason = "the log's file layer")]
 
 #[cfg(test)]

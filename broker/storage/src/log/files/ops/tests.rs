@@ -232,5 +232,5 @@ fn only_a_lack_of_descriptors_is_retried_and_not_for_ever() {
 
     assert_eq!(count_attempts(nix::libc::EIO, Duration::MAX), 1);
     count_attempts(EMFILE, Duration::from_millis(1));
-    assert_eq!(count_attempts(EMFILE, Duration::MAX), 1, "the last wait was in vain");
+    assert_eq!(count_attempts(EMFILE, Duration::MAX), 1, "the last wait has expired");
 }

@@ -225,6 +225,10 @@ impl Log {
         // The note shows a later start that the gap is not due to compaction.
         let index = self.state.segments.active_index();
         self.state.segments[index].write_end_note();
+
+        // Recovery keeps what follows a known gap, so a power cut must not take the records before it.
+        self.flush(now_ms)?;
+
         for entry in epochs {
             self.state.epochs.assign(entry.epoch, entry.start_offset.max(offsets.start));
         }

@@ -479,15 +479,20 @@ impl Loader {
         Ok(())
     }
 
-    /// Returns whether the log was missing exactly these offsets before the crash. The records after them may be synced.
+    /// Returns whether the log was missing these offsets before the crash. The records after them may be synced.
     fn is_known_hole(
         &self,
         segment: &Segment,
         gap: Range<i64>,
         recovery: &Recovery<'_>,
     ) -> io::Result<bool> {
+        // One marker spans all skipped gaps. The records between them were synced before the later skip.
+        let spans_gap = |marker: &Marker| match marker {
+            Marker::Unread(span) => span.start <= gap.start && gap.end <= span.end,
+            _ => false,
+        };
         let is_marked = recovery.markers.contains(&Marker::DamagedSegment(segment.base_offset))
-            && recovery.markers.contains(&Marker::Unread(gap.clone()));
+            && recovery.markers.iter().any(spans_gap);
         Ok(is_marked && self.state.is_end_lost(segment, gap)?)
     }
 

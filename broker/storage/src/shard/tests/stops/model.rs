@@ -55,7 +55,7 @@ pub(super) struct Model {
     pub(super) kill: Promise,
     pub(super) power_cut: Promise,
     /// The offsets that the story has damaged or skipped.
-    pub(super) hole: Option<Range<i64>>,
+    pub(super) holes: Vec<Range<i64>>,
     pub(super) is_compacted: bool,
 }
 
@@ -99,7 +99,7 @@ impl Model {
         let knows_producer = outcome.last_sequence == Some(offsets.end as i32 - 1);
         require(rows.is_empty() || knows_producer, "the producer's state is wrong")?;
 
-        require(missing.iter().all(|one| Some(one) == self.hole.as_ref()), "offsets are missing")?;
-        require(outcome.alarms.is_empty() || self.hole.is_some(), "damage is reported")
+        require(missing.iter().all(|one| self.holes.contains(one)), "offsets are missing")?;
+        require(outcome.alarms.is_empty() || !self.holes.is_empty(), "damage is reported")
     }
 }

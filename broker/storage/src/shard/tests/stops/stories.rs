@@ -9,8 +9,8 @@ use super::*;
 use crate::log::ops::{self, Existing, Op};
 use crate::log::{
     CheckpointStamp, CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange,
-    EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched, fall_behind_start,
-    file, last_of_producers, truncate_to,
+    EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched,
+    fall_behind_start, file, last_of_producers, truncate_to,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -225,13 +225,13 @@ fn damage_and_repair(story: &mut Story) {
     let in_second_value = 150;
     Op::WriteAt(&data, &mut [std::io::IoSlice::new(b"?")], in_second_value).run().unwrap();
     Op::SyncData(&data).run().unwrap();
-    story.model().hole = Some(1..2);
+    story.model().holes.push(1..2);
 
     story.begin();
     assert_eq!(story.on_log(inspect), 1);
     story.heal();
     story.append_durably("d");
-    story.model().hole = None;
+    story.model().holes.clear();
 }
 
 #[test]
@@ -254,13 +254,28 @@ fn skip_of_a_gap_survives_each_stop() {
         story.append("b");
         story.epoch = 4;
         story.produce(2, "cd");
-        story.model().hole = Some(2..4);
+        story.model().holes.push(2..4);
 
         story.begin();
         let epochs = [EpochEntry { epoch: LeaderEpoch(4), start_offset: 2 }];
         story.on_log(|log| log.skip_missing(4, &epochs, NOW)).unwrap();
         story.epoch += 1;
         story.append_durably("e");
+    });
+}
+
+#[test]
+fn skips_of_several_gaps_survive_each_stop() {
+    stop_at_each_operation(|story| {
+        story.append_durably("a");
+        for gap in [1..2, 3..4] {
+            story.produce(gap.start, "x");
+            story.model().holes.push(gap.clone());
+            story.begin();
+            story.on_log(|log| log.skip_missing(gap.end, &[], NOW)).unwrap();
+            story.append("b");
+        }
+        story.append_durably("c");
     });
 }
 

@@ -44,7 +44,7 @@ fn read_topic_id(folder: &Path) -> io::Result<Option<String>> {
     Ok(checkpoint::read_partition_metadata(folder)?.unwrap_or_default())
 }
 
-/// Returns the offset that the deletion has saved in a log's folder, or 0.
+/// Returns the offset that a deletion or a move has saved in a log's folder, or 0.
 pub(in crate::shard) fn read_saved(folder: &Path, name: &str) -> io::Result<i64> {
     let offsets = checkpoint::read_offsets(folder, name)?.unwrap_or_default();
     Ok(offsets.into_values().next().unwrap_or(0))

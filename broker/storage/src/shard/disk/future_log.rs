@@ -9,7 +9,7 @@ use proto_runtime::process::clock::now_ms;
 
 use crate::log::{
     Disk, Isolation, LoadOptions, Log, LogConfig, LogError, ReadPlan, Rewrites, append_fetched,
-    file, truncate_to, valid_batch_prefix,
+    checkpoint, file, truncate_to, valid_batch_prefix,
 };
 use crate::partition::follower::{EpochEnd, cut_by_epoch};
 use crate::shard::partition::Partition;
@@ -107,6 +107,13 @@ pub(super) fn swap_on_shard(
     copy.inherit_state_from(log)?;
     // a log that was cut meanwhile is compacted to less
     copy.set_cleaned_to(original.cleaned_to.min(log.cleaned_to()));
+
+    // The checkpoint of the new directory gets the log's start only after the rename.
+    if copy.log_start() > copy.first_segment() {
+        let start = [(hosted.name.clone(), copy.log_start())].into();
+        checkpoint::write_offsets(copy.dir(), checkpoint::LOG_START, &start)?;
+    }
+
     file::rename_dir(copy.dir(), to)?;
     copy.set_dir(to);
     let old = std::mem::replace(log, *copy);

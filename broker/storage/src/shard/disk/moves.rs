@@ -364,7 +364,7 @@ impl Shared {
     fn run_move(&self, id: u64, partition: &TopicPartition, to: &Path) -> Result<(), MoveError> {
         let mut why = match self.copy_and_replace(id, partition, to) {
             Ok(old) => {
-                if let Err(error) = self.remove(partition, &old) {
+                if let Err(error) = self.remove(partition, &old, to) {
                     tracing::warn!("{error}: the next start removes {}", old.dir().display());
                 }
                 return Ok(());
@@ -532,11 +532,15 @@ impl Shared {
     }
 
     /// Waits for new checkpoints, and then schedules the removal of the log that a move has replaced.
-    fn remove(&self, partition: &TopicPartition, old: &Log) -> io::Result<()> {
+    fn remove(&self, partition: &TopicPartition, old: &Log, to: &Path) -> io::Result<()> {
         // after a crash the new place has to know where the log starts, and what of it is on the disk
         let (done, written) = oneshot::channel();
         let _ = self.dirs.events.send(Event::Deleted(done));
-        let _ = written.blocking_recv();
+        let is_stored = written.blocking_recv().is_ok_and(|full| full.iter().all(|dir| dir != to));
+        if is_stored {
+            file::remove_if_exists(&to.join(partition.to_string()).join(checkpoint::LOG_START))?;
+        }
+
         self.dirs.retire_folder(partition, old.dir(), Fate::Moved)?;
         old.dir().parent().map_or(Ok(()), file::sync_dir)
     }

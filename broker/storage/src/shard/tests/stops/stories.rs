@@ -12,6 +12,7 @@ use crate::log::{
     EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched,
     fall_behind_start, file, last_of_producers, truncate_to,
 };
+use crate::shard::tests::moves::until;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -313,6 +314,38 @@ fn move_between_disks_survives_each_stop() {
         run(manager.move_to(&tp(0), target.to_str().unwrap(), true)).unwrap();
         finish_move(&manager);
         append_to(&manager, story, 5);
+        file::remove_dir(&story.machine.folders_with_end("-delete")[0]).unwrap();
+        manager.close(BrokerEpoch(1));
+    });
+}
+
+#[test]
+fn deletion_of_records_during_a_move_survives_each_stop() {
+    stop_at_each_operation(|story| {
+        story.append_durably("abc");
+        let target = story.machine.recorder.root.join("b");
+        story.machine.dirs.push(target.clone());
+        let manager = story.machine.start_manager();
+        let shards = manager.shards();
+        file::sync_dir(&story.machine.recorder.root).unwrap();
+
+        // The throttle lets the first piece pass, which has all records.
+        shards.throttles().log_dirs.set_limit(Some(1));
+        shards
+            .blocking_run_on(&tp(0), |hosted| hosted.become_leader(&assigned(1, 1, &[1])))
+            .unwrap();
+        run(manager.move_to(&tp(0), target.to_str().unwrap(), true)).unwrap();
+        run(until("the copy of the records", async || manager.moves.all()[0].end == 3));
+
+        shards.blocking_run_on(&tp(0), |hosted| hosted.log.delete_on_request(1)).unwrap();
+        run(manager.forget_deleted());
+        story.release(..1);
+        story.model().kill.allowed.retain(|row| row.offset >= 1);
+        story.expect_durable();
+
+        story.begin();
+        shards.throttles().log_dirs.set_limit(None);
+        finish_move(&manager);
         file::remove_dir(&story.machine.folders_with_end("-delete")[0]).unwrap();
         manager.close(BrokerEpoch(1));
     });

@@ -256,26 +256,40 @@ impl DirCheckpoints {
         })
     }
 
-    /// Returns the start of a log. One that was returning with its topic at a crash has its start only in its own folder.
-    fn find_log_start(&self, folder: &Path, checkpointed: i64) -> std::io::Result<i64> {
+    /// Returns the start of a log. One that was moving or returning with its topic at a crash has its start only in its own folder.
+    /// That start goes into the checkpoint, because no truncation would lower it in the folder.
+    fn take_log_start(
+        &mut self,
+        partition: &TopicPartition,
+        folder: &Path,
+    ) -> std::io::Result<i64> {
+        let mut start = self.log_starts.get(partition).copied().unwrap_or(0).max(0);
         let saved = folders::read_saved(folder, checkpoint::LOG_START)?;
-        if !self.clean && saved > checkpointed {
-            return Ok(saved);
+        if !self.clean && saved > start {
+            start = saved;
+            self.log_starts.insert(partition.clone(), start);
+            let dir = folder.parent().unwrap_or(folder);
+            match checkpoint::write_offsets(dir, checkpoint::LOG_START, &self.log_starts) {
+                // A full disk must not prevent the start. The next one tries again.
+                Err(error) if file::is_full(&error) => return Ok(start),
+                written => written?,
+            };
         }
+
         if saved > 0 {
             file::remove_if_exists(&folder.join(checkpoint::LOG_START))?;
         }
-        Ok(checkpointed)
+        Ok(start)
     }
 
     /// Returns the job that loads the log in `folder`.
-    fn job_for(&self, partition: TopicPartition, folder: PathBuf) -> std::io::Result<Job> {
+    fn job_for(&mut self, partition: TopicPartition, folder: PathBuf) -> std::io::Result<Job> {
         let offset_in = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
         let mut recovery_point = offset_in(&self.recovery_points);
         if !self.clean {
             recovery_point = lower_to_cuts(&folder, checkpoint::RECOVERY_POINT, recovery_point);
         }
-        let log_start = self.find_log_start(&folder, offset_in(&self.log_starts))?;
+        let log_start = self.take_log_start(&partition, &folder)?;
         let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
         let move_note = file::read_if_exists(&folder.join(REPLACED_BY))?;
         let to_check = if self.clean { 0 } else { bytes_to_check(&folder, recovery_point)? };
@@ -305,7 +319,7 @@ fn jobs_for_dir(
     events: &mpsc::Sender<Event>,
     interrupted: &mut Vec<InterruptedMove>,
 ) -> std::io::Result<Vec<Job>> {
-    let checkpoints = DirCheckpoints::take(dir)?;
+    let mut checkpoints = DirCheckpoints::take(dir)?;
 
     let mut jobs = Vec::new();
     for name in file::list(dir, true)? {

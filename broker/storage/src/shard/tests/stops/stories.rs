@@ -9,7 +9,7 @@ use super::*;
 use crate::log::ops::{self, Existing, Op};
 use crate::log::{
     CheckpointStamp, CleanError, CleanedSegment, CleanerBuffers, CleanerHost, DirtyRange,
-    EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched,
+    EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched, checkpoint,
     fall_behind_start, file, last_of_producers, truncate_to,
 };
 use crate::shard::tests::moves::until;
@@ -347,6 +347,31 @@ fn deletion_of_records_during_a_move_survives_each_stop() {
         shards.throttles().log_dirs.set_limit(None);
         finish_move(&manager);
         file::remove_dir(&story.machine.folders_with_end("-delete")[0]).unwrap();
+        manager.close(BrokerEpoch(1));
+    });
+}
+
+#[test]
+fn saved_start_hides_no_record_after_a_truncation() {
+    stop_at_each_operation(|story| {
+        // The broker has crashed while this log returned with its topic.
+        story.append_durably("abc");
+        let folder = story.on_log(|log| log.dir().to_owned());
+        checkpoint::write_offsets(&folder, checkpoint::LOG_START, &[(tp(0), 2)].into()).unwrap();
+        let manager = story.machine.start_manager();
+
+        story.release(..);
+        manager
+            .shards()
+            .blocking_run_on(&tp(0), |hosted| truncate_to(&mut hosted.log, 0, NOW))
+            .unwrap();
+        // The shard asks for checkpoints after its answer. Only the second round is sure to follow that request.
+        run(manager.forget_deleted());
+        run(manager.forget_deleted());
+        story.epoch += 1;
+        append_to(&manager, story, 0);
+
+        story.begin();
         manager.close(BrokerEpoch(1));
     });
 }

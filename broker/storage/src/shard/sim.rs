@@ -127,7 +127,7 @@ impl SimShard {
         self.handle(Command::Evict { partition: partition.clone(), reply });
     }
 
-    /// Whether a recovery point has fallen since this was last asked: checkpoints are to be written.
+    /// Whether a truncation has lowered an offset since this was last asked: checkpoints are to be written.
     pub fn take_was_truncated(&mut self) -> bool {
         std::mem::take(&mut self.was_cut)
     }
@@ -351,7 +351,7 @@ impl SimShard {
                 Event::RemoveFiles(files) => {
                     files.iter().for_each(crate::log::FileToDelete::remove)
                 }
-                Event::CheckpointRecoveryPoints => self.was_cut = true,
+                Event::Truncated => self.was_cut = true,
                 _ => {}
             }
         }

@@ -116,13 +116,16 @@ impl Worker {
             return work(Err(not_here_error(partition)));
         };
 
-        let before = hosted.log.offsets().recovery_point;
+        let before = hosted.log.offsets();
         // `work` answers its caller, whose next fetch has to see the change
         hosted.announce_change();
         let result = work(Ok(hosted));
-        if hosted.log.offsets().recovery_point < before {
-            // Truncated: recovery must not trust what the checkpoint still has.
-            let _ = self.events.send(Event::CheckpointRecoveryPoints);
+        let after = hosted.log.offsets();
+        if after.recovery_point < before.recovery_point
+            || after.high_watermark < before.high_watermark
+        {
+            // After a crash, the former checkpoints would report a loss, or hide the next records.
+            let _ = self.events.send(Event::Truncated);
         }
 
         hosted.mark_changed();

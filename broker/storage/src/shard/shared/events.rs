@@ -11,8 +11,8 @@ pub(in crate::shard) const STEP_BYTES: u64 = 16 << 20;
 
 /// The control thread's events.
 pub(in crate::shard) enum Event {
-    /// a recovery point fell
-    CheckpointRecoveryPoints,
+    /// a recovery point or a high watermark fell, and the start of that log may have fallen too
+    Truncated,
     /// a leader that is alone in sync has everything on its disk, and the next power cut may come at any moment
     SoleIsrFlushed,
     /// logs may need resume points

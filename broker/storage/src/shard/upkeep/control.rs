@@ -295,9 +295,7 @@ impl Control<'_> {
     /// Handles an event, or adds it to `work`. Returns `Break` if the thread has to end.
     fn handle(&mut self, event: Event, work: &mut RoundWork, now: Instant) -> ControlFlow<()> {
         match event {
-            Event::CheckpointRecoveryPoints => {
-                work.checkpoints.extend([checkpoint::RECOVERY_POINT, checkpoint::CLEANED]);
-            }
+            Event::Truncated => work.checkpoints.extend(checkpoint::ALL_FILES),
             Event::SoleIsrFlushed => self.timers.sole_isr.request(),
             Event::BytesToRecoverChanged => self.timers.resume_points.request(),
             Event::Deleted(done) => {

@@ -12,6 +12,7 @@ use crate::log::{
     EpochEntry, FromFiles, Job, LeadersStart, Log, LogSummary, append_fetched, checkpoint,
     fall_behind_start, file, last_of_producers, truncate_to,
 };
+use crate::shard::disk::folders::read_saved;
 use crate::shard::tests::moves::until;
 
 const DAY_MS: i64 = 86_400_000;
@@ -374,6 +375,27 @@ fn saved_start_hides_no_record_after_a_truncation() {
         story.begin();
         manager.close(BrokerEpoch(1));
     });
+}
+
+#[test]
+fn truncation_lowers_the_checkpoints_without_a_timer() {
+    let (machine, _) = Story::record(Machine::new(), |story| {
+        story.append("abc");
+        story.delete_records(2);
+    });
+    let stored = || {
+        [checkpoint::LOG_START, checkpoint::HIGH_WATERMARK]
+            .map(|name| read_saved(&machine.dirs[0], name).unwrap())
+    };
+    let manager = machine.start_manager();
+    assert_eq!(stored(), [2, 3]);
+
+    manager
+        .shards()
+        .blocking_run_on(&tp(0), |hosted| truncate_to(&mut hosted.log, 1, NOW))
+        .unwrap();
+    run(until("the new checkpoints", async || stored() == [1, 1]));
+    manager.close(BrokerEpoch(1));
 }
 
 #[test]

@@ -65,6 +65,8 @@ pub(crate) struct HoldCost {
     pub(crate) deletion_bytes_of_all_logs: u64,
     /// The room that the disk has until it counts as full.
     pub(crate) spare_bytes: u64,
+    /// The log is being copied to another log directory.
+    pub(crate) is_moving: bool,
 }
 
 impl HoldCost {
@@ -73,13 +75,18 @@ impl HoldCost {
         let held = self.deletion_bytes;
         let rest = self.clean_bytes.saturating_sub(held);
         let is_near = |limit: u64| held > limit.saturating_sub(2 * rest) / PART_OF_LIMIT;
-        if held <= ALWAYS_HELD_BYTES {
+        let outgrows_log = held > SMALL_HOLD_BYTES.max(rest);
+        let threatens_disk = self.deletion_bytes_of_all_logs > self.spare_bytes / PART_OF_LIMIT;
+
+        // A move starts over after a purge. With only one of these reasons, a log might never leave a nearly full disk.
+        let is_held_for_move = self.is_moving && !(outgrows_log && threatens_disk);
+        if held <= ALWAYS_HELD_BYTES || is_held_for_move {
             None
-        } else if held > SMALL_HOLD_BYTES.max(rest) {
+        } else if outgrows_log {
             Some("they are larger than the rest of the log")
         } else if self.retention_bytes.is_some_and(is_near) {
             Some("they bring the log near retention.bytes")
-        } else if self.deletion_bytes_of_all_logs > self.spare_bytes / PART_OF_LIMIT {
+        } else if threatens_disk {
             Some("the disk needs their room")
         } else {
             None
@@ -208,8 +215,10 @@ mod tests {
                 retention_bytes,
                 deletion_bytes_of_all_logs: of_all_logs,
                 spare_bytes: 1000 * MB,
+                is_moving: false,
             };
             assert_eq!(cost.find_excess().is_some(), is_given_up, "{cost:?}");
+            assert_eq!(HoldCost { is_moving: true, ..cost }.find_excess(), None, "{cost:?}");
         }
     }
 }

@@ -50,7 +50,7 @@ impl JobKind {
             Self::CleanerVisit => &[Activity::Check],
             // Compaction would hide damage, or disturb a check.
             Self::Compaction => &[Activity::Repair, Activity::Check],
-            // The copy of a move would keep the values of purged tombstones.
+            // The copy of a move would keep the values of purged tombstones. `HoldCost` bounds this wait.
             Self::Purge => &[Activity::Move],
             // A replay builds on earlier batches, and damage among those would mislead it again.
             Self::Replay => &[Activity::Repair, Activity::BegunCopy],

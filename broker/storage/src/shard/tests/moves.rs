@@ -459,3 +459,75 @@ fn old_log_stays_if_the_new_folder_does_not_have_its_records() {
     assert!(refusal(&pair).contains("(690 bytes of records)"));
     assert!(pair.temporary().is_empty());
 }
+
+/// Appends a record, and ends its segment.
+async fn put(shards: &Shards, key: &[u8], value: Option<&[u8]>) {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(1_700_000_000_000, Some(key), value, std::iter::empty());
+    let records = builder.build().unwrap().into();
+    let provided = AppendCondition::Nothing;
+    let item = AppendItem { partition: tp(0), records, checked: None, provided };
+    shards.append(vec![item], Origin::Client).await.unwrap().remove(0).result.unwrap();
+    let roll = |hosted: &mut Partition| hosted.log.roll_for_limit(1_700_000_000_000);
+    shards.run_on(tp(0), roll).await.unwrap().unwrap();
+}
+
+#[test]
+fn move_starts_over_if_its_held_deletions_threaten_the_disk() {
+    let pair = Pair::new();
+    let cleaner = CleanerSettings {
+        backoff: Duration::from_millis(10),
+        dedupe_buffer: 1 << 16,
+        min_free_bytes: Some(u64::MAX),
+        ..Default::default()
+    };
+    let settings = LogManagerSettings { cleaner, ..Default::default() };
+    let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
+    let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+    let shards = manager.shards();
+    let config = LogConfig {
+        compact: true,
+        delete: false,
+        delete_retention_ms: 0,
+        min_cleanable_ratio: 0.0,
+        ..LogConfig::default()
+    };
+    let size =
+        async || shards.run_on(tp(0), |hosted| Ok(hosted.log.size())).await.unwrap().unwrap();
+
+    run(async {
+        const KEY_BYTES: usize = 900_000;
+        manager.create(tp(0), None, true, config).await.unwrap().unwrap();
+        let lead = |hosted: &mut Partition| hosted.become_leader(&assigned(1, 3, &[1]));
+        shards.run_on(tp(0), lead).await.unwrap().unwrap();
+        put(shards, &vec![0; KEY_BYTES], Some(b"value")).await;
+        shards.throttles().log_dirs.set_limit(SLOW);
+        let (_, to) = pair.places();
+        begin(&manager, &to).await;
+        until("the copy of the value", async || manager.moves.all()[0].end == 1).await;
+
+        for key in 0..5 {
+            put(shards, &vec![key; KEY_BYTES], None).await;
+        }
+        until("the purge", async || {
+            shards.throttles().log_dirs.record(1 << 20);
+            let is_clean =
+                |hosted: &mut Partition| Ok(hosted.log.first_dirty() == hosted.log.log_end());
+            if shards.run_on(tp(0), is_clean).await.unwrap().unwrap() {
+                put(shards, b"clock", Some(b"tick")).await;
+            }
+            size().await < 5 * KEY_BYTES as u64
+        })
+        .await;
+        assert!(!has_moved(&manager, &to).await);
+
+        shards.throttles().log_dirs.set_limit(None);
+        until("the log to move", async || has_moved(&manager, &to).await).await;
+        until("the removal of all deleted keys", async || {
+            put(shards, b"clock", Some(b"tick")).await;
+            size().await < KEY_BYTES as u64
+        })
+        .await;
+    });
+    manager.close(BrokerEpoch(1));
+}

@@ -260,9 +260,9 @@ impl Thread {
                 return Ok(None);
             }
 
-            // A move would start over after each purge, and might never end.
-            let may_give_up = purgeable_end < dirty.first && !is_moving;
-            let gives_up_hold = may_give_up && self.gives_up_hold(partition, &summary, dirty);
+            let may_give_up = purgeable_end < dirty.first;
+            let gives_up_hold =
+                may_give_up && self.gives_up_hold(partition, &summary, dirty, is_moving);
             let job = Job {
                 summary: summary.clone(),
                 dirty,
@@ -297,12 +297,13 @@ impl Thread {
         }
     }
 
-    /// Decides whether the deletions that a log holds for an absent replica cost too much.
+    /// Decides whether the deletions that a log holds for an absent replica or a move cost too much.
     fn gives_up_hold(
         &self,
         partition: &TopicPartition,
         summary: &LogSummary,
         dirty: DirtyRange,
+        is_moving: bool,
     ) -> bool {
         let config = &summary.config;
         let min_free = self.cleaner().lock().settings.min_free_bytes;
@@ -320,12 +321,13 @@ impl Thread {
             },
             deletion_bytes_of_all_logs: self.cleaner().lock().deletion_bytes,
             spare_bytes: spare.unwrap_or(u64::MAX),
+            is_moving,
         };
 
         let Some(reason) = cost.find_excess() else { return false };
         tracing::info!(
-            "{partition} no longer keeps expired tombstones and markers for replicas outside the ISR, because {reason}. A replica \
-             that has missed some is copied when it returns"
+            "{partition} no longer keeps expired tombstones and markers, because {reason}. A replica that has missed some is \
+             copied when it returns, and a move between disks starts over"
         );
         true
     }

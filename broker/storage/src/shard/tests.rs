@@ -15,6 +15,7 @@ use crate::log::{Isolation, LogConfig, LogError, delete_old_segments};
 use crate::partition::Assignment;
 
 mod commit_notes;
+mod deletions;
 mod folders;
 mod moves;
 mod read_costs;

@@ -142,7 +142,9 @@ impl Log {
         }
 
         let what = match note.cause {
-            Cause::LeadersStart => "has deleted records that this replica's retention would keep",
+            Cause::LeadersStart => {
+                "has deleted records that this replica's retention would keep, and a user may have asked for that"
+            }
             Cause::Truncation | Cause::Repair => "does not have committed records of this replica",
         };
         let sentence = format!(

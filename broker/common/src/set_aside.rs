@@ -23,6 +23,8 @@ pub const KEPT_FILE: &str = "kept-ms";
 pub const DAMAGED: &str = ".damaged";
 /// [`Cut::reason`] of the files that a repair has replaced.
 pub const REPAIR_REASON: &str = "a repair has replaced their damaged file";
+/// The [`Cut::reason`] of records that a user may have deleted on purpose.
+pub const LEADERS_START_REASON: &str = "the leader had deleted them";
 
 const READ_BYTES: usize = 64 << 10;
 /// A larger size in a header is damage.
@@ -127,7 +129,7 @@ impl Cut {
         }
         match self.cause() {
             Cause::Truncation => "the leader did not have them",
-            Cause::LeadersStart => "the leader had deleted them",
+            Cause::LeadersStart => LEADERS_START_REASON,
             Cause::Repair => REPAIR_REASON,
         }
     }

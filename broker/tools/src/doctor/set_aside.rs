@@ -93,6 +93,12 @@ fn committed_finding(facts: &Facts, cut: &SetAside) -> Finding {
             name_or(topic, "TOPIC")
         )
     };
+
+    // A leader forgets the requests of users when it restarts, so only the owner knows whether the deletion was meant.
+    if reason == set_aside::LEADERS_START_REASON {
+        let command = format!("do nothing if they were deleted on purpose. Otherwise {command}");
+        return Rule::SetAside.warning(sentence, command);
+    }
     Rule::SetAside.warning(sentence, command)
 }
 

@@ -402,9 +402,10 @@ impl Loader {
                 self.state.suspect(index);
             }
 
+            let Some(end) = end else { continue };
             let needs_summary =
                 summarized.is_none() && !self.state.segments[index].damage().is_present();
-            if let Some(end) = end.filter(|_| needs_summary) {
+            if needs_summary {
                 self.state.segments[index].store_summary(end);
             }
         }

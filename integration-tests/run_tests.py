@@ -103,7 +103,7 @@ def find_jobs(options):
         jobs.clear()
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
-        stage = {HERE / "process": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
+        stage = {HERE / "process": "integration", HERE / "internals": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
         left_out = [] if options.all else list_tests(program, "--ignored")
         if options.ignored:
             left_out = [test for test in tests if test not in left_out]

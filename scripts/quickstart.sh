@@ -82,7 +82,7 @@ free_port() { # name port
 # cargo names a crate when it begins with it. Then it is silent, for a minute or two where the crate is large.
 build() {
   local crates begun=0 crate=the\ programs since=$SECONDS line status
-  step "Building (the first time takes some minutes; the last crate, broker, takes longest)"
+  step "Building (the first time takes some minutes; the last crates take longest)"
   crates=$(cargo tree --locked -p zk-server -p broker -p kafka-tools -e normal,build --prefix none | cut -d' ' -f1,2 | sort -u | grep -c ' v' || true)
   # The scripts that start them look for them there.
   CARGO_TARGET_DIR=target run_cargo build --profile quickstart --locked --bins -p zk-server -p broker -p kafka-tools 2>&1 | while :; do

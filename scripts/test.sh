@@ -260,7 +260,7 @@ case ${1:-} in
     ;;
   quick)
     part=basic
-    options+=(--match '^(?!(zk|broker|tools|scripts|repository)::\w+::)|^scripts::released::|^broker::start::')
+    options+=(--match '^(?!(zk|broker|tools|scripts|repository|libraries)::\w+::)|^scripts::released::|^broker::start::')
     set -- unit integration
     ;;
   ignored)

@@ -10,9 +10,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_cluster::dial::{Timeouts, dial};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
+use broker_service::net::Net;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
 use proto_client::kafka_client::Security;
@@ -26,8 +28,6 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::dial::{Timeouts, dial};
-use crate::net::Net;
 use crate::start_error::{StartError, to_start_error};
 
 /// The advertised addresses: this host's name for empty hosts, bound ports for 0.

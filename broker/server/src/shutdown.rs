@@ -9,8 +9,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_cluster::controller::request::ControllerRequest;
+use broker_cluster::dial::Timeouts;
+use broker_cluster::replication::fetcher::dial_peer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_service::service::{Broker, catch_up};
 use broker_storage::metadata::ClusterImage;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
@@ -22,11 +26,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, sleep, timeout};
 use tracing::{info, warn};
-
-use crate::controller::request::ControllerRequest;
-use crate::dial::Timeouts;
-use crate::replication::fetcher::dial_peer;
-use crate::service::{Broker, catch_up};
 
 /// Time without an answer after which the hand-over ends. The close of the session may take 2 s more, and Docker kills after 10 s.
 const MIN_SILENCE: Duration = Duration::from_secs(5);

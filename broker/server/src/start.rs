@@ -47,16 +47,16 @@ use crate::membership::connect::{self, ConnectError};
 use crate::membership::session_task::ClusterMembership;
 use crate::membership::{acls, clock_check, configs, tokens, users};
 use crate::monitor;
-use crate::net::Net;
 use crate::node::unformatted::advise_during;
-use crate::replication::fetchers::Fetchers;
-use crate::service::coordinators::{attach_groups, attach_transactions};
-use crate::service::local_logs::BrokerLogs;
-use crate::service::{Broker, isr};
 use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
-use crate::txn::producer_id_blocks::skip_used_ids;
-use crate::txn::{ProducerIds, ZkBlocks};
+use broker_cluster::replication::fetchers::Fetchers;
+use broker_cluster::txn::producer_id_blocks::skip_used_ids;
+use broker_cluster::txn::{ProducerIds, ZkBlocks};
+use broker_service::net::Net;
+use broker_service::service::coordinators::{attach_groups, attach_transactions};
+use broker_service::service::local_logs::BrokerLogs;
+use broker_service::service::{Broker, isr};
 
 pub use crate::addresses::own_hosts;
 pub use check::{check, is_known_key};
@@ -495,10 +495,10 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
         Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
     isr::start(broker);
-    crate::service::full_disk::start(broker);
-    crate::service::repair::start(broker);
-    crate::service::first_metadata::start(broker);
-    tokio::spawn(crate::service::deleted_topics::watch_outages(broker.clone()));
+    broker_service::service::full_disk::start(broker);
+    broker_service::service::repair::start(broker);
+    broker_service::service::first_metadata::start(broker);
+    tokio::spawn(broker_service::service::deleted_topics::watch_outages(broker.clone()));
 
     let recovering = broker.clone();
     tokio::spawn(async move { recovering.serve_deferred().await });

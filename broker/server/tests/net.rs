@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use broker::net::Net;
-use broker::service::Broker;
 use broker_common::config::{KafkaConfig, Settings};
+use broker_service::net::Net;
+use broker_service::service::Broker;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings};
 use proto::java::properties::Properties;
 use proto::kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use broker_common::flags::options;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
+};
 use proto::kafka::{ApiKey, VersionRange};
 use proto_client::kafka_client::Cluster;
-
-use crate::errors::Failure;
-use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str = "This tool helps to retrieve broker version information.";
 

@@ -10,25 +10,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::flags::{options, takes_value};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse,
+};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto_client::kafka_client::offsets::list_reachable_offsets;
 use proto_client::kafka_client::{Cluster, Connection};
+use proto_page::records::{Leaders, Records};
+use proto_page::{Address, Audience, Cell, Page, Query, Route, Site, Subject, Table};
 use proto_runtime::net::listen::bind_host;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
 use proto_status::cluster::{Partition, Topic};
 use proto_status::http::{self, Limits, Request, Response};
-use proto_status::page::records::{Leaders, Records};
-use proto_status::page::{Address, Audience, Cell, Page, Query, Route, Site, Subject, Table};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::clients::fetch_list;
-use crate::errors::Failure;
-use crate::shared::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse,
-};
 
 const ABOUT: &str = "Shows records, clients, ACLs and users in a browser on this machine, with the rights of your own login.";
 

@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_common::flags::{flag, options};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
+};
 use proto::escape;
 use proto_client::kafka_client::Cluster;
+use proto_page::clients::{Absence, Client, ClientList, Report};
 use proto_runtime::format::text::format_time;
 use proto_runtime::process::clock::now_ms;
-use proto_status::page::clients::{Absence, Client, ClientList, Report};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::errors::Failure;
 use crate::groups::table::{MISSING, format_table};
-use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str = "Lists the clients of the last day, and whether they would work with Kafka 4.";
 

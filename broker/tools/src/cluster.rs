@@ -5,6 +5,11 @@ use broker_common::config::node::Voter;
 use broker_common::extensions::Extension;
 use broker_common::flags::{Table, flag, options, takes_value, usage};
 use clap::{Arg, Command};
+use kafka_record_tools::errors::{self, Failure};
+use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
+};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
@@ -12,11 +17,6 @@ use proto_client::kafka_client::{Cluster, Connection};
 use proto_security::secrets::shown_value;
 
 use crate::api_versions::describe_brokers;
-use crate::errors::{self, Failure};
-use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
-use crate::shared::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
-};
 
 const ABOUT: &str = "usage: kafka-cluster.sh {cluster-id,unregister,list-endpoints,api-versions} --bootstrap-server host:port [--config FILE] [--id ID]\n\n\
                      The Kafka cluster tool. Options may be shortened to -b, -C, -c and -i.";

@@ -4,6 +4,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::security::Principal;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::date_format::DateFormat;
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
+};
 use proto::java::text::trim;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_delegation_token::{
@@ -16,10 +21,6 @@ use proto::kafka::messages::describe_delegation_token::{
 use proto::kafka::messages::expire_delegation_token::ExpireDelegationTokenRequest;
 use proto::kafka::messages::renew_delegation_token::RenewDelegationTokenRequest;
 use proto_client::kafka_client::Connection;
-
-use crate::errors::Failure;
-use crate::shared::date_format::DateFormat;
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: &[&str] = &["create", "renew", "expire", "describe"];

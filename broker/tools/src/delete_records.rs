@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::json_file;
+use kafka_record_tools::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
+};
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::admin::retry::follow_leaders;
 use proto_client::kafka_client::offsets::delete_records;
-
-use super::errors;
-use crate::errors::Failure;
-use crate::shared::json_file;
-use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str =
     "This tool helps to delete records of the given partitions down to the specified offset.";

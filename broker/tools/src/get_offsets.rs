@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use broker_common::flags::{flag, options, takes_value};
-use proto_client::kafka_client::admin::retry::list_offsets;
-use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
-
-use super::errors;
-use crate::errors::Failure;
-use crate::shared::listing::fetch_all_topics;
-use crate::shared::options::{
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::listing::fetch_all_topics;
+use kafka_record_tools::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,
 };
+use proto_client::kafka_client::admin::retry::list_offsets;
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 

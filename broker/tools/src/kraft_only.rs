@@ -2,8 +2,7 @@
 
 use broker_common::arguments::print_version;
 use clap::Command;
-
-use crate::shared::options::on_standard_error;
+use kafka_record_tools::shared::options::on_standard_error;
 
 pub(super) const METADATA_SHELL: &str = "kafka-metadata-shell.sh reads the metadata log of KRaft, and these brokers keep their \
     metadata in ZooKeeper servers, which zookeeper-shell.sh reads.";

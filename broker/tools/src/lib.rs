@@ -8,66 +8,34 @@ extern crate proto_runtime;
 
 mod acls;
 mod api_versions;
-mod backup;
 mod browse;
 mod clients;
 mod cluster;
 mod configs;
-pub mod consumer;
-mod consumer_perf;
 mod container;
 mod delegation_tokens;
 mod delete_records;
 mod doctor;
-mod dump_log;
 mod elections;
-mod end_to_end;
-pub mod errors;
 mod features;
 mod get_offsets;
 pub mod groups;
-mod internal;
 mod kraft_only;
 mod list_groups;
 mod log_dirs;
 mod metadata_quorum;
-pub mod producer;
-mod producer_perf;
 mod reassign;
 mod recover;
 mod security_migration;
-pub mod shared;
 mod storage;
 pub mod topics;
 mod transactions;
-mod verifiable;
-mod verification;
 mod why;
-
-use std::pin::Pin;
 
 use broker_common::arguments::print_version;
 use broker_common::flags::Table;
 use clap::Command;
-
-/// The run of a tool, which ends with its exit code. Without the box, all tools would be compiled into one function.
-type Running = Pin<Box<dyn Future<Output = i32>>>;
-
-struct Tool {
-    script: &'static str,
-    /// first line of the manual page
-    summary: &'static str,
-    /// main classes in Apache's releases, which `kafka-run-class.sh` gets
-    classes: &'static [&'static str],
-    command: fn(&'static str) -> Command,
-    run: fn(Vec<String>) -> Running,
-}
-
-impl Tool {
-    fn name(&self) -> &'static str {
-        self.script.trim_end_matches(".sh")
-    }
-}
+use kafka_record_tools::{Running, Tool, shared};
 
 static TOOLS: &[Tool] = &[
     Tool {
@@ -78,23 +46,6 @@ static TOOLS: &[Tool] = &[
         run: |args| Box::pin(topics::run(args)),
     },
     Tool {
-        script: "kafka-console-producer.sh",
-        summary: "Send the lines of standard input to a topic",
-        classes: &["kafka.tools.ConsoleProducer", "org.apache.kafka.tools.ConsoleProducer"],
-        command: producer::options::Options::command,
-        run: |args| Box::pin(producer::run(args)),
-    },
-    Tool {
-        script: "kafka-console-consumer.sh",
-        summary: "Print the records of topics",
-        classes: &[
-            "org.apache.kafka.tools.consumer.ConsoleConsumer",
-            "kafka.tools.ConsoleConsumer",
-        ],
-        command: consumer::options::Options::command,
-        run: |args| Box::pin(consumer::run(args)),
-    },
-    Tool {
         script: "kafka-consumer-groups.sh",
         summary: "List, describe or delete consumer groups, and reset their offsets",
         classes: &[
@@ -103,13 +54,6 @@ static TOOLS: &[Tool] = &[
         ],
         command: groups::options::Options::command,
         run: |args| Box::pin(groups::run(args)),
-    },
-    Tool {
-        script: "kafka-console-share-consumer.sh",
-        summary: "Print the records that a share group hands out",
-        classes: &["org.apache.kafka.tools.consumer.ConsoleShareConsumer"],
-        command: consumer::share::Options::command,
-        run: |args| Box::pin(consumer::share::run(args)),
     },
     Tool {
         script: "kafka-share-groups.sh",
@@ -203,16 +147,6 @@ static TOOLS: &[Tool] = &[
         run: |args| Box::pin(log_dirs::run(args)),
     },
     Tool {
-        script: "kafka-replica-verification.sh",
-        summary: "Check that the replicas of topics have the same records",
-        classes: &[
-            "org.apache.kafka.tools.ReplicaVerificationTool",
-            "kafka.tools.ReplicaVerificationTool",
-        ],
-        command: verification::Options::command,
-        run: |args| Box::pin(verification::run(args)),
-    },
-    Tool {
         script: "kafka-get-offsets.sh",
         summary: "Print the offsets of partitions",
         classes: &["org.apache.kafka.tools.GetOffsetShell", "kafka.tools.GetOffsetShell"],
@@ -245,51 +179,6 @@ static TOOLS: &[Tool] = &[
         classes: &["kafka.admin.ConfigCommand"],
         command: configs::options::Options::command,
         run: |args| Box::pin(configs::run(args)),
-    },
-    Tool {
-        script: "kafka-dump-log.sh",
-        summary: "Print or check the files of a log",
-        classes: &["kafka.tools.DumpLogSegments"],
-        command: dump_log::Options::command,
-        run: |args| Box::pin(dump_log::run(args)),
-    },
-    Tool {
-        script: "kafka-producer-perf-test.sh",
-        summary: "Measure the throughput and latency of a producer",
-        classes: &[
-            "org.apache.kafka.tools.ProducerPerformance",
-            "org.apache.kafka.clients.tools.ProducerPerformance",
-        ],
-        command: producer_perf::Options::command,
-        run: |args| Box::pin(producer_perf::run(args)),
-    },
-    Tool {
-        script: "kafka-consumer-perf-test.sh",
-        summary: "Measure the throughput of a consumer",
-        classes: &["org.apache.kafka.tools.ConsumerPerformance", "kafka.tools.ConsumerPerformance"],
-        command: consumer_perf::Options::command,
-        run: |args| Box::pin(consumer_perf::run(args)),
-    },
-    Tool {
-        script: "kafka-verifiable-producer.sh",
-        summary: "Produce numbers, and report each result as JSON",
-        classes: &["org.apache.kafka.tools.VerifiableProducer"],
-        command: verifiable::producer::Options::command,
-        run: |args| Box::pin(verifiable::producer::run(args)),
-    },
-    Tool {
-        script: "kafka-verifiable-consumer.sh",
-        summary: "Consume a topic, and report each event as JSON",
-        classes: &["org.apache.kafka.tools.VerifiableConsumer"],
-        command: verifiable::consumer::Options::command,
-        run: |args| Box::pin(verifiable::consumer::run(args)),
-    },
-    Tool {
-        script: "kafka-e2e-latency.sh",
-        summary: "Measure the time from a producer to a consumer",
-        classes: &["org.apache.kafka.tools.EndToEndLatency", "kafka.tools.EndToEndLatency"],
-        command: end_to_end::command,
-        run: |args| Box::pin(end_to_end::run(args)),
     },
     Tool {
         script: "kafka-transactions.sh",
@@ -351,13 +240,6 @@ static TOOLS: &[Tool] = &[
         run: |args| Box::pin(clients::run(args)),
     },
     Tool {
-        script: "kafka-backup.sh",
-        summary: "Back up topics with their groups' offsets, and restore them",
-        classes: &[],
-        command: backup::command,
-        run: |args| Box::pin(backup::run(args)),
-    },
-    Tool {
         script: "kafka-recover.sh",
         summary: "Let waiting partitions continue, and restore or remove copies that are set aside",
         classes: &[],
@@ -366,16 +248,20 @@ static TOOLS: &[Tool] = &[
     },
 ];
 
+fn all_tools() -> impl Iterator<Item = &'static Tool> {
+    TOOLS.iter().chain(kafka_record_tools::TOOLS)
+}
+
 /// Returns the summary and the command line of each tool, for the manual pages and completions.
 pub fn commands() -> impl Iterator<Item = (&'static str, Command)> {
-    TOOLS.iter().map(|tool| (tool.summary, (tool.command)(tool.script)))
+    all_tools().map(|tool| (tool.summary, (tool.command)(tool.script)))
 }
 
 /// Runs the tool with this name, script or Java class on this thread. Returns its exit code.
 pub fn run(name: &str, args: Vec<String>) -> i32 {
     let is_named =
         |tool: &&Tool| tool.name() == name || tool.script == name || tool.classes.contains(&name);
-    let run: fn(Vec<String>) -> Running = match TOOLS.iter().find(is_named) {
+    let run: fn(Vec<String>) -> Running = match all_tools().find(is_named) {
         Some(tool) => tool.run,
         None if name == container::NAME => |args| Box::pin(container::run(args)),
         None => return run_without_tool(name),
@@ -400,9 +286,9 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
 
 /// Returns the help of the program itself, which lists the tools.
 pub fn help() -> String {
-    let width = TOOLS.iter().map(|tool| tool.name().len()).max().unwrap_or(0);
+    let width = all_tools().map(|tool| tool.name().len()).max().unwrap_or(0);
     let mut rows: Vec<String> =
-        TOOLS.iter().map(|tool| format!("  {:width$}  {}", tool.name(), tool.summary)).collect();
+        all_tools().map(|tool| format!("  {:width$}  {}", tool.name(), tool.summary)).collect();
     rows.sort();
 
     format!(
@@ -420,12 +306,12 @@ fn run_without_tool(argument: &str) -> i32 {
         }
         "--version" => print_version(),
         "--classes" => {
-            let classes = TOOLS.iter().flat_map(|tool| tool.classes);
+            let classes = all_tools().flat_map(|tool| tool.classes);
             classes.for_each(|class| println!("{class}"));
             0
         }
         other => {
-            let names: Vec<&str> = TOOLS.iter().map(Tool::name).collect();
+            let names: Vec<&str> = all_tools().map(Tool::name).collect();
             eprintln!("kafka-tools has no {other}; it has: {}", names.join(", "));
             if other.contains('.') {
                 eprintln!(
@@ -441,13 +327,13 @@ fn run_without_tool(argument: &str) -> i32 {
 mod tests {
     use std::path::Path;
 
-    use super::{TOOLS, Tool};
+    use super::{Tool, all_tools};
 
     /// Flags of Kafka's own tools: release, tool, flags.
     const FLAGS: &str = include_str!("../../../integration-tests/golden/kafka-tools/flags.txt");
 
     fn long_options(name: &str) -> Vec<String> {
-        let tool = TOOLS.iter().find(|tool| tool.name() == name).unwrap();
+        let tool = all_tools().find(|tool| tool.name() == name).unwrap();
         let command = (tool.command)(tool.script);
         let names = command.get_arguments().flat_map(|arg| {
             let aliases = arg.get_all_aliases().unwrap_or_default();
@@ -459,7 +345,7 @@ mod tests {
     #[test]
     fn each_tool_has_its_script() {
         let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
-        for name in TOOLS.iter().map(Tool::name) {
+        for name in all_tools().map(Tool::name) {
             let script = std::fs::read_to_string(scripts.join(format!("{name}.sh"))).unwrap();
             assert!(script.contains(&format!("\nexec \"$program\" {name} \"$@\"")), "{name}");
         }

@@ -1,11 +1,12 @@
 //! `kafka-groups`: lists the groups of all types (Java: `GroupsCommand`).
 
 use broker_common::flags::{Table, flag, options, takes_value};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::listing::list_all_groups;
+use kafka_record_tools::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
+};
 use proto::kafka::messages::list_groups::ListedGroup;
-
-use crate::errors::Failure;
-use crate::shared::listing::list_all_groups;
-use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool};
 
 const ABOUT: &str = "This tool helps to list groups of all types.";
 

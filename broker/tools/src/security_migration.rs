@@ -3,13 +3,12 @@
 
 use broker_common::flags::{flag, options, takes_value};
 use broker_common::zk::protection::acl_for_path;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};
+use kafka_record_tools::shared::znodes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
-
-use crate::errors::Failure;
-use crate::shared::options::{ALWAYS, Parser, ZK_TLS_CONFIG_FILE, run_tool};
-use crate::shared::znodes;
 
 const ABOUT: &str =
     "This tool protects the znodes of a Kafka cluster by ACLs, or opens them again.";

@@ -9,6 +9,13 @@ use broker_common::names::TRANSACTIONS_TOPIC;
 use broker_common::names::TopicPartition;
 use broker_common::patterns;
 use clap::{Arg, Command};
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::listing::list_coordinators;
+use kafka_record_tools::shared::listing::print_table;
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
+};
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
@@ -26,14 +33,6 @@ use proto_client::kafka_client::admin::retry::Patience;
 use proto_client::kafka_client::transactions::{TransactionOptions, Transactions};
 use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::process::clock::now_ms;
-
-use super::errors;
-use crate::errors::Failure;
-use crate::shared::listing::list_coordinators;
-use crate::shared::listing::print_table;
-use crate::shared::options::{
-    BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
-};
 
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
                      This tool is used to analyze the transactional state of producers in the cluster. It can be used to \

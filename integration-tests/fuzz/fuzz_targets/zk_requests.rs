@@ -2,11 +2,11 @@
 #![no_main]
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use zk_server::core::io::Input;
-use zk_server::ids::{ConnId, Now};
-use zk_server::core::server::Server;
-use zk_server::core::settings::Settings;
-use zk_server::tree::Database;
+use zk_service::core::io::Input;
+use zk_service::ids::{ConnId, Now};
+use zk_service::core::server::Server;
+use zk_service::core::settings::Settings;
+use zk_service::tree::Database;
 
 fuzz_target!(|data: &[u8]| {
     let now = Now { mono_us: 1, wall_ms: 1 };
@@ -30,7 +30,7 @@ fuzz_target!(|data: &[u8]| {
         server.handle(now, Input::Frames { conn, frames: Bytes::from(frame) }, &mut out);
         // Whatever was to be logged is on disk at once.
         let last = out.iter().rev().find_map(|o| match o {
-            zk_server::core::io::Output::Append { zxid, .. } => Some(*zxid),
+            zk_service::core::io::Output::Append { zxid, .. } => Some(*zxid),
             _ => None,
         });
         out.clear();

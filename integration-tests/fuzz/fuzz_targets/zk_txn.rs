@@ -1,7 +1,7 @@
 //! Records of a transaction log: what is read writes itself back to the same bytes.
 #![no_main]
 use libfuzzer_sys::fuzz_target;
-use zk_server::store::record::LogRecord;
+use zk_service::store::record::LogRecord;
 
 fuzz_target!(|data: &[u8]| {
     if let Ok(entry) = LogRecord::read(data) {

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use harness::rng::Rng;
-use zk_server::store::disk::{Access, DirEntry, Disk, DiskFile};
+use zk_service::store::disk::{Access, DirEntry, Disk, DiskFile};
 
 mod fault_names;
 mod file;

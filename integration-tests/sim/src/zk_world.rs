@@ -12,12 +12,12 @@ use proto::jute::Jute;
 use proto::zk::request::ConnectRequest;
 use proto::zk::response::ConnectResponse;
 use proto::zk::txn::TxnHeader;
-use zk_server::core::io::{Input, Output};
-use zk_server::core::{Server, Settings};
-use zk_server::ids::{ConnId, Now, Zxid};
-use zk_server::image::{Image, ImageSink};
-use zk_server::store::{Replay, Store, StoreConfig, StoreError};
-use zk_server::tree::{Database, EphemeralTypes};
+use zk_service::core::io::{Input, Output};
+use zk_service::core::{Server, Settings};
+use zk_service::ids::{ConnId, Now, Zxid};
+use zk_service::image::{Image, ImageSink};
+use zk_service::store::{Replay, Store, StoreConfig, StoreError};
+use zk_service::tree::{Database, EphemeralTypes};
 
 use crate::disk::SimDisk;
 

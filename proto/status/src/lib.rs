@@ -1,4 +1,4 @@
-//! The state of a service as operators see it: the HTTP server, the status page, the history of events, the doctor and why.
+//! The state of a service as operators see it: the HTTP server, findings, the history of events, the doctor and why.
 #![warn(clippy::match_bool)]
 
 pub mod check;
@@ -9,7 +9,6 @@ pub mod exporter;
 pub mod findings;
 pub mod history;
 pub mod http;
-pub mod page;
 mod probe;
 pub mod scrub;
 pub mod tool;

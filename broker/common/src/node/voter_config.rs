@@ -1,6 +1,6 @@
 //! Derives the configuration of a node's ZooKeeper server from the node's file. Each start writes it again.
 //!
-//! `zk-server/src/config/voter.rs` lists the keys of the file with the secrets.
+//! `zk-server/service/src/config/voter.rs` lists the keys of the file with the secrets.
 
 use std::fmt::{Display, Write as _};
 use std::path::Path;

@@ -8,12 +8,12 @@
 use broker_common::security::{CHANGE_FOLDERS, Operation, Principal, Resource, ResourceType};
 use broker_common::zk::access;
 use broker_common::zk::acls::{AclError, read_changes};
+use broker_service::service::{AccessControl, Broker};
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::{error, info, warn};
 
 use super::configs::{derive_new_names, purge};
 use super::session::Inbox;
-use crate::service::{AccessControl, Broker};
 use crate::start_error::{StartError, to_start_error};
 
 /// Reads the ACLs before the first request, and warns where they keep out this broker itself.

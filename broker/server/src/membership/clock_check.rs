@@ -4,11 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_service::service::Broker;
 use proto::kafka::extensions::znodes::CLOCK_PROBE_PREFIX;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto_runtime::process::clock::now_ms;
-
-use crate::service::Broker;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 

@@ -6,12 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_cluster::quota::CONNECTION_RATE;
 use broker_common::config::roles::SESSION_TIMEOUT;
 use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
 use broker_common::zk::controllers::{self, RecordError};
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
+use broker_service::service::Broker;
+use broker_service::service::stored_settings::{broker_entities, topic_entity};
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
 use proto::zk::stat::Stat;
@@ -22,9 +25,6 @@ use tracing::{info, warn};
 use super::groups;
 use super::session::Inbox;
 use super::users::{set_user, set_users};
-use crate::quota::CONNECTION_RATE;
-use crate::service::Broker;
-use crate::service::stored_settings::{broker_entities, topic_entity};
 
 /// Time for which notifications are kept for absent brokers.
 const KEEP_MS: i64 = 15 * 60 * 1000;

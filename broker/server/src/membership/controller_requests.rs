@@ -1,12 +1,12 @@
 //! Passes requests to the controller on this broker, and sends back its answers.
 
+use broker_cluster::controller::Event;
+use broker_cluster::controller::driver::{ActiveController, ControlLoss};
+use broker_cluster::controller::request::ControllerRequest;
+use broker_service::service::controller_channels::Channels;
 use tokio::sync::mpsc;
 
 use super::session::{Inbox, Waiter};
-use crate::controller::Event;
-use crate::controller::driver::{ActiveController, ControlLoss};
-use crate::controller::request::ControllerRequest;
-use crate::service::controller_channels::Channels;
 
 /// Without an `active` controller, only requests for metrics and to catch up are answered.
 /// `events` is the length of the controller's queue.

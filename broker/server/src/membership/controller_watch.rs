@@ -3,14 +3,13 @@
 
 use std::sync::Arc;
 
+use broker_cluster::controller::LiveBroker;
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::{access, paths};
+use broker_service::service::{Broker, broker_watch};
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::warn;
-
-use crate::controller::LiveBroker;
-use crate::service::{Broker, broker_watch};
 
 /// The controller that has died.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! The election of the controller in ZooKeeper. The broker that creates /controller and increments /controller_epoch in one
 //! step wins. Mirrors KafkaController.elect and KafkaZkClient.registerControllerAndIncrementControllerEpoch.
 
+use broker_cluster::controller::driver::ControlLoss;
 use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_common::zk::{access, json, paths};
 use proto::kafka::extensions::znodes::ELECTION_MARK;
@@ -10,7 +11,6 @@ use proto_status::history::{self, Event, Kind};
 use tracing::info;
 
 use super::controller_watch::DeadController;
-use crate::controller::driver::ControlLoss;
 
 /// The result of an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

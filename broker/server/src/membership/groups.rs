@@ -1,17 +1,16 @@
 //! The settings of groups in /config/groups, and the group protocols that the registrations in /brokers/ids announce.
 
+use broker_cluster::group::effect::GroupKind;
 use broker_common::config::group::GroupProtocol;
 use broker_common::quota::text::decode;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::quotas::{self, Names};
 use broker_common::zk::{access, paths};
+use broker_service::service::Broker;
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_status::findings::group_protocols;
 use tracing::{error, info, warn};
-
-use crate::group::effect::GroupKind;
-use crate::service::Broker;
 
 /// Reads the settings of all groups.
 pub(crate) async fn load_settings(client: &ZkClient, broker: &Broker) -> Result<(), Error> {

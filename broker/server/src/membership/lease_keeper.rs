@@ -9,8 +9,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_cluster::dial::{Timeouts, Unreachable};
+use broker_cluster::lease::{self, Lease, Renewal};
+use broker_cluster::replication::fetcher::dial_peer;
 use broker_common::ids::BrokerId;
 use broker_common::zk::json::BrokerInfo;
+use broker_service::service::Broker;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
 use proto::kafka::messages::metadata::MetadataRequest;
@@ -21,10 +25,6 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::session::Inbox;
-use crate::dial::{Timeouts, Unreachable};
-use crate::lease::{self, Lease, Renewal};
-use crate::replication::fetcher::dial_peer;
-use crate::service::Broker;
 
 /// Wait after a renewal has failed.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);

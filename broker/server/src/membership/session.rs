@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use broker_cluster::controller::request::QueueMarks;
 use broker_common::zk::paths;
 use broker_storage::metrics::Metrics;
 use broker_storage::shard::boot_id;
@@ -20,8 +21,6 @@ use indexmap::IndexMap;
 use proto_client::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
 use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
-
-use crate::controller::request::QueueMarks;
 
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";

@@ -11,12 +11,20 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker_cluster::controller::Event;
+use broker_cluster::controller::driver::{ActiveController, ControlLoss};
+use broker_cluster::controller::request::ControllerRequest;
+use broker_cluster::log_election::{LogElections, Readiness};
+use broker_cluster::txn::producer_id_blocks::skip_used_ids;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
 use broker_common::security::TOKEN_CHANGES;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::{access, paths};
+use broker_service::service::controller_channels::{Channels, controller_rules};
+use broker_service::service::local_logs::BrokerLogs;
+use broker_service::service::{Broker, members, missed_deletions};
 use broker_storage::shard::{BootNotes, IdNotes};
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
@@ -38,14 +46,6 @@ use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
 use super::session::{self, Inbox, SessionEvent};
 use super::tokens::TokenChanges;
-use crate::controller::Event;
-use crate::controller::driver::{ActiveController, ControlLoss};
-use crate::controller::request::ControllerRequest;
-use crate::log_election::{LogElections, Readiness};
-use crate::service::controller_channels::{Channels, controller_rules};
-use crate::service::local_logs::BrokerLogs;
-use crate::service::{Broker, members, missed_deletions};
-use crate::txn::producer_id_blocks::skip_used_ids;
 
 /// Delay before a controller that had to resign starts again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);

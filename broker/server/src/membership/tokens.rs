@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use broker_common::security::{TOKEN_CHANGES, TOKENS};
 use broker_common::zk::access;
+use broker_service::service::{Broker, TokenStore};
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::clock::now_ms;
 use tracing::{error, info, warn};
 
 use super::configs::purge;
-use crate::service::{Broker, TokenStore};
 
 /// Reads the tokens before the first login, and starts the task that deletes expired ones.
 pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), Error> {

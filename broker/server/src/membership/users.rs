@@ -1,15 +1,14 @@
 //! SCRAM credentials of users, from /config/users into this broker. Mirrors kafka.server.UserConfigHandler.
 
+use broker_cluster::quota::text;
 use broker_common::config::TopicOverrides;
 use broker_common::security::ScramUsers;
 use broker_common::zk::paths;
+use broker_service::service::Broker;
 use proto::escape::shell_word;
 use proto::sasl::Mechanism;
 use proto::sasl::scram::ScramCredential;
 use tracing::warn;
-
-use crate::quota::text;
-use crate::service::Broker;
 
 /// Replaces the credentials of all users. One that is missing here cannot log in any longer.
 pub(crate) fn set_users(broker: &Broker, all: &[(String, TopicOverrides)]) {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use broker_service::service::Broker;
 use proto_runtime::process::java_options::{kafka_options, kafka_property};
 use proto_status::exporter::{self, Agent, Collecting, Collector};
 
 use super::export::collect_beans;
 use super::serve::HTTP_LIMITS;
-use crate::service::Broker;
 
 pub(crate) fn start(broker: &Arc<Broker>) {
     for agent in Agent::find_all(kafka_options().split_whitespace()) {

@@ -4,13 +4,12 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use broker_cluster::group::progress::Progress;
 use broker_common::names::TopicPartition;
+use broker_service::service::end_offsets::{Ends, fetch_end_offsets};
+use broker_service::service::{Broker, Connections};
 use broker_storage::metadata::ClusterImage;
 use tokio::sync::Mutex;
-
-use crate::group::progress::Progress;
-use crate::service::end_offsets::{Ends, fetch_end_offsets};
-use crate::service::{Broker, Connections};
 
 /// Groups beyond this many partitions are exported without offsets and lag.
 const MAX_GROUP_PARTITIONS: usize = 100_000;

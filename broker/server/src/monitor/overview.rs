@@ -2,9 +2,8 @@
 
 use std::io::{self, Write};
 
+use broker_service::service::Broker;
 use broker_storage::metrics::WaitMeter;
-
-use crate::service::Broker;
 
 pub(crate) fn write(broker: &Broker, out: &mut dyn Write) -> io::Result<()> {
     let metrics = &broker.metrics;

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_service::service::Broker;
+use broker_service::service::inquiry::TRAFFIC;
 use broker_storage::metrics::TopicMeters;
-use proto_status::page::curves::{Growth, MAX_GROUPS, Measure, STEP_MS, per_second};
+use proto_page::curves::{Growth, MAX_GROUPS, Measure, STEP_MS, per_second};
 
 use super::lag::{GroupLag, LagReader};
-use crate::service::Broker;
-use crate::service::inquiry::TRAFFIC;
 
 /// Never returns.
 pub(super) async fn run(broker: Arc<Broker>) {

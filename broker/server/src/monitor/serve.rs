@@ -5,14 +5,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_service::service::{Broker, inquiry};
+use proto_page::Audience;
 use proto_status::http::{Limits, Request, Response, serve};
-use proto_status::page::Audience;
 use tracing::{info, warn};
 
 use super::lag::LagReader;
 use super::status::StatusPage;
 use super::{export, sampler};
-use crate::service::{Broker, inquiry};
 
 pub(super) const HTTP_LIMITS: Limits =
     Limits { idle: Duration::from_secs(30), connections: 32, crowded_from: u64::MAX };

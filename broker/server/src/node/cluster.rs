@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use broker_cluster::replication::topic_ids::new_topic_id;
 use broker_common::config::KafkaConfig;
 use broker_common::config::node::Node;
 use broker_common::names;
@@ -18,7 +19,6 @@ use proto_security::tls::Connector;
 use tracing::warn;
 
 use super::{address, record};
-use crate::replication::topic_ids::new_topic_id;
 use crate::start_error::{StartError, to_start_error};
 
 /// Time until the first line about a missing quorum, and between further ones.

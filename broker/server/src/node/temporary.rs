@@ -9,6 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use broker_cluster::replication::topic_ids::new_topic_id;
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::node::storage::Format;
 use proto::java::properties::Properties;
@@ -18,7 +19,6 @@ use proto_status::tool::sample::{PROTOCOL_MAP, add_controller_protocol};
 use rustix::io::{FdFlags, fcntl_setfd};
 use socket2::{Domain, Socket, Type};
 
-use crate::replication::topic_ids::new_topic_id;
 use crate::start_error::{StartError, to_start_error};
 
 pub const OPTION: &str = "--temporary";

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use broker_common::config::{KafkaConfig, keys, strip_listener_prefix};
 use broker_common::zk::protection::{certificate_warnings, client_config};
+use broker_service::net::check_protection;
 use proto::escape;
 use proto_runtime::logging::{LogConfig, without_hidden};
 use proto_status::check::{Problem, ProblemKind, Report};
 
 use super::{config_file, stored, warnings};
 use crate::addresses::find_unknown_names;
-use crate::net::check_protection;
 
 /// Returns the report, and the lines that people get if it has no error.
 pub fn check(file: &Path, overrides: &[String]) -> (Report, Vec<String>) {

@@ -35,7 +35,7 @@ pub(super) async fn resolve_identity(
         Ok(own) => own,
     };
 
-    let new = crate::replication::topic_ids::new_topic_id().to_string();
+    let new = broker_cluster::replication::topic_ids::new_topic_id().to_string();
     let known = log_dirs.cluster_id().map_err(to_start_error)?;
     let had = access::get(client, paths::CLUSTER_ID, false).await.map_err(to_start_error)?;
     let is_new = known.is_none();

@@ -9,6 +9,7 @@ use broker_common::config::node::Node;
 use broker_common::config::roles::idle_key_notes;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::voter_config;
+use broker_service::service::Broker;
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::thread_dump::ThreadDump;
 use tracing::{info, warn};
@@ -17,7 +18,6 @@ use super::stop::{Lifetime, StopEvents};
 use super::{run_broker, warn_of};
 use crate::node::voter::Voter;
 use crate::node::{address, cluster, unformatted};
-use crate::service::Broker;
 use crate::start_error::{StartError, to_start_error};
 
 pub(super) async fn run_node(

@@ -5,13 +5,13 @@ use std::time::Duration;
 use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
 use broker_common::zk::settings::Unknown;
+use broker_service::net::check_protection;
+use broker_service::service::stored_settings::broker_entities;
 use proto_client::zk_client::ZkClient;
 use proto_status::check::{Problem, ProblemKind};
 use tracing::{info, warn};
 
 use crate::membership::configs;
-use crate::net::check_protection;
-use crate::service::stored_settings::broker_entities;
 use crate::start_error::{StartError, to_start_error};
 
 /// Time after which the key stores and users of the file are judged without ZooKeeper.

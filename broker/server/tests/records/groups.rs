@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use broker::coordinator::storage::{Loader, follow_partition_count};
-use broker::group::Groups;
-use broker::group::coordinator::GroupCoordinator;
-use broker::group::driver::start as start_groups;
-use broker::replication::replica_manager::LeadershipListener;
+use broker_cluster::coordinator::storage::{Loader, follow_partition_count};
+use broker_cluster::group::Groups;
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::group::driver::start as start_groups;
+use broker_cluster::replication::replica_manager::LeadershipListener;
 use broker_common::ids::LeaderEpoch;
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use broker::coordinator::{self, AppendId, Content, Machine, Now, Stored, Token};
-use broker::group::coordinator::GroupCoordinator;
-use broker::group::effect::{Config, Record, Reply};
-use broker::group::share_store::LedBy;
-use broker::share::{
+use broker_cluster::coordinator::{self, AppendId, Content, Machine, Now, Stored, Token};
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::group::effect::{Config, Record, Reply};
+use broker_cluster::group::share_store::LedBy;
+use broker_cluster::share::{
     AckBatch, AcquireLimit, Acquired, Effect, LogBatch, LogSlice, OpenedState, PartitionKey,
     Position, SessionId, SessionRequest, ShareLeader, ShareSettings, StateCall, Ticket,
 };

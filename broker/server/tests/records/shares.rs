@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use broker::coordinator::storage::Loader;
-use broker::group::coordinator::GroupCoordinator;
-use broker::group::effect::Reply;
-use broker::replication::replica_manager::LeadershipListener;
-use broker::service::coordinators::attach_groups;
-use broker::share::AckBatch;
+use broker_cluster::coordinator::storage::Loader;
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::group::effect::Reply;
+use broker_cluster::replication::replica_manager::LeadershipListener;
+use broker_cluster::share::AckBatch;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_service::service::coordinators::attach_groups;
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::ErrorCode;

@@ -6,12 +6,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::net::Net;
-use broker::service::Broker;
-use broker::txn::{Block, BlockSource, ProducerIds};
+use broker_cluster::txn::{Block, BlockSource, ProducerIds};
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_service::net::Net;
+use broker_service::service::Broker;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings};

@@ -1,12 +1,12 @@
 //! Transactions: one broker coordinates them, and leads what they write to.
 
-use broker::coordinator::storage::Loader;
-use broker::group::coordinator::GroupCoordinator;
-use broker::replication::replica_manager::LeadershipListener;
-use broker::service::coordinators::{attach_groups, attach_transactions};
-use broker::txn::coordinator::TransactionCoordinator;
-use broker::txn::effect::Filter;
+use broker_cluster::coordinator::storage::Loader;
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::replication::replica_manager::LeadershipListener;
+use broker_cluster::txn::coordinator::TransactionCoordinator;
+use broker_cluster::txn::effect::Filter;
 use broker_common::ids::LeaderEpoch;
+use broker_service::service::coordinators::{attach_groups, attach_transactions};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::ErrorCode;

@@ -10,6 +10,11 @@ use broker_common::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
     acl_warning,
 };
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
+use kafka_record_tools::shared::options::{Tool, connect, on_standard_error, parse};
+use kafka_record_tools::shared::znodes;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
@@ -18,11 +23,6 @@ use proto_client::kafka_client::Cluster;
 use proto_client::zk_client::ZkClient;
 
 use self::options::{Options, Wanted};
-use super::errors;
-use crate::errors::Failure;
-use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
-use crate::shared::options::{Tool, connect, on_standard_error, parse};
-use crate::shared::znodes;
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 

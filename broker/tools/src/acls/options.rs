@@ -6,8 +6,7 @@ use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::security::{
     AclEntry, Operation, Operations, PatternType, Permission, Principal, Resource, ResourceType,
 };
-
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE};
+use kafka_record_tools::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE};
 
 options! {
     Options {

@@ -2,15 +2,8 @@
 
 use broker_common::security::{AclEntry, AclFilter, Resource, acls_path};
 use broker_common::zk::acls::{self, AclError};
+use kafka_record_tools::errors::Failure;
 use proto_client::zk_client::ZkClient;
-
-use crate::errors::Failure;
-
-impl From<AclError> for Failure {
-    fn from(error: AclError) -> Self {
-        Self(error.to_string())
-    }
-}
 
 /// All ACLs with their resources.
 pub(super) async fn read_all(client: &ZkClient) -> Result<Vec<(Resource, Vec<AclEntry>)>, Failure> {

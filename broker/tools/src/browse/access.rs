@@ -9,8 +9,8 @@ use proto::kafka::messages::describe_user_scram_credentials::{
 };
 use proto::kafka::{ErrorCode, Request};
 use proto_client::kafka_client::Cluster;
+use proto_page::{Cell, Page, Query, Table};
 use proto_status::findings::Level;
-use proto_status::page::{Cell, Page, Query, Table};
 use tokio::time::timeout;
 
 use super::ANSWER_TIMEOUT;

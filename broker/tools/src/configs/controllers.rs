@@ -2,12 +2,12 @@
 
 use broker_common::config::{REPLICATION_RATES, keys, strip_listener_prefix};
 use broker_common::zk::{access, paths, settings};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
 use proto_security::secrets::{is_secret, shown_value};
 
 use super::options::{Entities, Kind, Options};
 use super::{End, print_heading};
-use crate::errors::Failure;
-use crate::shared::controllers::{self, Controllers, NEEDS_BROKER};
 
 pub(super) async fn execute(
     servers: &str,

@@ -1,10 +1,10 @@
 //! New SCRAM credentials, written `SCRAM-SHA-256=[iterations=8192,password=PASSWORD]` (Java:
 //! `ConfigCommand.preProcessScramCredentials`, `ScramFormatter`).
 
+use kafka_record_tools::errors::Failure;
 use proto::sasl::scram::{Mechanism, ScramCredential};
 
 use super::End;
-use crate::errors::Failure;
 
 /// Iterations where none are given.
 const DEFAULT_ITERATIONS: u32 = 4096;

@@ -12,6 +12,12 @@ mod zookeeper;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::configs::{alter_config, describe_config};
+use kafka_record_tools::shared::listing::{fetch_all_topics, list_all_groups};
+use kafka_record_tools::shared::options::{
+    AdminClient, Tool, on_standard_error, parse, split_list,
+};
 use proto::java::properties::Properties;
 use proto::java::text::trim;
 use proto::kafka::Str;
@@ -22,10 +28,6 @@ use proto_security::secrets::{is_secret, mentions_secret, shown_arguments};
 
 pub(super) use self::options::Options;
 use self::options::{Entities, Kind};
-use crate::errors::Failure;
-use crate::shared::configs::{alter_config, describe_config};
-use crate::shared::listing::{fetch_all_topics, list_all_groups};
-use crate::shared::options::{AdminClient, Tool, on_standard_error, parse, split_list};
 
 const ABOUT: &str = "This tool helps to manipulate and describe entity config for a topic, client, user, broker or ip";
 

@@ -3,8 +3,9 @@
 use std::fmt;
 
 use broker_common::flags::{Table, flag, options, takes_value};
-
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE, ZOOKEEPER};
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, ZK_TLS_CONFIG_FILE, ZOOKEEPER,
+};
 
 /// Type of the configured entity (Java: `ConfigType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker_common::quota::text::format_double;
+use kafka_record_tools::errors::{self, Failure};
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
@@ -23,7 +24,6 @@ use proto_security::secrets::shown_value;
 use super::credentials::{NewCredential, new_salt};
 use super::options::{Entities, Kind};
 use super::{Changes, End};
-use crate::errors::{self, Failure};
 
 /// Match types of a component in DescribeClientQuotas.
 const EXACT: i8 = 0;

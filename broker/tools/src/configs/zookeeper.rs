@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use broker_common::config::{REPLICATION_RATES, TopicConfig, keys, stored};
 use broker_common::zk::{ZkAccess, ZkError, paths};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::znodes;
 use proto_client::zk_client::ZkClient;
 use proto_security::password_encoder;
 use proto_security::secrets::{HIDDEN, is_secret};
 
 use super::options::{Entities, Kind};
 use super::{Changes, End};
-use crate::errors::Failure;
-use crate::shared::znodes;
 
 pub(super) fn to_failure(error: ZkError) -> Failure {
     Failure::new(error.to_string())

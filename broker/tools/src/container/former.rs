@@ -2,11 +2,11 @@
 //! changes. Several brokers may share the volume.
 
 use broker_common::zk::{json, paths};
+use kafka_record_tools::shared::znodes;
 use proto::java::properties::Properties;
 use proto_container::{Host, Result, Variables, refuse};
 
 use super::folders::{has_data, is_in_use};
-use crate::shared::znodes;
 
 /// The cluster that ZooKeeper has.
 #[derive(Debug, Clone, PartialEq, Eq)]

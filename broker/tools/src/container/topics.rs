@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use broker_common::zk::paths;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::znodes;
 use proto_container::{Refusal, Result, Variables, driver, refuse};
-
-use crate::errors::Failure;
-use crate::shared::znodes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest wait for the brokers that a topic needs, as in wurstmeister's image.

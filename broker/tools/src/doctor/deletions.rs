@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
 use broker_common::zk::protection::apply_login_and_tls;
+use kafka_record_tools::shared::znodes;
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_runtime::process::clock::now_ms;
 use proto_status::doctor::facts::{ConfigFile, Deletion};
@@ -12,8 +13,6 @@ use proto_status::doctor::zookeeper::{
     ANSWER_TIMEOUT, Quorum, READ_TIMEOUT, SESSION_TIMEOUT, open_session,
 };
 use tokio::time::timeout;
-
-use crate::shared::znodes;
 
 /// Topics that are marked for deletion in the ZooKeeper of a `server.properties`. Other checks report a ZooKeeper that
 /// does not answer.

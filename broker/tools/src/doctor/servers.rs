@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_common::extensions::Extension;
 use broker_common::probe::probe_broker;
+use kafka_record_tools::shared::options::AdminClient;
 use proto::kafka::listener::{address_of, protocol_of, split_listener};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
@@ -19,17 +20,16 @@ use proto_client::kafka_client::{CallError, Cluster};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
-use proto_status::findings::certificates::clients_from_tags;
-use proto_status::findings::damage::DirStatus;
-use proto_status::findings::forecast::Forecast;
-
-use super::checks::{differences, settings};
-use crate::shared::options::AdminClient;
 use proto_status::doctor::facts::{
     ConfigFile, DAY_MS, HOUR_MS, Kafka, LogDir, Partition, Topic, TopicSettings, Unanswered,
     connectable_host,
 };
 use proto_status::doctor::zookeeper::is_open;
+use proto_status::findings::certificates::clients_from_tags;
+use proto_status::findings::damage::DirStatus;
+use proto_status::findings::forecast::Forecast;
+
+use super::checks::{differences, settings};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 

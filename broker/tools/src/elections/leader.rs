@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_error, parse,
+};
 
 use super::{elect, join_partitions, read_partitions};
-use crate::errors::Failure;
-use crate::shared::options::{AdminClient, BOOTSTRAP_SERVER, Tool, on_standard_error, parse};
 
 const ABOUT: &str = "This tool attempts to elect a new leader for a set of topic partitions.";
 

@@ -8,16 +8,17 @@ pub(super) mod preferred;
 use std::collections::BTreeSet;
 
 use broker_common::names::TopicPartition;
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::json_file;
+use kafka_record_tools::shared::options::AdminClient;
 use proto::java::text::{decode, trim};
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::CallError;
 use proto_client::kafka_client::admin::election_request;
 use serde_json::Value;
 
-use super::{errors, recover};
-use crate::errors::Failure;
-use crate::shared::json_file;
-use crate::shared::options::AdminClient;
+use super::recover;
 
 /// Partitions of a file: `{"partitions":[{"topic":"foo","partition":1}]}`.
 fn read_partitions(path: &str, empty: &str) -> Result<BTreeSet<TopicPartition>, Failure> {

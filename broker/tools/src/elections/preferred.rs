@@ -8,15 +8,15 @@ use broker_common::flags::{options, takes_value};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::{TopicAssignment, encode_partitions};
 use broker_common::zk::paths;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse,
+};
+use kafka_record_tools::shared::znodes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::{elect, join_partitions, read_partitions};
-use crate::errors::Failure;
-use crate::shared::options::{
-    AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse,
-};
-use crate::shared::znodes;
 
 const TOOL: Tool = Tool {
     about: "This tool gives partitions back to their preferred leaders.",

@@ -1,8 +1,7 @@
 //! The features and releases of Apache Kafka 4.4 (Java: `Feature`, `MetadataVersion`). They say nothing about a cluster.
 
+use kafka_record_tools::errors::Failure;
 use proto::java::text::trim;
-
-use crate::errors::Failure;
 
 /// The versions that Kafka 3.9 or 4.4 formats, in the order of their levels from 1.
 pub(crate) const METADATA_VERSIONS: [&str; 33] = [

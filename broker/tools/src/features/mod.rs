@@ -7,13 +7,13 @@ pub(crate) mod catalog;
 mod served;
 
 use clap::{ArgAction, Command};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::{self, Arguments, option, switch};
+use kafka_record_tools::shared::controllers::{self, Controllers};
+use kafka_record_tools::shared::options::{connect, on_standard_error};
 
 use self::catalog::{GROUP_VERSION, METADATA_VERSION, SHARE_VERSION};
 use self::served::Levels;
-use crate::errors::Failure;
-use crate::shared::argparse::{self, Arguments, option, switch};
-use crate::shared::controllers::{self, Controllers};
-use crate::shared::options::{connect, on_standard_error};
 
 pub(super) const SCRIPT: &str = "kafka-features.sh";
 

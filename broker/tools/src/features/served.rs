@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use broker_common::config::group::GroupProtocol;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::controllers::Controllers;
 use proto_client::kafka_client::Cluster;
 
 use super::catalog::{ELIGIBLE_VERSION, FEATURES, GROUP_VERSION, SHARE_VERSION};
-use crate::errors::Failure;
-use crate::shared::controllers::Controllers;
 
 /// The level of each feature. A feature whose level is unknown is missing.
 pub(super) type Levels = BTreeMap<String, usize>;

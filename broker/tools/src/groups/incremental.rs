@@ -1,5 +1,6 @@
 //! `kafka-consumer-groups --describe` of a group with `group.protocol=consumer`, in the columns of Kafka 4.
 
+use kafka_record_tools::errors::Failure;
 use proto::kafka::messages::consumer_group_describe::{Assignment, DescribedGroup, Member};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::TopicPartition;
@@ -7,7 +8,6 @@ use proto_client::kafka_client::offsets::TopicPartition;
 use super::options::Options;
 use super::table::{MISSING, format_known, format_partitions, format_table};
 use super::{offset_rows, print_state_note};
-use crate::errors::Failure;
 
 /// `member_type` of a member that speaks the classic protocol, and of one that speaks the new one.
 const CLASSIC: i8 = 0;

@@ -20,6 +20,10 @@ use std::time::Duration;
 
 use broker_common::flags::Table;
 use broker_common::patterns;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::errors::format_exception;
+use kafka_record_tools::shared::listing::list_all_groups;
+use kafka_record_tools::shared::options::{AdminClient, Tool, parse, split_list};
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::{ErrorCode, Str};
@@ -29,10 +33,6 @@ use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 
 use self::options::{Action, Options};
 use self::view::OffsetRow;
-use super::errors::format_exception;
-use crate::errors::Failure;
-use crate::shared::listing::list_all_groups;
-use crate::shared::options::{AdminClient, Tool, parse, split_list};
 
 const TOOL: Tool = Tool {
     about: options::ABOUT,

@@ -5,6 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::znodes::{
+    CONNECT_TIMEOUT, brokers, children, connect, delete_tree, read,
+};
 use proto::kafka::Str;
 use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
@@ -12,8 +16,6 @@ use proto_client::zk_client::ZkClient;
 
 use super::options::OldAction;
 use super::view::{self, OffsetRow};
-use crate::errors::Failure;
-use crate::shared::znodes::{CONNECT_TIMEOUT, brokers, children, connect, delete_tree, read};
 
 const NOTE: &str = "Note: This will only show information about consumers that use ZooKeeper (not those \
                     using the Java consumer API).\n";

@@ -1,9 +1,8 @@
 //! The flags of `kafka-consumer-groups`, and which of them go together.
 
 use broker_common::flags::{Table, flag, may_take, options, takes_value};
-
-use crate::errors::Failure;
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
 
 pub(super) const ABOUT: &str = "This tool helps to list all consumer groups, describe a consumer \
     group, delete consumer group info, or reset consumer group offsets.";

@@ -4,11 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use kafka_record_tools::errors::Failure;
 use proto::java::config_lint::Stray;
 use proto::java::text::{decode, trim};
 use proto_client::kafka_client::offsets::TopicPartition;
-
-use crate::errors::Failure;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
 type Plan = BTreeMap<String, Offsets>;

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::errors::format_exception;
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
@@ -11,8 +13,6 @@ use super::options::{Options, parse_topic_argument};
 use super::plan::{Offsets, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
 use super::{print_error, selected_groups};
-use crate::errors::Failure;
-use crate::errors::format_exception;
 
 pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
     let plan = match &options.from_file {

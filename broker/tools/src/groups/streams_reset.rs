@@ -5,6 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
+use kafka_record_tools::errors::{Failure, exception_with_reason, format_exception};
+use kafka_record_tools::shared::listing::fetch_all_topics;
+use kafka_record_tools::shared::options::{
+    AdminClient, COMMAND_CONFIG, Tool, on_standard_error, parse, split_list,
+};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_groups::DescribedGroupMember;
 use proto::kafka::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
@@ -15,11 +20,6 @@ use proto_runtime::process::clock::now_ms;
 
 use super::plan::{Offsets, read_plan};
 use super::time::{duration_ms, parse_date_time};
-use crate::errors::{Failure, exception_with_reason, format_exception};
-use crate::shared::listing::fetch_all_topics;
-use crate::shared::options::{
-    AdminClient, COMMAND_CONFIG, Tool, on_standard_error, parse, split_list,
-};
 
 const TOOL: Tool = Tool {
     about: "This tool resets a Kafka Streams application, so that it processes its input again. It sets the offsets of the \

@@ -3,9 +3,8 @@
 
 use broker_common::config::duration::parse_duration;
 use jiff::civil::DateTime;
+use kafka_record_tools::errors::Failure;
 use proto::java::config_lint::{Unit, intended_number};
-
-use crate::errors::Failure;
 
 /// Milliseconds since 1970 of `yyyy-MM-ddTHH:mm:ss.SSS`, with a zone (`Z`, `+02`, `+0200`,
 /// `+02:00`) or in UTC. Seconds and their parts may be left out.

@@ -4,16 +4,15 @@
 use std::collections::BTreeSet;
 
 use broker_common::flags::{Table, flag, options, takes_value};
+use kafka_record_tools::errors;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::damage::{DamageTool, Survey};
+use kafka_record_tools::shared::options::{
+    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool, split_list,
+};
 use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsResult, DescribeLogDirsTopic};
 use proto_client::kafka_client::Cluster;
 use serde_json::{Value, json};
-
-use super::errors;
-use crate::errors::Failure;
-use crate::shared::damage::{DamageTool, Survey};
-use crate::shared::options::{
-    ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool, split_list,
-};
 
 const ABOUT: &str = "This tool helps to query log directory usage on the specified brokers.";
 

@@ -9,14 +9,14 @@ use broker_common::extensions::Extension;
 use broker_common::node::quorum_report::QuorumReport;
 use broker_common::recover_orders::from_tags;
 use clap::Command;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::{self, Arguments, option, switch};
+use kafka_record_tools::shared::controllers::{self, Controllers};
+use kafka_record_tools::shared::listing::print_table;
+use kafka_record_tools::shared::options::{connect, on_standard_error};
 use proto_client::kafka_client::admin::WithLogs;
 
 use self::view::Quorum;
-use crate::errors::Failure;
-use crate::shared::argparse::{self, Arguments, option, switch};
-use crate::shared::controllers::{self, Controllers};
-use crate::shared::listing::print_table;
-use crate::shared::options::{connect, on_standard_error};
 
 pub(super) const SCRIPT: &str = "kafka-metadata-quorum.sh";
 

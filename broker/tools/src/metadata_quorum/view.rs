@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use broker_common::node::quorum_report::{QuorumReport, VoterReport};
-
-use crate::errors::Failure;
+use kafka_record_tools::errors::Failure;
 
 pub(super) const COLUMNS: [&str; 7] = [
     "NodeId",

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::assign::Candidate;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
+use kafka_record_tools::errors::{self, Failure};
+use kafka_record_tools::shared::configs::alter_config;
 use proto::kafka::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -15,8 +17,6 @@ use proto_client::kafka_client::admin::{AdminError, Resource, UNANSWERED};
 
 use super::plan::{Replicas, plural_suffix};
 use super::{Changes, End, Entity};
-use crate::errors::{self, Failure};
-use crate::shared::configs::alter_config;
 
 /// Milliseconds that a broker may take for a change.
 pub(super) const TIMEOUT_MS: i32 = 60_000;

@@ -7,6 +7,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
+use kafka_record_tools::errors::{self, Failure};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
@@ -15,7 +16,6 @@ use proto_client::kafka_client::Cluster;
 
 use super::End;
 use super::plan::{join_commas, plural_suffix};
-use crate::errors::{self, Failure};
 
 /// A partition's replica on one broker.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,6 +16,9 @@ use std::time::Duration;
 use broker_common::assign::{AssignError, Candidate, Start, assign_replicas};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::controllers::{self, NEEDS_BROKER};
+use kafka_record_tools::shared::options::{AdminClient, Tool, on_standard_error, parse};
 use proto_client::kafka_client;
 
 use self::dirs::Dirs;
@@ -24,9 +27,6 @@ use self::placement::{Placement, place};
 use self::plan::{Replicas, join_commas, plural_suffix};
 use self::planner::Goal;
 use self::zookeeper::ZooKeeper;
-use crate::errors::Failure;
-use crate::shared::controllers::{self, NEEDS_BROKER};
-use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool {
     about: "This tool helps to move topic partitions between replicas.",

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
-
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER};
+use kafka_record_tools::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER};
 
 options! {
     Options {

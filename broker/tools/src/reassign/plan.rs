@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::Assignment;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::json_file::{
+    describe_duplicates, list, list_if_any, parse, parse_number, parse_partition, string_field,
+};
+use kafka_record_tools::shared::options::split_list;
 use serde_json::{Value, json};
 
 use super::dirs::{Dirs, Replica};
-use crate::errors::Failure;
-use crate::shared::json_file::{
-    describe_duplicates, list, list_if_any, parse, parse_number, parse_partition, string_field,
-};
-use crate::shared::options::split_list;
 
 /// Replicas by partition.
 pub(super) type Replicas = BTreeMap<TopicPartition, Vec<i32>>;

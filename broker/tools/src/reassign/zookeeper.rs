@@ -9,14 +9,14 @@ use broker_common::zk::json::{
     Assignment, BrokerInfo, TopicAssignment, decode_reassignment, encode_reassignment,
 };
 use broker_common::zk::{ZkAccess, paths};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::controllers::Controllers;
+use kafka_record_tools::shared::znodes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 
 use super::plan::Replicas;
 use super::{Changes, Cluster, End, Entity, IN_PROGRESS};
-use crate::errors::Failure;
-use crate::shared::controllers::Controllers;
-use crate::shared::znodes;
 
 pub(super) struct ZooKeeper {
     client: ZkClient,

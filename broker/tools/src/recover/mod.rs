@@ -25,6 +25,11 @@ use broker_common::flags::{Table, flag, options, takes_value};
 use broker_common::names::TopicPartition;
 use broker_common::recover_orders::{COMMAND, PartitionName};
 use clap::Command;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::damage::{DamageTool, Survey};
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, on_standard_error,
+};
 use proto::escape;
 use proto::kafka::Uuid;
 use proto_client::kafka_client::Cluster;
@@ -32,9 +37,6 @@ use proto_client::kafka_client::Cluster;
 use self::deleted::Deletion;
 use self::facts::{Facts, Located, Partition};
 use self::plan::{Obstacle, Plan};
-use crate::errors::Failure;
-use crate::shared::damage::{DamageTool, Survey};
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, on_standard_error};
 
 const ABOUT: &str = "Lists the partitions that wait, the damage, the deleted topics and the copies that are set aside, and shows which records each choice \
                      gives up. It changes nothing without --execute.";

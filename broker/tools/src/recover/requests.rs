@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use broker_common::extensions::Extension;
 use broker_common::recover_orders::{self, BrokerReport, Order, PartitionName, Receipt};
+use kafka_record_tools::errors::Failure;
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::{CallError, Cluster};
@@ -12,7 +13,6 @@ use tokio::time::{sleep, timeout};
 
 use super::facts::Facts;
 use super::plan::Plan;
-use crate::errors::Failure;
 
 /// A broker needs a few writes to its disk or to ZooKeeper for each order, and has to answer before the request times out.
 const MAX_ORDERS_PER_REQUEST: usize = 50;

@@ -3,6 +3,7 @@
 use broker_common::names::TRANSACTIONS_TOPIC;
 use broker_common::recover_orders::Order;
 use broker_common::recover_orders::deleted_topics::{FormerOffset, TxnOutcomes};
+use kafka_record_tools::errors::Failure;
 use proto::kafka::messages::describe_transactions::{
     DescribeTransactionsRequest, TransactionState,
 };
@@ -13,7 +14,6 @@ use super::deleted::Deletion;
 use super::facts::Facts;
 use super::plan::Plan;
 use super::{print_lines, requests, text};
-use crate::errors::Failure;
 
 /// The offsets of an order become one batch, which has to fit into `max.message.bytes`.
 const MAX_OFFSETS_PER_ORDER: usize = 25;

@@ -1,12 +1,13 @@
 //! Checks `--release-version` and `--feature` as Apache's format does. Neither has an effect here, but a command line that works
 //! here should also work there.
 
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::Arguments;
+
 use super::{ADD_SCRAM, FEATURE, RELEASE_VERSION, VOTER_OPTIONS};
-use crate::errors::Failure;
 use crate::features::catalog::{
     KRAFT_VERSION, METADATA_VERSION, METADATA_VERSIONS, level_of_release, parse_feature,
 };
-use crate::shared::argparse::Arguments;
 
 const FIRST_LEVEL_WITH_SCRAM: usize = 11;
 

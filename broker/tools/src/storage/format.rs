@@ -7,6 +7,9 @@ use broker_common::config::node::{self, BOOTSTRAP_SERVERS, InitialVoters, Node, 
 use broker_common::meta_properties::{FILE_NAME, MetaProperties, Owner};
 use broker_common::node::storage::{Format, StorageError, folder_paths};
 use broker_common::node::{read_if_exists, voter_config};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::Arguments;
+use kafka_record_tools::shared::options::split_list;
 use proto::java::text::trim;
 use proto::kafka::Uuid;
 use proto_status::tool::sample;
@@ -16,9 +19,6 @@ use super::{
     RELEASE_VERSION, STANDALONE, features, parse_file, random_id, read_text, scram, to_failure,
     to_settings,
 };
-use crate::errors::Failure;
-use crate::shared::argparse::Arguments;
-use crate::shared::options::split_list;
 
 /// The first line is Apache's, and scripts search for it.
 const LEGACY: &str = "The kafka configuration file appears to be for a legacy cluster. Formatting is only supported for clusters \

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use broker_common::config::KafkaConfig;
 use broker_common::meta_properties::{FILE_NAME, MetaProperties, Owner};
 use broker_common::node::{read_if_exists, storage};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::Arguments;
 
 use super::{read_file, to_failure, to_settings};
-use crate::errors::Failure;
-use crate::shared::argparse::Arguments;
 
 /// Returns the exit code, which is 1 if a folder has a problem.
 pub(super) fn run(arguments: &Arguments) -> Result<i32, Failure> {

@@ -13,14 +13,14 @@ use std::path::Path;
 use broker_common::config::Settings;
 use broker_common::node::read_if_exists;
 use clap::{ArgAction, Command};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::{self, Arguments, option, switch};
+use kafka_record_tools::shared::options::on_standard_error;
 use proto::java::properties::Properties;
 use proto::kafka::Uuid;
 use proto_status::tool::sample;
 
-use crate::errors::Failure;
 use crate::features::{DEPENDENCIES, FEATURE, RELEASE_VERSION, VERSION_MAPPING, look_up};
-use crate::shared::argparse::{self, Arguments, option, switch};
-use crate::shared::options::on_standard_error;
 
 pub(super) const SCRIPT: &str = "kafka-storage.sh";
 

@@ -7,11 +7,11 @@ use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use broker_common::node::storage::Users;
 use broker_common::security::credential_to_text;
+use kafka_record_tools::errors::Failure;
 use proto::java::text::trim;
 use proto::sasl::scram::{Mechanism, ScramCredential};
 
 use crate::configs::credentials::new_salt;
-use crate::errors::Failure;
 
 const KEYS: [&str; 5] = ["name", "password", "iterations", "salt", "saltedpassword"];
 

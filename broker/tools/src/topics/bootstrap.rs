@@ -3,6 +3,9 @@
 
 use std::collections::HashMap;
 
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::listing::fetch_all_topics;
+use kafka_record_tools::shared::options::AdminClient;
 use proto::kafka::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -21,11 +24,8 @@ use proto_client::kafka_client::{CallError, Cluster};
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
 use super::{ensure_found, select_topics};
-use crate::errors::Failure;
 use crate::reassign::placement::{Placement, place};
 use crate::reassign::planner::Goal;
-use crate::shared::listing::fetch_all_topics;
-use crate::shared::options::AdminClient;
 
 /// Source of a value that was never set (Java: `ConfigSource.DEFAULT_CONFIG`).
 const DEFAULT_CONFIG: i8 = 5;

@@ -9,12 +9,12 @@ mod zookeeper;
 use std::time::Duration;
 
 use broker_common::names::is_internal;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{AdminClient, Tool, TopicFilter, parse};
 
 use self::bootstrap::Bootstrap;
 use self::options::{Action, Options};
 use self::zookeeper::ZooKeeper;
-use crate::errors::Failure;
-use crate::shared::options::{AdminClient, Tool, TopicFilter, parse};
 
 const TOOL: Tool = Tool {
     about: "This tool helps to create, delete, describe, or change a topic.",

@@ -1,9 +1,10 @@
 //! The flags of `kafka-topics`, and which of them go together.
 
 use broker_common::flags::{Table, flag, options, takes_value};
-
-use crate::errors::Failure;
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, split_list};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::{
+    BOOTSTRAP_SERVER, COMMAND_CONFIG, ZOOKEEPER, split_list,
+};
 
 options! {
     Options {

@@ -14,6 +14,8 @@ use broker_common::zk::json::{
     Assignment, BrokerInfo, LeaderAndIsr, TopicAssignment, decode_config, encode_config,
 };
 use broker_common::zk::{ZkAccess, paths};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::znodes;
 use proto::zk::ErrorCode;
 use proto::zk::client::Error;
 use proto::zk::request::CreateMode;
@@ -22,8 +24,6 @@ use proto_client::zk_client::ZkClient;
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
 use super::{ensure_found, select_topics};
-use crate::errors::Failure;
-use crate::shared::znodes;
 
 /// Time to wait for the first broker of a cluster: one may have been started just before.
 const BROKER_TIMEOUT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));

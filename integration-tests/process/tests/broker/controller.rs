@@ -6,9 +6,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use broker::membership::controller_watch::DeadController;
-use broker::membership::election::{ElectionResult, try_become_controller};
-use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use harness::broker::{BrokerConfig, RawKafka, create_on, metadata};
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
@@ -18,7 +15,6 @@ use proto::kafka::messages::alter_partition_reassignments::{
 };
 use proto::kafka::messages::create_topics::CreateTopicsRequest;
 use proto::records::{BatchBuilder, BatchOptions};
-use proto_client::zk_client::{ClientConfig, CreateMode, Op, OwnedAcl, ZkClient};
 
 /// The longest session that the server gives.
 const SESSION: Duration = Duration::from_secs(40);
@@ -310,44 +306,4 @@ fn a_deletion_that_waits_for_a_broker_names_it() {
         let answer = client.call(5, &made).unwrap();
         answer.topics[0].error_code == ErrorCode::NONE
     });
-}
-
-/// Two brokers see the same dead controller. The slower one must not delete the znode of the quicker one.
-#[tokio::test]
-async fn second_successor_leaves_the_new_controller_in_place() {
-    let dir = tempfile::tempdir().unwrap();
-    let zookeeper = ZkConfig::new(dir.path()).start_ours();
-    let connect = async || {
-        let config = ClientConfig::new(&zookeeper.connect_string(), SESSION);
-        let (client, events) = ZkClient::connect(config).unwrap();
-        client.wait_connected(SESSION).await.unwrap();
-        (client, events)
-    };
-    let ((former, _events), (slower, _more_events)) = (connect().await, connect().await);
-    let elected = try_become_controller(&former, BrokerId(1), 0, None).await.unwrap();
-    assert!(matches!(elected, ElectionResult::Here { epoch: ControllerEpoch(1), .. }));
-    let dead = DeadController {
-        session: former.session().id,
-        id: BrokerId(1),
-        broker_epoch: BrokerEpoch(0),
-    };
-    let takeover = [
-        Op::Delete { path: "/controller".into(), version: 0 },
-        Op::Create {
-            path: "/controller".into(),
-            data: None,
-            acl: vec![OwnedAcl::OPEN],
-            mode: CreateMode::Persistent,
-            ttl: -1,
-        },
-        Op::SetData { path: "/controller_epoch".into(), data: Some("2".into()), version: 1 },
-    ];
-    // One session orders the takeover right behind the first request of the election.
-    let (election, taken) = tokio::join!(
-        biased;
-        try_become_controller(&slower, BrokerId(3), 0, Some(dead)),
-        slower.multi(&takeover)
-    );
-    taken.unwrap();
-    assert_eq!(election.unwrap(), ElectionResult::Elsewhere);
 }

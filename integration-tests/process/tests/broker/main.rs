@@ -24,7 +24,6 @@ mod firewall;
 mod full_disk;
 mod handover;
 mod kafka_4;
-mod kafka_log;
 mod kerberos;
 mod keys;
 mod kraft_exit;

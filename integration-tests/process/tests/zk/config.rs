@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use harness::peers::recorded;
 use harness::proc::{repo_root, run};
-use zk_server::config::{Config, JvmFlags, load};
+use zk_service::config::{Config, JvmFlags, load};
 
 /// Meaning of the text for our server, in the format of `ReadConfig.java`.
 fn ours(file: &Path) -> String {

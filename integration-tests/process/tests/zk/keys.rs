@@ -1,5 +1,5 @@
 //! Effects of single keys of zoo.cfg on a real server. The table of keys
-//! (`zk-server/src/config/keys`) names these tests.
+//! (`zk-server/service/src/config/keys`) names these tests.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: drives real processes")]
 
 use std::io::{Read, Write};

@@ -20,9 +20,9 @@ use proto::zk::OpCode;
 use proto::zk::acl::Acl;
 use proto::zk::request::CreateRequest;
 use proto::zk::txn::{CreateTxn, TxnHeader};
-use zk_server::ids::Zxid;
-use zk_server::image::{Image, ImageNode, ImageSink, ZxidDigest};
-use zk_server::store::{RealDisk, Replay, Store, StoreConfig};
+use zk_service::ids::Zxid;
+use zk_service::image::{Image, ImageNode, ImageSink, ZxidDigest};
+use zk_service::store::{RealDisk, Replay, Store, StoreConfig};
 
 /// Random steps after the scripted ones; `ORACLE_STEPS` asks for another number.
 fn random_steps() -> usize {

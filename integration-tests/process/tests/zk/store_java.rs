@@ -11,11 +11,11 @@ use harness::peers::first_or_all;
 use harness::proc::repo_root;
 use harness::zk::{ZkClient, ZkConfig};
 use proto::zk::txn::TxnHeader;
-use zk_server::ids::Zxid;
-use zk_server::image::{Image, ImageSink};
-use zk_server::store::scan::{LogScan, ScanStep};
-use zk_server::store::{Compression, RealDisk, Replay, Store, StoreConfig};
-use zk_server::tree::{Database, EphemeralTypes};
+use zk_service::ids::Zxid;
+use zk_service::image::{Image, ImageSink};
+use zk_service::store::scan::{LogScan, ScanStep};
+use zk_service::store::{Compression, RealDisk, Replay, Store, StoreConfig};
+use zk_service::tree::{Database, EphemeralTypes};
 
 const WRITERS: [&str; 2] = ["zk-3.9.5", "zk-3.6.2"];
 const READERS: [&str; 2] = ["zookeeper-3.9.5", "zookeeper-3.6.2"];

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use broker::controller::{ControlRequest, SubmittedIsrChange};
-use broker::group::effect::{CommitRequest, JoinRequest, Reply, SyncRequest};
-use broker::group::server_assigned::requests::HeartbeatRequest;
-use broker::group::share_store::LedBy;
-use broker::replication::sim::LeaderAnswer;
-use broker::share::OpenedState;
-use broker::txn;
+use broker_cluster::controller::{ControlRequest, SubmittedIsrChange};
+use broker_cluster::group::effect::{CommitRequest, JoinRequest, Reply, SyncRequest};
+use broker_cluster::group::server_assigned::requests::HeartbeatRequest;
+use broker_cluster::group::share_store::LedBy;
+use broker_cluster::replication::sim::LeaderAnswer;
+use broker_cluster::share::OpenedState;
+use broker_cluster::txn;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::{AbortedTxn, Isolation};

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use broker::controller::LiveBroker;
-use broker::coordinator::AppendId;
-use broker::group::coordinator::GroupCoordinator;
-use broker::replication::fence::Fence;
-use broker::txn::connections::ProducerConnections;
-use broker::txn::coordinator::TransactionCoordinator;
+use broker_cluster::controller::LiveBroker;
+use broker_cluster::coordinator::AppendId;
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::replication::fence::Fence;
+use broker_cluster::txn::connections::ProducerConnections;
+use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use broker::controller::{ControlRequest, Event as Happened, LiveBroker};
-use broker::replication::fence::{AssignedRole, AssignmentAction, StopOrder, is_for_former_run};
-use broker::replication::missing_logs::{MissingLogAction, action_for};
-use broker::replication::replica_manager::{TakenRole, apply_role};
+use broker_cluster::controller::{ControlRequest, Event as Happened, LiveBroker};
+use broker_cluster::replication::fence::{
+    AssignedRole, AssignmentAction, StopOrder, is_for_former_run,
+};
+use broker_cluster::replication::missing_logs::{MissingLogAction, action_for};
+use broker_cluster::replication::replica_manager::{TakenRole, apply_role};
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::group::effect::{
+use broker_cluster::group::effect::{
     CommitRequest, CommittedOffset, Identity, JoinReply, JoinRequest, Reply, SyncReply, SyncRequest,
 };
 use broker_common::names::TopicPartition;

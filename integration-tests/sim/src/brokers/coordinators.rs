@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use broker::coordinator::{AppendId, Effect, Machine, Now, Token, batches};
-use broker::group::coordinator::GroupCoordinator;
-use broker::txn::coordinator::TransactionCoordinator;
+use broker_cluster::coordinator::{AppendId, Effect, Machine, Now, Token, batches};
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::log::Isolation;

@@ -1,10 +1,10 @@
 //! The group coordinator of a simulated broker, and what it is asked.
 
-use broker::group::coordinator::GroupCoordinator;
-use broker::group::effect::{
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::group::effect::{
     CommitRequest, Config, Identity, JoinRequest, Notice, Reply, SyncRequest,
 };
-use broker::group::server_assigned::requests::HeartbeatRequest;
+use broker_cluster::group::server_assigned::requests::HeartbeatRequest;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;

@@ -1,8 +1,8 @@
 //! Requests that the network holds back while their producer continues. The broker's side mirrors `handlers/late_requests.rs`.
 
-use broker::coordinator::Producer;
-use broker::txn::connections::{ConnectionId, Purpose, Sender};
-use broker::txn::effect::Reply;
+use broker_cluster::coordinator::Producer;
+use broker_cluster::txn::connections::{ConnectionId, Purpose, Sender};
+use broker_cluster::txn::effect::Reply;
 use proto::kafka::ErrorCode;
 use proto::records::BatchHeader;
 

@@ -1,12 +1,12 @@
 //! A simulated broker's own lease: renewals, vouches, and the gate before its answers. The decisions are those of
-//! `broker::lease`, and the loops mirror `membership/lease_keeper.rs`.
+//! `broker_cluster::lease`, and the loops mirror `membership/lease_keeper.rs`.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker::lease::{self, Lease, Renewal};
+use broker_cluster::lease::{self, Lease, Renewal};
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use proto_client::zk_client::ZkClient;

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker::log_election::{LocalLog, LocalLogs, LogSummary};
+use broker_cluster::log_election::{LocalLog, LocalLogs, LogSummary};
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{Inventory, Partition, SimShard};

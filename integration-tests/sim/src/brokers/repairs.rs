@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::replication::repair_source::read_answer;
+use broker_cluster::replication::repair_source::read_answer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{

@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
-use broker::controller::SubmittedIsrChange;
-use broker::replication::fetch_notes::FetchNotes;
-use broker::replication::sim::{Request, SimFetcher};
+use broker_cluster::controller::SubmittedIsrChange;
+use broker_cluster::replication::fetch_notes::FetchNotes;
+use broker_cluster::replication::sim::{Request, SimFetcher};
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::fetch::session::{Answered, BegunFetch, ReadConditions, Wanted};

@@ -1,6 +1,6 @@
 //! Routes what arrives at a simulated broker to the part that it is for: requests, answers, and changes of connections.
 
-use broker::replication::sim::LeaderAnswer;
+use broker_cluster::replication::sim::LeaderAnswer;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;

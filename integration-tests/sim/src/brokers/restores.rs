@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_common::ids::ControllerEpoch;
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
-use zk_server::image::Image;
+use zk_service::image::Image;
 
 use super::leaders::Leaders;
 use super::net::ZOOKEEPER;

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use broker::controller::driver::{ActiveController, ControlLoss};
-use broker::controller::{
-    self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
-};
-use broker::log_election::{LocalLog, LogElections, Readiness, Settings};
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
+use broker_cluster::controller::driver::{ActiveController, ControlLoss};
+use broker_cluster::controller::{
+    self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
+};
+use broker_cluster::log_election::{LocalLog, LogElections, Readiness, Settings};
 use broker_common::config::{EndPoint, SecurityProtocol};
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
@@ -213,10 +213,10 @@ struct SimWays {
 impl BrokerTransport for SimWays {
     fn check_copies(
         &mut self,
-        all: Vec<broker::controller::Copies>,
-    ) -> Option<broker::controller::Event> {
+        all: Vec<broker_cluster::controller::Copies>,
+    ) -> Option<broker_cluster::controller::Event> {
         let answers = all.into_iter().map(|copies| (copies, true));
-        Some(broker::controller::Event::CopiesChecked(answers.collect()))
+        Some(broker_cluster::controller::Event::CopiesChecked(answers.collect()))
     }
 
     fn open(&mut self, broker: &LiveBroker) {

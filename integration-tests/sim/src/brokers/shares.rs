@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use broker::group::effect::Reply;
-use broker::group::share_store::LedBy;
-use broker::share::scan::{ScanLimit, scan};
-use broker::share::{
+use broker_cluster::group::effect::Reply;
+use broker_cluster::group::share_store::LedBy;
+use broker_cluster::share::scan::{ScanLimit, scan};
+use broker_cluster::share::{
     AckBatch, AcquireLimit, Effect, OpenedState, PartitionKey, Position, SessionId, SessionRequest,
     ShareLeader, ShareSettings, StateCall, Ticket,
 };

@@ -1,6 +1,6 @@
 //! Full disks. A disk is full as the control thread's look at its free space finds it: writes still succeed.
 
-use broker::log_election::full_disk::withdraw;
+use broker_cluster::log_election::full_disk::withdraw;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use broker_storage::partition::Withdrawal;

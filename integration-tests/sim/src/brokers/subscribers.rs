@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use broker::group::effect::{
+use broker_cluster::group::effect::{
     CommitRequest, CommittedOffset, GroupKind, Identity, JoinReply, JoinRequest, Reply, SyncReply,
     SyncRequest,
 };
-use broker::group::server_assigned::requests::{
+use broker_cluster::group::server_assigned::requests::{
     HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH, Partition,
 };
 use broker_common::names::TopicPartition;

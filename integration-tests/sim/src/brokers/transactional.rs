@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use broker::coordinator::Producer;
-use broker::txn::effect::{InitRequest, Reply};
+use broker_cluster::coordinator::Producer;
+use broker_cluster::txn::effect::{InitRequest, Reply};
 use broker_common::names::TopicPartition;
 use broker_storage::log::AbortedTxn;
 use bytes::Bytes;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::coordinator::Producer;
-use broker::txn::coordinator::TransactionCoordinator;
-use broker::txn::effect::{Config, InitRequest, MarkerResult, Markers, Order, Reply};
-use broker::txn::group_by_leader;
+use broker_cluster::coordinator::Producer;
+use broker_cluster::txn::coordinator::TransactionCoordinator;
+use broker_cluster::txn::effect::{Config, InitRequest, MarkerResult, Markers, Order, Reply};
+use broker_cluster::txn::group_by_leader;
 use broker_common::names::TopicPartition;
 use broker_storage::log::ProducerTxnStatus;
 use broker_storage::shard::{AppendCondition, AppendItem, Partition};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use broker::coordinator::{Machine, batches};
-use broker::group::coordinator::GroupCoordinator;
-use broker::{group, txn};
+use broker_cluster::coordinator::{Machine, batches};
+use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::{group, txn};
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::{AbortedTxn, Disk, Isolation};

@@ -1,11 +1,11 @@
-//! The controller's watch on each broker, and each broker's on the controller. The decisions are those of `broker::lease`,
+//! The controller's watch on each broker, and each broker's on the controller. The decisions are those of `broker_cluster::lease`,
 //! and the loops mirror `service/broker_watch.rs`.
 
 use std::time::Duration;
 
-use broker::controller::LiveBroker;
-use broker::lease::{self, FailureDetector};
 use broker::membership::controller_watch::DeadController;
+use broker_cluster::controller::LiveBroker;
+use broker_cluster::lease::{self, FailureDetector};
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use proto_client::zk_client::ZkClient;
 use proto_runtime::process::pause::pause;

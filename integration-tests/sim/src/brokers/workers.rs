@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::share::{AckBatch, OPENING_EPOCH};
+use broker_cluster::share::{AckBatch, OPENING_EPOCH};
 use proto::kafka::ErrorCode;
 
 use super::asks::Ask;

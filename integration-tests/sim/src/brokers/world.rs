@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use broker::controller::ControlRequest;
+use broker_cluster::controller::ControlRequest;
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::FlushJob;

@@ -9,12 +9,12 @@ use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};
 use proto_client::zk_client::ByHand;
-use zk_server::core::io::{Input, Output};
-use zk_server::core::{Server, Settings};
-use zk_server::ids::{ConnId, Now, Zxid};
-use zk_server::image::{Image, ImageSink};
-use zk_server::tree::txn::{Body, Record};
-use zk_server::tree::{Database, EphemeralTypes};
+use zk_service::core::io::{Input, Output};
+use zk_service::core::{Server, Settings};
+use zk_service::ids::{ConnId, Now, Zxid};
+use zk_service::image::{Image, ImageSink};
+use zk_service::tree::txn::{Body, Record};
+use zk_service::tree::{Database, EphemeralTypes};
 
 use super::net::{ConnectOutcome, Message, Party, Purpose, ZOOKEEPER};
 use super::plan::{MIN_SESSION_MS, MS};

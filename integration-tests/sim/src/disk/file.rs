@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use zk_server::store::disk::DiskFile;
+use zk_service::store::disk::DiskFile;
 
 use super::fault_names::{REFUSED, Step};
 use super::medium::Change;

@@ -11,7 +11,7 @@ use proto::zk::error::ErrorCode;
 use proto::zk::op::xid;
 use proto::zk::request::{ConnectRequest, CreateMode};
 use proto::zk::response::{ConnectResponse, ReplyHeader};
-use zk_server::ids::{Epoch, SessionId};
+use zk_service::ids::{Epoch, SessionId};
 
 use super::connections::Conn;
 use super::copies::KEPT_PREFIX;

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
-use zk_server::core::io::Input;
-use zk_server::ids::{ConnId, Epoch};
-use zk_server::peer::PeerInput;
+use zk_service::core::io::Input;
+use zk_service::ids::{ConnId, Epoch};
+use zk_service::peer::PeerInput;
 
 use super::partitions::{SEGMENT_RTO, SYN_RTO};
 use super::server::Server;

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zk_server::ids::{Epoch, ServerId, Zxid};
-use zk_server::store::snapshot;
-use zk_server::tree::Database;
-use zk_server::tree::txn::Record;
+use zk_service::ids::{Epoch, ServerId, Zxid};
+use zk_service::store::snapshot;
+use zk_service::tree::Database;
+use zk_service::tree::txn::Record;
 
 use super::accidents::{DATA_DIR, LOST_DATA};
 use super::operation::TTL_MS;

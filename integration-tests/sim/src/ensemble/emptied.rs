@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use zk_server::store::Disk;
-use zk_server::store::orders::DiskOrder;
-use zk_server::store::scrub::{RepairError, plan_repair};
+use zk_service::store::Disk;
+use zk_service::store::orders::DiskOrder;
+use zk_service::store::scrub::{RepairError, plan_repair};
 
 use super::accidents::{DATA_DIR, Step};
 use super::files::Later;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proto::zk::OpCode;
-use zk_server::ids::{Epoch, ServerId, SessionId};
-use zk_server::quorum::View;
-use zk_server::tree::txn::{Body, Record};
+use zk_service::ids::{Epoch, ServerId, SessionId};
+use zk_service::quorum::View;
+use zk_service::tree::txn::{Body, Record};
 
 use super::model::Model;
 

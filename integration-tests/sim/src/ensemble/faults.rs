@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use harness::rng::Rng;
-use zk_server::ids::ServerId;
+use zk_service::ids::ServerId;
 
 use super::plan::{MS, SECOND};
 use super::ports::Stranger;

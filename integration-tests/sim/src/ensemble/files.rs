@@ -1,13 +1,13 @@
 //! The files of one server: orders come to its worker in their order, take their time, and fail as the
 //! disk does; configurations have files of their own. What is done is looked at.
 
-use zk_server::ids::Zxid;
-use zk_server::peer::PeerInput;
-use zk_server::quorum::View;
-use zk_server::store::epochs::EpochFile;
-use zk_server::store::orders::{DiskDone, DiskOrder};
-use zk_server::store::txnlog::Synced;
-use zk_server::store::{Job, JobRunner, StoreError};
+use zk_service::ids::Zxid;
+use zk_service::peer::PeerInput;
+use zk_service::quorum::View;
+use zk_service::store::epochs::EpochFile;
+use zk_service::store::orders::{DiskDone, DiskOrder};
+use zk_service::store::txnlog::Synced;
+use zk_service::store::{Job, JobRunner, StoreError};
 
 use crate::disk::SimDisk;
 

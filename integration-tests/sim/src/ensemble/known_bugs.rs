@@ -111,7 +111,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         &[
             In("old snapshots and logs are purged"),
             Test(
-                "zk-server/src/store/tests/logs_alone.rs",
+                "zk-server/service/src/store/tests/logs_alone.rs",
                 "partial_history_does_not_start_without_a_snapshot",
             ),
         ],

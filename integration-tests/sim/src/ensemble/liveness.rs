@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use harness::rng::Rng;
-use zk_server::ids::ServerId;
-use zk_server::peer::PeerInput;
-use zk_server::peer::io::PROBE_TIMEOUT_MS;
+use zk_service::ids::ServerId;
+use zk_service::peer::PeerInput;
+use zk_service::peer::io::PROBE_TIMEOUT_MS;
 
 use super::faults::{Fault, Kind, Planned};
 use super::net::Message;

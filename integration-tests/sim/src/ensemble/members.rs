@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use harness::rng::Rng;
 use proto::quorum::{QuorumConfig, QuorumServer, Role};
-use zk_server::ids::ServerId;
-use zk_server::quorum::View;
+use zk_service::ids::ServerId;
+use zk_service::quorum::View;
 
 use super::operation::Operation;
 use super::plan::{MS, SECOND};

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::zk::OpCode;
-use zk_server::ids::SessionId;
-use zk_server::tree::ephemeral::CONTAINER_OWNER;
-use zk_server::tree::txn::{Body, Kind, Record};
+use zk_service::ids::SessionId;
+use zk_service::tree::ephemeral::CONTAINER_OWNER;
+use zk_service::tree::txn::{Body, Kind, Record};
 
 use super::history::owner;
 

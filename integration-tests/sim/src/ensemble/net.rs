@@ -4,9 +4,9 @@
 use bytes::Bytes;
 use harness::rng::Rng;
 use proto::quorum::{Notification, PacketType, QuorumPacket};
-use zk_server::ids::{LinkId, ServerId};
-use zk_server::peer::PeerInput;
-use zk_server::peer::io::Port;
+use zk_service::ids::{LinkId, ServerId};
+use zk_service::peer::PeerInput;
+use zk_service::peer::io::Port;
 
 use super::liveness::Dial;
 use super::observe::HEALS_WITHIN;

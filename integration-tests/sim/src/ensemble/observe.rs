@@ -5,14 +5,14 @@ use std::fmt::Debug;
 
 use proto::zk::OpCode;
 use proto::zk::stat::StatPersisted;
-use zk_server::core::settings::ZXIDS_PER_EPOCH;
-use zk_server::ids::{Epoch, ServerId, SessionId, Zxid};
-use zk_server::peer::{PeerEvent, ZabState};
-use zk_server::store::orders::DiskOrder;
-use zk_server::tree::Database;
-use zk_server::tree::ephemeral::CONTAINER_OWNER;
-use zk_server::tree::txn::{Body, Record};
-use zk_server::zab;
+use zk_service::core::settings::ZXIDS_PER_EPOCH;
+use zk_service::ids::{Epoch, ServerId, SessionId, Zxid};
+use zk_service::peer::{PeerEvent, ZabState};
+use zk_service::store::orders::DiskOrder;
+use zk_service::tree::Database;
+use zk_service::tree::ephemeral::CONTAINER_OWNER;
+use zk_service::tree::txn::{Body, Record};
+use zk_service::zab;
 
 use super::facts::{Seen, epoch_of};
 use super::history::{self, COMMITTED_ONCE, CONTAINERS_GO, EXPIRY_IS_REAL, SESSIONS_END};
@@ -40,7 +40,7 @@ impl World {
         live.status = Some(status);
         if self.plan.keeps_leases {
             let ended = events.iter().find(|event| {
-                matches!(event, PeerEvent::Server(zk_server::core::Event::LeasesEnded { .. }))
+                matches!(event, PeerEvent::Server(zk_service::core::Event::LeasesEnded { .. }))
             });
             let kept =
                 ended.map_or(Ok(()), |event| Err(format!("server {}: {event:?}", index + 1)));
@@ -83,7 +83,7 @@ impl World {
                 PeerEvent::RestoreUndone { .. } => {
                     self.coverage.happened("restored snapshot given up by a member");
                 }
-                PeerEvent::Server(zk_server::core::Event::SessionExpired { session }) => {
+                PeerEvent::Server(zk_service::core::Event::SessionExpired { session }) => {
                     self.coverage.happened("session expired");
                     self.look_at_expiry(session);
                 }

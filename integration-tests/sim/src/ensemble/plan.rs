@@ -2,9 +2,9 @@
 //! faults come when.
 
 use harness::rng::Rng;
-use zk_server::core::settings::ZXIDS_PER_EPOCH;
-use zk_server::ids::ServerId;
-use zk_server::quorum::View;
+use zk_service::core::settings::ZXIDS_PER_EPOCH;
+use zk_service::ids::ServerId;
+use zk_service::quorum::View;
 
 use super::accidents::Accident;
 use super::emptied::Removal;

@@ -1,8 +1,8 @@
 //! A server's port for learners, and strangers that hold it: another program on its machine that accepts connections and
 //! sends nothing, or closes them.
 
-use zk_server::peer::PeerInput;
-use zk_server::peer::io::Port;
+use zk_service::peer::PeerInput;
+use zk_service::peer::io::Port;
 
 use super::plan::MS;
 use super::world::{Event, World};

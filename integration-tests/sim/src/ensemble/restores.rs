@@ -5,10 +5,10 @@
 //! it too; and nothing that was acknowledged is lost by one that was not, or that came before.
 
 use bytes::{Bytes, BytesMut};
-use zk_server::ids::Zxid;
-use zk_server::peer::PeerInput;
-use zk_server::store::snapshot::wire;
-use zk_server::tree::Database;
+use zk_service::ids::Zxid;
+use zk_service::peer::PeerInput;
+use zk_service::store::snapshot::wire;
+use zk_service::tree::Database;
 
 use super::facts::{Facts, epoch_of};
 use super::server::id_of;

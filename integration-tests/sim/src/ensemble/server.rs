@@ -6,15 +6,15 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use zk_server::core::io::{Input, Output};
-use zk_server::ids::{ConnId, Epoch, LinkId, Now, ServerId, Zxid};
-use zk_server::mutants::{self, Mutant};
-use zk_server::peer::io::Port;
-use zk_server::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
-use zk_server::quorum::View;
-use zk_server::store::snapshot::wire;
-use zk_server::store::{Store, StoreConfig, Worker};
-use zk_server::tree::Database;
+use zk_service::core::io::{Input, Output};
+use zk_service::ids::{ConnId, Epoch, LinkId, Now, ServerId, Zxid};
+use zk_service::mutants::{self, Mutant};
+use zk_service::peer::io::Port;
+use zk_service::peer::{Peer, PeerInput, PeerOutput, PeerStart, PeerStatus, ZabState};
+use zk_service::quorum::View;
+use zk_service::store::snapshot::wire;
+use zk_service::store::{Store, StoreConfig, Worker};
+use zk_service::tree::Database;
 
 use super::accidents::Aftermath;
 use super::files::Order;
@@ -279,7 +279,7 @@ impl World {
 
     fn open(&mut self, index: usize) -> Result<(), String> {
         let server = &mut self.servers[index];
-        let text = |error: zk_server::store::StoreError| error.to_string();
+        let text = |error: zk_service::store::StoreError| error.to_string();
         let pairing_id = (server.life << 8) as i64 + index as i64;
         let config = StoreConfig { pairing_id, ..self.plan.store_config() };
         let store = Store::open(Arc::new(server.disk.clone()), config).map_err(text)?;

@@ -2,7 +2,7 @@
 
 use proto::quorum::payload::Touch;
 use proto::quorum::{PacketType, QuorumPacket};
-use zk_server::ids::SessionId;
+use zk_service::ids::SessionId;
 
 use super::connections::Conn;
 use super::history::{self, LIVE_SESSION_STAYS};

@@ -1,11 +1,11 @@
 //! The configuration of a simulated server, and the smallest legal values of its limits.
 
-use zk_server::auth::Providers;
-use zk_server::core::Settings as CoreSettings;
-use zk_server::peer::PeerSettings;
-use zk_server::store::{DatabaseSettings, StoreConfig};
-use zk_server::tree::EphemeralTypes;
-use zk_server::{election, zab};
+use zk_service::auth::Providers;
+use zk_service::core::Settings as CoreSettings;
+use zk_service::peer::PeerSettings;
+use zk_service::store::{DatabaseSettings, StoreConfig};
+use zk_service::tree::EphemeralTypes;
+use zk_service::{election, zab};
 
 use super::plan::{MS, Plan};
 use super::server::Server;

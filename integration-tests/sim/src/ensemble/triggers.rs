@@ -3,8 +3,8 @@
 
 use harness::rng::Rng;
 use proto::quorum::PacketType;
-use zk_server::store::epochs::EpochFile;
-use zk_server::store::orders::DiskOrder;
+use zk_service::store::epochs::EpochFile;
+use zk_service::store::orders::DiskOrder;
 
 use super::net::Message;
 use super::plan::{MS, SECOND};

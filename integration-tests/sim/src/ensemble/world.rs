@@ -7,10 +7,10 @@ use std::iter::repeat_n;
 use bytes::Bytes;
 use harness::rng::Rng;
 use proto::quorum::Notification;
-use zk_server::ids::{ConnId, LinkId, SessionId};
-use zk_server::peer::PeerInput;
-use zk_server::peer::io::Port;
-use zk_server::store::Job;
+use zk_service::ids::{ConnId, LinkId, SessionId};
+use zk_service::peer::PeerInput;
+use zk_service::peer::io::Port;
+use zk_service::store::Job;
 
 use super::accidents::Step;
 use super::clients::{Client, Habit};

@@ -423,9 +423,9 @@ fn late_renewal_refuses_requests() {
 
 /// Bugs that no scenario of the simulator reaches. Each test leads one machine into the situation.
 mod directed {
-    use broker::coordinator::Machine;
-    use broker::txn::coordinator::TransactionCoordinator;
-    use broker::txn::effect::{Config, Effect, InitRequest, Now, Producer, Token};
+    use broker_cluster::coordinator::Machine;
+    use broker_cluster::txn::coordinator::TransactionCoordinator;
+    use broker_cluster::txn::effect::{Config, Effect, InitRequest, Now, Producer, Token};
     use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
     use broker_common::names::TopicPartition;
     use broker_storage::mutants::{self, Mutant};

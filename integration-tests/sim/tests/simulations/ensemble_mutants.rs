@@ -6,7 +6,7 @@
 use sim::Failure;
 use sim::ensemble::emptied::Work;
 use sim::ensemble::{Plan, SCENARIOS, Scenario, World};
-use zk_server::mutants::{self, Mutant};
+use zk_service::mutants::{self, Mutant};
 
 /// Limit of the seeds that are tried for one bug.
 const SEEDS: u64 = 600;

@@ -15,9 +15,9 @@ use proto::zk::request::ConnectRequest;
 use proto::zk::response::{ConnectResponse, GetChildrenResponse, GetDataResponse, ReplyHeader};
 use sim::disk::SimDisk;
 use sim::{Power, SimConn, ZkWorld};
-use zk_server::core::Settings;
-use zk_server::ids::Now;
-use zk_server::store::StoreConfig;
+use zk_service::core::Settings;
+use zk_service::ids::Now;
+use zk_service::store::StoreConfig;
 
 const SEEDS: u64 = 60;
 const LIVES: usize = 6;

@@ -13,10 +13,10 @@ use proto::zk::acl::Acl;
 use proto::zk::stat::StatPersisted;
 use proto::zk::txn::TxnHeader;
 use sim::disk::SimDisk;
-use zk_server::ids::Zxid;
-use zk_server::image::{Image, ImageNode, ImageSink, ImageSource, ZxidDigest};
-use zk_server::store::disk::{Access, Disk};
-use zk_server::store::{Recovered, Replay, Store, StoreConfig, StoreError, scrub};
+use zk_service::ids::Zxid;
+use zk_service::image::{Image, ImageNode, ImageSink, ImageSource, ZxidDigest};
+use zk_service::store::disk::{Access, Disk};
+use zk_service::store::{Recovered, Replay, Store, StoreConfig, StoreError, scrub};
 
 /// A tree that only knows a fingerprint of everything applied to it.
 #[derive(Debug, Clone, Default, PartialEq)]

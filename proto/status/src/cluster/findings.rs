@@ -9,10 +9,8 @@ use proto_runtime::process::runner::{Runner, Service};
 use super::{Broker, BrokerState, Cluster, Port, Rated, Server};
 use crate::findings::placement::{balance_command, find_empty_brokers};
 use crate::findings::rules::{Health, is_behind, is_disk_low};
-use crate::findings::{Finding, Level, Rule};
+use crate::findings::{Finding, Level, Place, Rule, Subject};
 use crate::history::Question;
-use crate::page::Subject;
-use crate::page::commands::Place;
 
 impl Cluster {
     /// Returns the findings about brokers and partitions. `servers` are those of ZooKeeper.
@@ -50,7 +48,7 @@ impl Cluster {
 }
 
 /// Returns the finding about a ZooKeeper server that is far behind its leader.
-pub(crate) fn lag_finding(name: &str, lag: u64, command: String) -> Option<Finding> {
+pub fn lag_finding(name: &str, lag: u64, command: String) -> Option<Finding> {
     let count = format_thousands(i64::try_from(lag).unwrap_or(i64::MAX));
     let sentence = format!("{name} is {count} transactions behind its leader.");
     is_behind(lag).then(|| Rule::ServerBehind.warning(sentence, command))
@@ -74,7 +72,7 @@ pub(crate) fn space_finding(
     is_disk_low(free, total).then(|| Rule::DiskLow.warning(sentence, command))
 }
 
-pub(crate) fn broker_findings(
+pub fn broker_findings(
     id: i32,
     broker: &Broker,
     rated: &[Rated<'_>],
@@ -153,7 +151,7 @@ pub(crate) fn broker_findings(
 }
 
 /// One finding for each bad state that partitions have.
-pub(crate) fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
+pub fn partition_findings(rated: &[Rated<'_>], href: Option<&str>) -> Vec<Finding> {
     let kinds = [
         (Health::Leaderless, Rule::Leaderless, "without a leader"),
         (

@@ -3,11 +3,13 @@
 
 pub mod findings;
 pub mod outage;
+pub mod servers;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use proto::escape::name_or;
+use proto_runtime::format::text::format_count;
 use proto_runtime::process::disk_space::Shortage;
 use proto_runtime::process::runner::Runner;
 
@@ -165,19 +167,48 @@ impl State {
     }
 }
 
+impl Partition {
+    /// Bytes of the largest replica.
+    pub fn size(&self) -> Option<u64> {
+        self.sizes.iter().map(|(_, bytes)| *bytes).max()
+    }
+
+    pub fn is_in_sync(&self, broker: i32) -> bool {
+        self.leader >= 0 && self.in_sync.contains(&broker)
+    }
+}
+
 impl Topic {
+    pub fn worst_health(&self) -> Health {
+        let each = self.partitions.iter().map(|one| self.health(one));
+        each.max().unwrap_or(Health::InSync)
+    }
+
+    /// Bytes without and with replicas.
+    pub fn sizes(&self) -> (Option<u64>, Option<u64>) {
+        let add = |a: u64, b: u64| a.saturating_add(b);
+        let all = self.partitions.iter().flat_map(|one| &one.sizes);
+        let once = self.partitions.iter().filter_map(Partition::size);
+        (once.reduce(add), all.map(|(_, bytes)| *bytes).reduce(add))
+    }
+
     pub fn health(&self, partition: &Partition) -> Health {
         Health::of(partition.leader, &partition.replicas, &partition.in_sync, self.min_in_sync)
     }
 }
 
 impl Broker {
+    pub fn size(&self) -> Option<u64> {
+        let sizes = self.log_dirs.iter().map(|dir| dir.bytes);
+        sizes.reduce(u64::saturating_add)
+    }
+
     pub(crate) fn host(&self) -> Option<&str> {
         self.address.as_ref().map(|(host, _)| host.as_str())
     }
 
     /// `3 (pi-node15)`
-    pub(crate) fn name(&self, id: i32) -> String {
+    pub fn name(&self, id: i32) -> String {
         match self.host() {
             Some(host) => format!("{id} ({host})"),
             None => id.to_string(),
@@ -185,7 +216,7 @@ impl Broker {
     }
 
     /// Returns the address that commands get as `--bootstrap-server`.
-    pub(crate) fn command_address(&self) -> String {
+    pub fn command_address(&self) -> String {
         match &self.address {
             Some((host, port)) => format!("{}:{port}", name_or(host, "HOST")),
             None => "HOST:9092".to_owned(),
@@ -194,6 +225,22 @@ impl Broker {
 }
 
 impl Cluster {
+    /// The sentence about a cluster without findings.
+    pub fn summary(&self) -> String {
+        let (own, internal) = self.count_apart(|topic| topic.partitions.len());
+        let brokers = format_count(self.brokers.len(), "broker");
+        let rest =
+            if internal == 0 { String::new() } else { format!(", plus {internal} internal") };
+        format!("Kafka has {brokers} up and {} in sync{rest}.", format_count(own, "partition"))
+    }
+
+    /// Returns a sum over the user's topics, and one over the internal ones.
+    pub fn count_apart(&self, count: fn(&Topic) -> usize) -> (usize, usize) {
+        let internal = self.topics.iter().filter(|(name, _)| is_internal(name));
+        let internal = internal.map(|(_, topic)| count(topic)).sum();
+        (self.topics.values().map(count).sum::<usize>() - internal, internal)
+    }
+
     /// Adds the brokers that have replicas and are not registered.
     pub fn add_missing_brokers(&mut self) {
         let partitions = self.topics.values().flat_map(|topic| &topic.partitions);

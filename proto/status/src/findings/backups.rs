@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Level, Rule};
 use crate::doctor::facts::Facts;
-use crate::page::{Cell, Page};
 
 /// One line for each of the last runs, with its seconds since 1970.
 const TIMES_FILE: &str = "/var/lib/zookeeper-kafka/backups";
@@ -52,7 +51,7 @@ impl LastBackup {
         Some(Self { age_ms, missed_interval_ms: has_stopped.then_some(usual) })
     }
 
-    fn finding(self) -> Finding {
+    pub fn finding(self) -> Finding {
         let format = |ms: i64| format_duration(ms.unsigned_abs());
         let age = format!("The last complete backup is {} old.", format(self.age_ms));
         let Some(interval) = self.missed_interval_ms.map(format) else {
@@ -66,14 +65,6 @@ impl LastBackup {
 /// Returns the milliseconds of a number of seconds.
 fn parse_seconds(text: &str) -> Option<i64> {
     Some(i64::from(text.parse::<u32>().ok()?) * 1000)
-}
-
-pub fn add_to_page(page: &mut Page) {
-    let Some(last) = LastBackup::read() else { return };
-    page.facts.push(("Last backup", Cell::Time(now_ms() - last.age_ms)));
-    if last.missed_interval_ms.is_some() {
-        page.findings.push(last.finding());
-    }
 }
 
 pub(crate) fn check(facts: &Facts) -> Vec<Finding> {

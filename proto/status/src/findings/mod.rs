@@ -7,10 +7,14 @@ pub mod damage;
 pub mod forecast;
 pub mod group_protocols;
 pub mod notifications;
+mod place;
 pub mod placement;
 pub mod rules;
+mod subject;
 
+pub use place::Place;
 pub use rules::Rule;
+pub use subject::Subject;
 
 use crate::cluster::outage::Cause;
 use crate::history::Question;

@@ -14,14 +14,14 @@ use super::{ConfigFile, Kind};
 pub(crate) const FILE_OF_IMAGE: &str = "/dev/shm/kafka/server.properties";
 
 #[derive(Debug)]
-pub(crate) struct Installation {
+pub struct Installation {
     pub(crate) zookeeper: PathBuf,
-    pub(crate) kafka: PathBuf,
+    pub kafka: PathBuf,
 }
 
 impl Installation {
     /// A program is in `lib` or `libs` of its service, whose folder may have any name. The other service is next to it.
-    pub(crate) fn find() -> io::Result<Self> {
+    pub fn find() -> io::Result<Self> {
         let program = std::env::current_exe()?.canonicalize()?;
         let own = program.ancestors().nth(2).unwrap_or(Path::new("/"));
         Ok(if program.ends_with("zk-server") {

@@ -13,7 +13,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod config_file;
-pub(crate) mod installation;
+pub mod installation;
 mod node;
 pub mod process;
 pub(crate) mod remote;

@@ -145,7 +145,7 @@ fn set_up_logging(file: &Path) -> anyhow::Result<Console> {
     let yaml = file.with_file_name("logging.yaml");
     let levels = LogConfig::read(&yaml).map_err(anyhow::Error::msg)?;
     let log = std::env::var_os("LOG_DIR").map(|dir| PathBuf::from(dir).join("server.log"));
-    let pattern = Pattern::Kafka { logger: broker::loggers::logger_name };
+    let pattern = Pattern::Kafka { logger: broker_service::loggers::logger_name };
     if let Err(error) = logging::init(&levels, log.as_deref(), pattern.clone()) {
         print_error(&format_args!("{error}. The broker runs without a log file."));
         logging::init(&levels, None, pattern)?;

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use broker_service::service::Broker;
+
 use super::{Group, MetricsBuilder, count_of, quote_dir, to_f64};
-use crate::service::Broker;
 
 const LOG_CLEANER: Group = Group("kafka.log", "LogCleaner");
 const LOG_CLEANER_MANAGER: Group = Group("kafka.log", "LogCleanerManager");

@@ -2,12 +2,12 @@
 //! brokers are right: the partition's leader, or the controller for what has none.
 
 use broker_common::names::TopicPartition;
+use broker_service::service::Broker;
 use broker_storage::metadata::{ClusterImage, PartitionImage};
 use proto_runtime::metrics::telemetry::Metric;
 
 use super::partitions::{LogMetrics, partition_gauge};
 use super::{MetricsBuilder, count_of, to_f64};
-use crate::service::Broker;
 
 /// One partition, as its leader knows it or, without one, the controller.
 struct PartitionMetrics<'a> {

@@ -5,12 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_cluster::controller::request::{ControllerMetrics, ControllerRequest};
+use broker_service::service::Broker;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::{Group, MetricsBuilder};
-use crate::controller::request::{ControllerMetrics, ControllerRequest};
-use crate::service::Broker;
 
 const CONTROLLER_CHANNEL_MANAGER: Group = Group("kafka.controller", "ControllerChannelManager");
 const CONTROLLER_EVENT_MANAGER: Group = Group("kafka.controller", "ControllerEventManager");

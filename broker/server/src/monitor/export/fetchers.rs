@@ -1,10 +1,10 @@
 //! The progress of followers here with their leaders (kafka.server:type=ReplicaFetcherManager,
 //! type=FetcherLagMetrics).
 
+use broker_service::service::Broker;
 use proto_status::exporter::Value;
 
 use super::{Group, MetricsBuilder};
-use crate::service::Broker;
 
 const FETCHER_LAG_METRICS: Group = Group("kafka.server", "FetcherLagMetrics");
 const REPLICA_FETCHER_MANAGER: Group = Group("kafka.server", "ReplicaFetcherManager");

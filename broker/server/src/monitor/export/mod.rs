@@ -19,12 +19,12 @@ mod server;
 
 use std::sync::Arc;
 
+use broker_service::service::Broker;
 use proto_runtime::metrics::telemetry::MetricFamily;
 use proto_status::exporter::Collector;
 
 use self::builder::{Group, MetricsBuilder, quote_dir};
 use crate::monitor::lag::LagReader;
-use crate::service::Broker;
 
 /// Returns the metrics of the broker's own port.
 pub(super) async fn collect_families(broker: &Arc<Broker>, lags: &LagReader) -> Vec<MetricFamily> {

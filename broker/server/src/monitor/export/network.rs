@@ -1,10 +1,10 @@
 //! Connections, the threads that serve them, and the memory of requests
 //! (kafka.network:type=SocketServer, Processor, Acceptor; kafka.server:type=KafkaRequestHandlerPool).
 
+use broker_service::service::Broker;
 use proto_runtime::metrics::telemetry::{Metric, MetricType};
 
 use super::{Group, MetricsBuilder, count_of, to_f64};
-use crate::service::Broker;
 
 const ACCEPTOR: Group = Group("kafka.network", "Acceptor");
 const PROCESSOR: Group = Group("kafka.network", "Processor");

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
+use broker_service::service::Broker;
 use broker_storage::shard::InSync;
 use proto_runtime::metrics::telemetry::Metric;
 use proto_runtime::process::clock::now_ms;
 
 use super::cleaner::export_cleaner;
 use super::{Group, MetricsBuilder, cluster, quote_dir, to_f64};
-use crate::service::Broker;
 
 const PARTITION: Group = Group("kafka.cluster", "Partition");
 const LOG: Group = Group("kafka.log", "Log");

@@ -1,12 +1,12 @@
 //! Use of client quotas (kafka.server:type=Produce, Fetch, Request and ControllerMutation). Nothing is exported until a
 //! quota is set, as with Java's broker.
 
+use broker_cluster::quota::{Kind, QuotaMetrics};
 use broker_common::quota::text::encode;
+use broker_service::service::Broker;
 use proto_runtime::metrics::telemetry::MetricType;
 
 use super::{Group, MetricsBuilder, to_f64};
-use crate::quota::{Kind, QuotaMetrics};
-use crate::service::Broker;
 
 /// The own port has all kinds under one name, as the exporter's example rules for Kafka do.
 const QUOTA: Group = Group("kafka.server", "quota");

@@ -1,9 +1,9 @@
 //! Requests, their errors and where their time went (kafka.network:type=RequestMetrics).
 
+use broker_service::service::Broker;
 use broker_storage::metrics::requests::{PARTS, has_part};
 
 use super::{Group, MetricsBuilder};
-use crate::service::Broker;
 
 const REQUEST_METRICS: Group = Group("kafka.network", "RequestMetrics");
 

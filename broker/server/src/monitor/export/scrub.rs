@@ -1,11 +1,11 @@
 //! Damage, repairs and the scrub. Apache's broker has no such beans, and `zk-server` has the same names where they fit.
 
+use broker_service::service::Broker;
 use proto_runtime::metrics::telemetry::{Metric, MetricFamily, MetricType};
 use proto_runtime::process::clock::now_ms;
 use proto_status::findings::damage::{DirStatus, Question, RangeState};
 
 use super::{MetricsBuilder, count_of, quote_dir, to_f64};
-use crate::service::Broker;
 
 pub(super) async fn export_scrub(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let Ok(dirs) = broker.shards().scrub_status(&Question::default()).await else {

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use broker_service::service::Broker;
 use broker_storage::metrics::TopicMeters;
 
 use super::{Group, MetricsBuilder};
-use crate::service::Broker;
 
 const GROUP_METADATA_MANAGER: Group = Group("kafka.coordinator.group", "GroupMetadataManager");
 const ADD_PARTITIONS_TO_TXN_MANAGER: Group = Group("kafka.server", "AddPartitionsToTxnManager");

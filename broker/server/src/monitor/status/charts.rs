@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use proto_page::chart::{Chart, MAX_LINES, Unit};
+use proto_page::curves::{self, Curve, Measure};
+use proto_page::inquiry::Inquiry;
+use proto_page::{Page, Shared, Subject};
 use proto_runtime::format::text::format_first_names;
 use proto_runtime::process::clock::now_ms;
 use proto_status::cluster::Cluster;
-use proto_status::page::chart::{Chart, MAX_LINES, Unit};
-use proto_status::page::curves::{self, Curve, Measure};
-use proto_status::page::inquiry::Inquiry;
-use proto_status::page::{Page, Shared, Subject};
 
 use super::cluster::Asker;
 use super::{is_up, peers};

@@ -1,10 +1,10 @@
 //! The page of the cluster's clients. Their users and topics are only for viewers that may read records.
 
+use proto_page::clients::{Absence, ClientList, Report};
+use proto_page::{Page, Query, Shared};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_status::cluster::Cluster;
-use proto_status::page::clients::{Absence, ClientList, Report};
-use proto_status::page::{Page, Query, Shared};
 use tokio::time::timeout;
 
 use super::cluster::{ANSWER_TIMEOUT, Asker};

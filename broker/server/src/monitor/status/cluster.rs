@@ -7,10 +7,13 @@ use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker_cluster::dial::Unreachable;
 use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
 use broker_common::probe::{Silence, probe_broker};
 use broker_common::zk::paths;
+use broker_service::service::end_offsets;
+use broker_service::service::{Broker, Connections};
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
@@ -25,9 +28,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Offsets, is_up};
-use crate::dial::Unreachable;
-use crate::service::end_offsets;
-use crate::service::{Broker, Connections};
 
 /// Time for a broker, or for ZooKeeper, to answer.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use broker_common::names::TopicPartition;
 use broker_common::recover_orders::deleted_topics::KeptTopic;
+use broker_service::service::Broker;
+use proto_page::kafka::Contents;
+use proto_page::{Cell, Query, Table};
 use proto_runtime::format::text::{format_duration, format_size};
 use proto_status::cluster::{Cluster, is_internal};
-use proto_status::page::kafka::Contents;
-use proto_status::page::{Cell, Query, Table};
 use tokio::time::timeout;
 
 use super::cluster::{ANSWER_TIMEOUT, Asker};
 use super::{EARLIEST, LATEST, MAX_TOPIC_PARTITIONS};
-use crate::service::Broker;
 
 /// Viewers share these numbers for this time.
 pub(super) const LIFETIME: Duration = Duration::from_secs(5);

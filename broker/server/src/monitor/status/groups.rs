@@ -4,24 +4,24 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_cluster::coordinator::partition_for;
 use broker_common::config::group::GroupProtocol;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
+use broker_service::service::Broker;
 use proto::kafka::Str;
 use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROTOCOL_TYPE};
 use proto::kafka::internal::from_versioned_or_later;
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto_client::kafka_client::offsets::fetch_committed;
+use proto_page::{Cell, Page, Query, Subject, Table};
 use proto_status::cluster::Cluster;
 use proto_status::findings::{Finding, Level, group_protocols};
-use proto_status::page::{Cell, Page, Query, Subject, Table};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::cluster::{ANSWER_TIMEOUT, Asker};
 use super::{LATEST, Offsets, is_up};
-use crate::coordinator::partition_for;
-use crate::service::Broker;
 
 /// Groups of one coordinator that are described.
 const MAX_GROUPS: usize = 1000;

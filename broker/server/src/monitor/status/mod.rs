@@ -17,21 +17,22 @@ use std::time::Duration;
 
 use broker_common::config::SecurityProtocol;
 use broker_common::names::TopicPartition;
+use broker_service::service::inquiry::{self, why};
+use broker_service::service::{Broker, Connections};
 use proto::zk::client::ConnectString;
+use proto_page::clients::ClientList;
+use proto_page::events::{self, Answers};
+use proto_page::records::Records;
+use proto_page::{Address, Page, Query, Route, Shared, Site, Subject};
+use proto_page::{ensemble, kafka};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
+use proto_status::cluster::servers::query_servers;
 use proto_status::cluster::{BrokerState, Cluster, Server, State, outage};
 use proto_status::findings::{Rule, certificates, notifications};
 use proto_status::history::{Answer, NoteKind, Question};
 use proto_status::http::{Request, Response};
-use proto_status::page::clients::ClientList;
-use proto_status::page::ensemble;
-use proto_status::page::events::{self, Answers};
-use proto_status::page::records::Records;
-use proto_status::page::{Address, Page, Query, Route, Shared, Site, Subject};
 
-use crate::service::inquiry::{self, why};
-use crate::service::{Broker, Connections};
 use charts::Charts;
 use cluster::{Asker, Memberships};
 use reasons::Reasons;
@@ -145,7 +146,7 @@ impl StatusPage {
             Subject::Overview => self.overview_page(query).await,
             Subject::Broker(id) => {
                 let (cluster, servers) = tokio::join!(self.cached_cluster(), self.cached_servers());
-                cluster.broker_page(query, id, &servers)
+                kafka::broker_page(&cluster, query, id, &servers)
             }
             Subject::Topic(name) | Subject::Records(name) | Subject::Settings(name) => {
                 self.topic_tab(query, name).await
@@ -239,7 +240,7 @@ impl StatusPage {
             page.findings.push(Rule::NoZooKeeper.error(sentence, "kafka-doctor.sh"));
         }
 
-        cluster.add_brokers(query, &servers, &mut page);
+        kafka::add_brokers(&cluster, query, &servers, &mut page);
         page.findings.extend(servers.iter().filter_map(|server| {
             let service = if server.is_of_node { Service::Kafka } else { Service::ZooKeeper };
             server.finding(&servers, "", self.site.runner(service))
@@ -253,11 +254,11 @@ impl StatusPage {
         page.findings.extend(certificates::own_finding(days, "kafka-doctor.sh"));
         page.findings
             .extend(certificates::client_finding(listeners.client_days_left(), "kafka-doctor.sh"));
-        proto_status::findings::backups::add_to_page(&mut page);
+        page.add_last_backup();
         page.add(ensemble::server_table(query, &servers));
-        page.add(cluster.unhealthy_table(query));
+        page.add(kafka::unhealthy_table(&cluster, query));
         groups.add_to(query, &mut page, None);
-        page.add(cluster.topic_table(query, &stock.topics));
+        page.add(kafka::topic_table(&cluster, query, &stock.topics));
         page.add(stock.deleted_table(query));
         page
     }
@@ -280,7 +281,7 @@ impl StatusPage {
             let oldest_ms = oldest.map(|(_, ms)| *ms).filter(|ms| *ms > 0);
             [first.map(|(offset, _)| *offset), end.map(|(offset, _)| *offset), oldest_ms]
         };
-        let mut page = cluster.topic_page(query, name, &offsets);
+        let mut page = kafka::topic_page(&cluster, query, name, &offsets);
         if is_cut {
             page.notes.push(format!(
                 "Only the first {MAX_TOPIC_PARTITIONS} partitions show their offsets."
@@ -322,7 +323,7 @@ async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
     }
 
     let tls = broker.zookeeper_tls.get().map(Arc::as_ref);
-    ensemble::query_servers(&mut servers, tls).await;
+    query_servers(&mut servers, tls).await;
 
     // An open port proves nothing to a broker: it may be that of a proxy.
     for server in &mut servers {

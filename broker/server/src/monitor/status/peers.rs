@@ -1,12 +1,12 @@
 //! Inquiries to the registered brokers of this cluster. Their addresses come from the metadata alone.
 
+use broker_service::service::inquiry;
 use proto_client::kafka_client::admin::WithLogs;
+use proto_page::inquiry::{Inquiry, Reply};
 use proto_runtime::join_bounded::join_bounded;
-use proto_status::page::inquiry::{Inquiry, Reply};
 use tokio::time::timeout;
 
 use super::cluster::{ANSWER_TIMEOUT, Asker};
-use crate::service::inquiry;
 
 /// Asks these brokers concurrently. Apache's broker has no reply, and neither has one whose page is off.
 pub(super) async fn inquire(

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use broker_cluster::controller::lost_broker;
 use broker_common::recover_orders::COMMAND;
+use broker_service::service::inquiry::why;
+use proto_page::events::{self, Answers};
+use proto_page::inquiry::Inquiry;
 use proto_runtime::process::clock::now_ms;
 use proto_status::cluster::Cluster;
 use proto_status::findings::{Finding, Rule};
 use proto_status::history::{Answer, Entry, Kind, NoteKind, Question};
-use proto_status::page::events::{self, Answers};
-use proto_status::page::inquiry::Inquiry;
 
 use super::cluster::Asker;
 use super::{is_up, peers};
-use crate::controller::lost_broker;
-use crate::service::inquiry::why;
 
 pub(super) struct Reasons<'a> {
     pub(super) asker: &'a Asker,

@@ -1,13 +1,13 @@
 //! The page of a topic's settings.
 
 use broker_common::config::describe::describe_topic;
+use broker_service::service::Broker;
+use proto_page::{Cell, Page, Query, Table};
 use proto_security::secrets::shown_value;
 use proto_status::findings::Level;
-use proto_status::page::{Cell, Page, Query, Table};
 use tokio::time::timeout;
 
 use super::cluster::ANSWER_TIMEOUT;
-use crate::service::Broker;
 
 /// Sources of DescribeConfigs.
 const OF_TOPIC: i8 = 1;

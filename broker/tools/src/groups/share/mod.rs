@@ -7,6 +7,10 @@ mod requests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kafka_record_tools::errors::{Failure, format_exception};
+use kafka_record_tools::shared::listing::has_incomplete_list;
+use kafka_record_tools::shared::listing::list_all_groups;
+use kafka_record_tools::shared::options::{AdminClient, Tool, on_standard_error, parse};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::messages::share_group_describe::{DescribedGroup, Member};
@@ -20,10 +24,6 @@ use super::print_error;
 use super::reset::{clamp_to_log, current_offsets, named_partitions, offsets_at_time};
 use super::table::{format_known, format_partitions, format_table};
 use super::time::parse_date_time;
-use crate::errors::{Failure, format_exception};
-use crate::shared::listing::has_incomplete_list;
-use crate::shared::listing::list_all_groups;
-use crate::shared::options::{AdminClient, Tool, on_standard_error, parse};
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 

@@ -1,9 +1,9 @@
 //! The flags of `kafka-share-groups`, and which of them go together.
 
 use broker_common::flags::{Table, flag, may_take, options, takes_value};
+use kafka_record_tools::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
 
 use crate::groups::options::{ACTIONS, Action};
-use crate::shared::options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, split_list};
 
 pub(super) const ABOUT: &str = "This tool helps to list, describe, reset and delete share groups.";
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kafka_record_tools::errors::{Failure, message};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::delete_share_group_offsets::{
     self as delete, DeleteShareGroupOffsetsRequest,
@@ -12,8 +13,6 @@ use proto::kafka::messages::describe_share_group_offsets::{
 use proto::kafka::messages::share_group_describe::{DescribedGroup, ShareGroupDescribeRequest};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::TopicPartition;
-
-use crate::errors::{Failure, message};
 
 /// Returns `None` if there is no share group of this name.
 pub(super) async fn describe(

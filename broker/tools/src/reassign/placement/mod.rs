@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
+use kafka_record_tools::errors::{self, Failure};
 use proto::kafka::ErrorCode;
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::admin::{AdminError, Resource};
@@ -27,7 +28,6 @@ use self::throttle::{Throttle, report_leftovers, throttled_topics};
 use super::bootstrap::send_reassignments;
 use super::plan::{Replicas, planned_moves};
 use super::planner::{Broker, Change, Goal, Layout, Plan, plan};
-use crate::errors::{self, Failure};
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 

@@ -8,10 +8,10 @@ use broker_common::config::node::{Address, Node, ROLES};
 use broker_common::config::roles::{SESSION_TIMEOUT, ZOOKEEPER_TIMEOUT, cluster_keys};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol, keys};
 use broker_common::node::storage::FormattedNode;
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::options::split_list;
 use proto::java::properties::{Properties, escape_value};
 
-use crate::errors::Failure;
-use crate::shared::options::split_list;
 use crate::storage::{PEER_PORTS, to_failure, to_settings};
 
 pub(super) const ZOOKEEPER_FILE: &str = "zoo.cfg";

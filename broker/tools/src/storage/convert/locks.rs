@@ -6,11 +6,10 @@ use std::path::Path;
 
 use broker_common::config::node::Node;
 use broker_common::node::quorum_dir;
+use kafka_record_tools::errors::Failure;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, Flock, FlockArg, fcntl};
 use nix::libc;
-
-use crate::errors::Failure;
 
 const LOCK_FILE: &str = ".lock";
 

@@ -20,14 +20,14 @@ use broker_common::node::storage::{
     self, CONVERTED_TO, FormattedNode, INITIAL_VOTERS, StorageError,
 };
 use broker_common::node::{self, read_if_exists};
+use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::argparse::Arguments;
 use nix::unistd::geteuid;
 use proto_status::control::owner_of;
 
 use self::configs::{BROKER_FILE, Configs, ZOOKEEPER_FILE};
 use self::quorum_data::QuorumData;
 use super::{ALLOW_OPEN_ZOOKEEPER, EXECUTE, PEER_PORTS, TO, read_file, to_failure, to_settings};
-use crate::errors::Failure;
-use crate::shared::argparse::Arguments;
 
 /// The folders of a node with their `meta.properties`, the metadata directory first.
 type Folders = Vec<(PathBuf, MetaProperties)>;

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 
 use broker_common::config::node::Node;
 use broker_common::node::{self, quorum_dir};
+use kafka_record_tools::errors::Failure;
 use proto_runtime::process::folders;
 
 use super::taken_error;
-use crate::errors::Failure;
 use crate::storage::to_failure;
 
 /// The folder of the snapshots and transaction logs.

@@ -20,7 +20,7 @@ use proto::zk::request::ConnectRequest;
 use proto::zk::response::ConnectResponse;
 use proto_client::zk_client::{ClientConfig, Login, ZkClient};
 use proto_security::tls::{Connector, Duplex, Password, Settings, StoreSettings};
-use zk_server::ids::SessionId;
+use zk_service::ids::SessionId;
 
 use super::quorum::{CONTROLLERS, await_line, format_cluster, start_all};
 use super::{read_tree, tool, write_first_record};
@@ -340,7 +340,7 @@ fn session_cannot_be_taken_with_its_id_alone() {
             });
             granted.unwrap().0
         };
-        assert_eq!(resume(&zk_server::session::id::password(SessionId(session))), 0);
+        assert_eq!(resume(&zk_service::session::id::password(SessionId(session))), 0);
         assert_eq!(resume(&password), session);
     }
 }

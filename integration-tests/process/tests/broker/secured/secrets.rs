@@ -108,7 +108,7 @@ fn broker_secrets() -> String {
 }
 
 fn zookeeper_secrets() -> String {
-    marked(zk_server::config::keys::all().map(|key| key.name))
+    marked(zk_service::config::keys::all().map(|key| key.name))
 }
 
 #[test]

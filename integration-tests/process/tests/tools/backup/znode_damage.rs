@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use harness::rng::{Rng, seed};
-use zk_server::tools::backup::files::{Folders, back_up, check_source, verify};
+use zk_tools::backup::files::{Folders, back_up, check_source, verify};
 
 use super::znode_files::{EPOCH, log, write_snapshot};
 use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
@@ -170,7 +170,7 @@ fn run_that_ended_before_its_manifest_is_continued() {
     fs::create_dir(&source).unwrap();
     let manifest = backup.join("backup.json");
     let folders = Folders::new(&source, &source);
-    zk_server::tools::backup::files::back_up(&folders, dir.path(), None).unwrap_err();
+    zk_tools::backup::files::back_up(&folders, dir.path(), None).unwrap_err();
     let empty = fs::read(&manifest).unwrap();
 
     write_snapshot(&source, EPOCH);

@@ -8,8 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::txn::{SetDataTxn, TxnHeader};
-use zk_server::store::txnlog::push_record;
-use zk_server::store::{Compression, DatabaseSettings, RealDisk, Snapshots};
+use zk_service::store::txnlog::push_record;
+use zk_service::store::{Compression, DatabaseSettings, RealDisk, Snapshots};
 
 use super::{assert_lines, assert_refused, text, zk_backup};
 

@@ -14,7 +14,7 @@ use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
 use proto::zk::txn::{CreateTxn, TxnHeader};
-use zk_server::store::txnlog::push_record;
+use zk_service::store::txnlog::push_record;
 
 use super::znode_files::{log, write_snapshot};
 use super::znodes::{OWNER, SEQUENTIAL, connect, content, create, delete, set, set_acl};

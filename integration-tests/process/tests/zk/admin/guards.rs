@@ -4,7 +4,7 @@ use harness::proc::exchange;
 use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
 use proto::zk::request::CreateRequest;
-use zk_server::auth::digest;
+use zk_service::auth::digest;
 
 use super::{RESTORE, SHED, SNAPSHOT, Side, root_acl};
 

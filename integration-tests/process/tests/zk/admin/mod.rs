@@ -23,8 +23,8 @@ use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::acl::{Acl, Id, perms};
 use proto::zk::request::{CreateRequest, PathWatchRequest, SetAclRequest, SetDataRequest};
-use zk_server::ids::Zxid;
-use zk_server::store::{DatabaseSettings, RealDisk, snapshot};
+use zk_service::ids::Zxid;
+use zk_service::store::{DatabaseSettings, RealDisk, snapshot};
 
 const VERSION: &str = "3.10.0";
 const SNAPSHOT: &str = "/commands/snapshot";
@@ -294,7 +294,7 @@ fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
             &[auth("ip"), from],
             &[auth("ip 10.1.2.3")],
         ];
-        let hash = zk_server::auth::digest::generate(Default::default(), "admin:secret");
+        let hash = zk_service::auth::digest::generate(Default::default(), "admin:secret");
         let whole = Acl::new(perms::ALL, Id::new("digest", &hash));
         let part = Acl::new(perms::ALL & !perms::DELETE, Id::new("digest", &hash));
         let address = Acl::new(perms::ALL, Id::new("ip", "10.1.2.3"));

@@ -10,9 +10,9 @@ use proto::zk::error::ErrorCode;
 use proto::zk::multi::next_header;
 use proto::zk::request::CreateMode;
 use proto::zk::response::{PathResponse, StatResponse};
-use zk_server::ids::SessionId;
-use zk_server::tree::ephemeral::{CONTAINER_OWNER, ttl_owner};
-use zk_server::tree::txn::{Body, Kind, Record};
+use zk_service::ids::SessionId;
+use zk_service::tree::ephemeral::{CONTAINER_OWNER, ttl_owner};
+use zk_service::tree::txn::{Body, Kind, Record};
 
 use super::committed_reads::stat_is;
 use crate::ensemble::model::Model;

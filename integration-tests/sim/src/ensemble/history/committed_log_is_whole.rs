@@ -1,6 +1,6 @@
 //! The transactions that a server would send as DIFF have no gap (ZOOKEEPER-4925).
 
-use zk_server::ids::ServerId;
+use zk_service::ids::ServerId;
 
 use super::{COMMITTED_LOG_IS_WHOLE, Judgement, broken};
 use crate::ensemble::facts::Facts;

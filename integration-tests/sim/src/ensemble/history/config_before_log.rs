@@ -1,6 +1,6 @@
 //! A reconfiguration is in a file before it is in the log.
 
-use zk_server::ids::ServerId;
+use zk_service::ids::ServerId;
 
 use super::{CONFIG_BEFORE_LOG, Judgement, broken};
 

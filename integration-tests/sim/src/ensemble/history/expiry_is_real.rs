@@ -1,6 +1,6 @@
 //! A session that is reported as over is over (ClickHouse#116690).
 
-use zk_server::ids::{Epoch, SessionId};
+use zk_service::ids::{Epoch, SessionId};
 
 use super::{EXPIRY_IS_REAL, Judgement, broken};
 use crate::ensemble::facts::{Facts, epoch_of};

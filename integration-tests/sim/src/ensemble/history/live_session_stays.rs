@@ -1,7 +1,7 @@
 //! A live client keeps its session wherever Apache's servers keep it. There a session has its whole timeout from each
 //! message that reaches a leader, and from the start of each leader.
 
-use zk_server::ids::SessionId;
+use zk_service::ids::SessionId;
 
 use super::{Judgement, LIVE_SESSION_STAYS, broken};
 

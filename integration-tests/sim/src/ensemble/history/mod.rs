@@ -33,7 +33,7 @@ use session_order::in_order;
 pub use sync_is_whole::abandoned;
 use synced_reads::synced;
 use watch_rules::{missed_watches, unwatched};
-use zk_server::ids::SessionId;
+use zk_service::ids::SessionId;
 
 use crate::coverage::Counts;
 

@@ -5,7 +5,7 @@ use proto::buf::Reader;
 use proto::jute::Jute;
 use proto::zk::error::ErrorCode;
 use proto::zk::response::ReplyHeader;
-use zk_server::ids::SessionId;
+use zk_service::ids::SessionId;
 
 use super::{Judgement, ONE_HOLDER, broken};
 use crate::ensemble::facts::Facts;

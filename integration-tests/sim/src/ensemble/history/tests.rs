@@ -8,7 +8,7 @@ use proto::zk::request::CreateMode;
 use proto::zk::stat::Stat;
 use proto::zk::txn::TxnHeader;
 use proto::zk::watch::{EventType, WatcherEvent};
-use zk_server::ids::{Epoch, ServerId, SessionId};
+use zk_service::ids::{Epoch, ServerId, SessionId};
 
 use super::super::plan::Plan;
 use super::*;

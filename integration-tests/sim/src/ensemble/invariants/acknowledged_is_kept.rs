@@ -1,7 +1,7 @@
 //! Acknowledged means kept: a write that was acknowledged to a client is in the history of every leader of a
 //! later epoch, and at the end on every server.
 
-use zk_server::ids::Epoch;
+use zk_service::ids::Epoch;
 
 use super::{Facts, Seen, Verdict};
 

@@ -2,7 +2,7 @@
 //! that moment, so that every later leader has it. A reconfiguration is held by a quorum of the
 //! configuration before it, too, and so is the epoch of a leader that serves.
 
-use zk_server::ids::{Epoch, ServerId};
+use zk_service::ids::{Epoch, ServerId};
 
 use super::{Facts, Seen, Verdict, epoch_of};
 

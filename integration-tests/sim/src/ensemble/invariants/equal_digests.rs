@@ -1,6 +1,6 @@
 //! Equal digests: after a transaction the tree is the same on every server, byte for byte.
 
-use zk_server::ids::ServerId;
+use zk_service::ids::ServerId;
 
 use super::{Facts, Seen, Verdict};
 

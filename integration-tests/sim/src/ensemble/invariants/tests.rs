@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use zk_server::ids::{Epoch, ServerId, SessionId};
+use zk_service::ids::{Epoch, ServerId, SessionId};
 
 use super::super::facts::Proposal;
 use super::super::plan::Plan;
@@ -157,7 +157,7 @@ fn a_minority_commits_nothing_and_a_new_configuration_needs_the_old_one_too() {
     let plan = Plan { voters: 6, ..Plan::calm(0) };
     let mut config = plan.view().config().clone();
     config.servers.retain(|server| ![2, 3].contains(&server.id));
-    facts.configs.insert(z(1, 4), zk_server::quorum::View::new(config));
+    facts.configs.insert(z(1, 4), zk_service::quorum::View::new(config));
     facts.proposals.get_mut(&z(1, 4)).unwrap().config = z(1, 4);
     assert!(matches!(agreement(&facts), Verdict::Broken(_)));
     facts.durable.extend([4, 5].map(|id| (ServerId(id), z(1, 4))));

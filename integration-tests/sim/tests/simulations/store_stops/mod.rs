@@ -149,7 +149,7 @@ fn snap_for_a_damaged_member_survives_every_stop() {
 #[cfg(debug_assertions)]
 #[test]
 fn stops_find_a_missing_sync_and_a_wrong_order() {
-    use zk_server::mutants::{self, Mutant};
+    use zk_service::mutants::{self, Mutant};
 
     for mutant in [Mutant::SkipSync, Mutant::TrustUnsyncedLog, Mutant::EpochBeforeHistory] {
         mutants::set(Some(mutant));

@@ -5,12 +5,12 @@ use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::acl::Acl;
 use proto::zk::txn::{CreateTxn, TxnDigest, TxnHeader};
-use zk_server::ids::{Epoch, Zxid};
-use zk_server::store::DatabaseSettings;
-use zk_server::store::dropped::Replacement;
-use zk_server::store::epochs::EpochFile;
-use zk_server::store::orders::DiskOrder;
-use zk_server::tree::Database;
+use zk_service::ids::{Epoch, Zxid};
+use zk_service::store::DatabaseSettings;
+use zk_service::store::dropped::Replacement;
+use zk_service::store::epochs::EpochFile;
+use zk_service::store::orders::DiskOrder;
+use zk_service::tree::Database;
 
 /// A step that the log thread gets as orders. Each transaction creates a znode.
 #[derive(Debug, Clone, Copy)]

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use harness::rng::Rng;
 use sim::disk::{Folder, Moment, SimDisk, Stop};
-use zk_server::ids::Zxid;
-use zk_server::store::orders::DiskOrder;
-use zk_server::store::scrub::{self, Meter, Verdict};
-use zk_server::store::txnlog::Synced;
-use zk_server::store::{Job, JobRunner, Store, StoreConfig, Worker};
+use zk_service::ids::Zxid;
+use zk_service::store::orders::DiskOrder;
+use zk_service::store::scrub::{self, Meter, Verdict};
+use zk_service::store::txnlog::Synced;
+use zk_service::store::{Job, JobRunner, Store, StoreConfig, Worker};
 
 use super::model::{Model, State, Step, creation_record, database_settings};
 

@@ -1,8 +1,8 @@
 //! The viewers that may read records. The page has no login, and reads with the broker's own rights.
 
 use broker_common::config::KafkaConfig;
+use proto_page::{Audience, Viewer};
 use proto_status::http::host::is_own_name;
-use proto_status::page::{Audience, Viewer};
 
 const KEY: &str = "metrics.http.records";
 

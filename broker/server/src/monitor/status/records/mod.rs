@@ -8,9 +8,9 @@ use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto_client::kafka_client::Connection;
+use proto_page::records::{Leaders, Records};
+use proto_page::{Page, Query, Site};
 use proto_status::cluster::{Cluster, Topic};
-use proto_status::page::records::{Leaders, Records};
-use proto_status::page::{Page, Query, Site};
 use tokio::time::timeout;
 
 use super::cluster::{ANSWER_TIMEOUT, Asker};

@@ -1,0 +1,151 @@
+//! Checks that a list from the brokers is complete.
+//!
+//! A new controller sends the brokers before the topics, and Apache's broker answers in between. Its logs show that topics
+//! are missing. A list of groups or transactions leaves out those whose coordinator is away, and has no error code for it.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use broker_common::clock::Clock;
+use broker_common::names::OFFSETS_TOPIC;
+use broker_common::recover_orders::COMMAND;
+use proto::kafka::Str;
+use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
+use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
+use proto::kafka::messages::metadata::MetadataResponse;
+use proto::kafka::types::Tags;
+use proto_client::kafka_client::admin::WithLogs;
+use proto_client::kafka_client::offsets::TopicPartition;
+use proto_client::kafka_client::{CallError, Cluster, Connection};
+use proto_runtime::format::text::format_first_names;
+
+use crate::errors::Failure;
+
+/// Time to wait for the topics of a broker's logs. Logs can also outlive their topic.
+const TOPICS_WAIT_MS: u64 = 5_000;
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+static HAS_INCOMPLETE_LIST: AtomicBool = AtomicBool::new(false);
+
+/// Whether this process has used a list that is known to be incomplete. The tool prints what it has, and then fails.
+pub fn has_incomplete_list() -> bool {
+    HAS_INCOMPLETE_LIST.load(Ordering::Acquire)
+}
+
+/// The partitions of which a broker has logs.
+#[derive(Default)]
+pub(crate) struct Logs {
+    pub(crate) partitions: BTreeSet<TopicPartition>,
+    /// `false` if the broker is too old, refuses this user, or has a failed directory
+    pub(crate) is_complete: bool,
+}
+
+pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Logs, CallError> {
+    let mut logs = Logs::default();
+    if broker.version_of::<DescribeLogDirsRequest>().is_ok() {
+        let dirs = broker.describe_log_dirs(WithLogs::All, Tags::default()).await?.results;
+        // A refusal has no directories. Before version 3 it has no error code either.
+        logs.is_complete = !dirs.is_empty() && dirs.iter().all(|dir| dir.error_code.is_none());
+        for topic in dirs.iter().flat_map(|dir| &dir.topics) {
+            logs.partitions.extend(
+                topic.partitions.iter().map(|one| (topic.name.clone(), one.partition_index)),
+            );
+        }
+    }
+    Ok(logs)
+}
+
+/// Returns the metadata of all topics. If a broker with logs lists no topic, this function waits, and then reports that.
+pub async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse, CallError> {
+    let clock = Clock::start();
+    loop {
+        let metadata = cluster.fetch_metadata(None).await?;
+        if !metadata.topics.is_empty() {
+            return Ok(metadata);
+        }
+
+        let broker = cluster.connect_any().await?;
+        let stored: BTreeSet<Str> =
+            fetch_logs(&broker).await?.partitions.into_iter().map(|(topic, _)| topic).collect();
+        let hidden = cluster.find_hidden(&stored).await?;
+        if stored.is_subset(&hidden) {
+            return Ok(metadata);
+        }
+
+        if clock.uptime_ms() >= TOPICS_WAIT_MS {
+            HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
+            eprintln!(
+                "Error: {} lists no topics, but has logs of {}. The controller has not sent it the topics yet, or \
+                 ZooKeeper no longer has them.",
+                broker.address(),
+                format_first_names(stored.difference(&hidden).map(Str::to_string))
+            );
+            return Ok(metadata);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Counts the partitions of a topic that no running broker leads.
+pub(crate) fn count_leaderless(metadata: &MetadataResponse, topic: &str) -> usize {
+    let found = metadata.topics.iter().filter(|one| one.name.as_deref() == Some(topic));
+    let leaders = found.flat_map(|one| &one.partitions).map(|one| one.leader_id);
+    leaders.filter(|id| metadata.brokers.iter().all(|broker| broker.node_id != *id)).count()
+}
+
+/// Returns the running brokers, and reports if some of the `items` in an internal topic have no coordinator among them.
+pub async fn list_coordinators(
+    cluster: &mut Cluster,
+    topic: &str,
+    items: &str,
+) -> Result<Vec<i32>, CallError> {
+    // A request that names an internal topic makes old brokers create it.
+    let metadata = fetch_all_topics(cluster).await?;
+    let count = count_leaderless(&metadata, topic);
+    if count > 0 {
+        HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
+        eprintln!(
+            "Error: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
+             have their replicas. {COMMAND} shows the other choices."
+        );
+    }
+    Ok(metadata.brokers.iter().map(|broker| broker.node_id).collect())
+}
+
+/// Returns the groups of all brokers that have these states and types, sorted by name.
+pub async fn list_all_groups(
+    cluster: &mut Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<ListedGroup>, Failure> {
+    let mut groups = Vec::new();
+    for id in list_coordinators(cluster, OFFSETS_TOPIC, "groups").await? {
+        let broker = cluster.connect_broker(id).await?;
+        for (what, filter, since) in [("states", states, 4), ("types", types, 5)] {
+            if !filter.is_empty() && broker.version_of::<ListGroupsRequest>()? < since {
+                let at = broker.address();
+                return Err(Failure(format!("the broker {at} does not tell the {what} of groups")));
+            }
+        }
+        groups.extend(cluster.list_groups(&broker, states, types).await?);
+    }
+
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    Ok(groups)
+}
+
+/// Java: `ToolsUtils.prettyPrintTable`.
+pub fn print_table(headers: &[&str], rows: &[Vec<String>]) {
+    let width = |column: usize| {
+        let cells = rows.iter().map(|row| row[column].chars().count());
+        cells.chain([headers[column].len()]).max().unwrap_or_default()
+    };
+    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
+    let headers = headers.iter().map(|header| (*header).to_owned()).collect();
+    for row in std::iter::once(&headers).chain(rows) {
+        let cells = row.iter().zip(&widths);
+        let line: String = cells.map(|(cell, width)| format!("{cell:width$}\t")).collect();
+        println!("{line}");
+    }
+}

@@ -1,0 +1,67 @@
+//! Collects the offers of replicas on a full disk to leave their ISRs, and of damaged leaders to hand over, and has them written.
+#![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker_cluster::log_election::full_disk::withdraw;
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use broker_storage::partition::Withdrawal;
+use tracing::debug;
+
+use super::Broker;
+
+const ROUND_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Once, within a tokio runtime.
+pub fn start(broker: &Arc<Broker>) {
+    tokio::spawn(run(broker.clone()));
+}
+
+async fn run(broker: Arc<Broker>) {
+    // a leader's offer has to be settled, even if its disk has room again
+    let mut has_offers = false;
+    loop {
+        tokio::time::sleep(ROUND_INTERVAL).await;
+        // an offer stops a leader's producers until ZooKeeper has answered
+        let Ok(client) = broker.zk.client() else { continue };
+        if !broker.zk.is_connected() {
+            continue;
+        }
+
+        let mut offers = Vec::new();
+        if broker.shards().tolerates_full_disks() {
+            offers = broker.replicas.withdrawals_without_log();
+        }
+        if has_offers || broker.shards().has_full_dir() || broker.shards().has_damage_handover() {
+            offers.extend(broker.replicas.offer_withdrawals().await);
+        }
+
+        offers.retain(|(partition, offer)| may_apply(&broker, partition, offer));
+        has_offers = !offers.is_empty();
+        match withdraw(&client, BrokerId(broker.id), offers).await {
+            Ok(kept) => {
+                let cancelled = broker.shards().run_on_each(kept, |partition, epoch| {
+                    partition.cancel_handover(epoch);
+                    Ok(())
+                });
+                if cancelled.await.is_err() {
+                    return;
+                }
+            }
+            // the session's owner logs its end
+            Err(error) => debug!("Replicas on a full disk cannot leave their ISRs: {error}"),
+        }
+    }
+}
+
+/// Whether ZooKeeper has to be asked. A follower repeats its offer for as long as it has no room.
+fn may_apply(broker: &Broker, partition: &TopicPartition, offer: &Withdrawal) -> bool {
+    let image = broker.metadata.load();
+    let topic = image.topic(&partition.topic);
+    let known = topic.and_then(|topic| topic.partitions.get(&partition.partition));
+    let is_in_isr =
+        known.is_some_and(|known| known.isr.len() > 1 && known.isr.contains(&broker.id));
+    is_in_isr || offer.is_of_leader()
+}

@@ -49,6 +49,7 @@ impl Lockers {
                 ticket: Ticket::default(),
                 holder: holder.clone(),
                 holds: false,
+                given_back: None,
                 turns: turns.clone(),
                 stop: stop.clone(),
                 expired: 0,
@@ -89,6 +90,8 @@ struct Locker {
     holder: Arc<AtomicUsize>,
     /// it is this one
     holds: bool,
+    /// the znode of its last turn, whose deletion it has sent
+    given_back: Option<String>,
     turns: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
     expired: u64,
@@ -140,6 +143,10 @@ impl Locker {
                         return Err(Gone);
                     }
                 }
+                // After a lost reply, the next server may still list a znode whose deletion the others have seen.
+                Some(0) if self.given_back.as_deref() == Some(queue[0]) => {
+                    delete_turn(client, queue[0])?
+                }
                 Some(0) => self.hold(client, queue[0])?,
                 Some(place) => self.wait_for(client, queue[place - 1])?,
             }
@@ -151,20 +158,18 @@ impl Locker {
     fn hold(&mut self, client: &mut ZkClient, name: &str) -> Result<(), Gone> {
         if !self.holds {
             let before = self.holder.swap(self.number, Ordering::SeqCst);
-            assert_eq!(before, 0, "{before} and {} have the lock", self.number);
+            assert_eq!(
+                before, 0,
+                "{before} and {} have the lock, the latter with {name}",
+                self.number
+            );
             self.holds = true;
         }
         client.synced(LOCK)?;
         self.release();
         self.turns.fetch_add(1, Ordering::AcqRel);
-        let path = &format!("{LOCK}/{name}");
-        let delete = DeleteRequest { path, version: -1 };
-        let deleted = client.call(OpCode::Delete, &delete.to_vec())?.0;
-        pace_load(PAUSE);
-        match deleted {
-            0 => Ok(()),
-            _ => Err(Gone),
-        }
+        self.given_back = Some(name.to_owned());
+        delete_turn(client, name)
     }
 
     fn release(&mut self) {
@@ -180,5 +185,16 @@ impl Locker {
         let (err, _) = client.call(OpCode::Exists, &request.to_vec())?;
         while err == 0 && !self.stopped() && !client.wait_event()? {}
         Ok(())
+    }
+}
+
+fn delete_turn(client: &mut ZkClient, name: &str) -> Result<(), Gone> {
+    let path = &format!("{LOCK}/{name}");
+    let delete = DeleteRequest { path, version: -1 };
+    let deleted = client.call(OpCode::Delete, &delete.to_vec())?.0;
+    pace_load(PAUSE);
+    match deleted {
+        0 => Ok(()),
+        _ => Err(Gone),
     }
 }

@@ -10,6 +10,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
+use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
@@ -65,6 +66,11 @@ impl ThreadSlot {
 
     /// Runs a task there to its end.
     pub fn spawn(self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// Without the box, the outer future would have room for two copies of the task, and be compiled for each kind.
+    fn spawn_boxed(self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
         let runtime = self.runtime.clone();
         runtime.spawn(async move {
             task.await;

@@ -218,11 +218,12 @@ impl Produce {
 
     /// Sorts out what cannot be appended, and gives the rest.
     fn precheck_partitions(&mut self, request: ProduceRequest) -> Vec<AppendItem> {
-        let image = self.call.broker.metadata.load_full();
+        let image = self.call.broker.metadata.load();
         let names = request.topic_data.iter().map(|topic| &topic.name);
         let denied = self.call.denied_names(Operation::Write, ResourceType::Topic, names);
         let transactional_id = request.transactional_id.is_some();
         let mut items = Vec::with_capacity(1);
+        self.response.responses.reserve_exact(request.topic_data.len());
         for topic in request.topic_data {
             let mut partitions = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
@@ -333,6 +334,7 @@ impl Produce {
         let broker = &self.call.broker;
         // While the lease is in doubt, a refusal would leave a gap in the producer's sequence.
         if self.acks != 0
+            && !broker.lease.is_valid()
             && !broker.lease.is_renewal_late()
             && !broker.may_acknowledge(topic, data.index)
         {

@@ -237,6 +237,8 @@ impl Connection {
         last_active: &mut Instant,
         mut idle: Pin<&mut Sleep>,
     ) -> Poll<CloseReason> {
+        // One reading is exact enough, because this loop soon gives way to other tasks.
+        let mut clock = LazyClock::default();
         loop {
             let is_done = match self.make_progress(cx) {
                 Ok(is_done) => is_done,
@@ -257,7 +259,7 @@ impl Connection {
 
             match self.poll_wait(cx) {
                 Poll::Ready(Ok(())) => {
-                    *last_active = Instant::now();
+                    *last_active = clock.now().into();
                     self.activity.touch(last_active.into_std());
                     continue;
                 }

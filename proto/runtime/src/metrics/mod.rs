@@ -18,6 +18,7 @@ impl Counter {
         Self(AtomicU64::new(0))
     }
 
+    #[inline]
     pub fn add(&self, delta: u64) {
         self.0.fetch_add(delta, Ordering::Relaxed);
     }

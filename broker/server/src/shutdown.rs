@@ -160,6 +160,10 @@ async fn hand_over(broker: &Arc<Broker>, awaited: &watch::Sender<Awaited>) {
                 info!("Remaining partitions to move: {}", left.len());
                 awaited.send_replace(Awaited::Followers(followers));
             }
+            // The next try follows at once.
+            Err(why) if has_new_controller(&broker.metadata.load_full()) => {
+                info!("controlled shutdown: {why}");
+            }
             Err(why) => warn!("controlled shutdown: {why}"),
         }
 

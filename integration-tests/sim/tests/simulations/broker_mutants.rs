@@ -63,7 +63,8 @@ fn broker_that_serves_batches_unchecked() {
 #[test]
 #[ignore = "further seeds"]
 fn broker_that_takes_its_first_segment_for_its_start() {
-    let properties = [sim::brokers::rot::RULE, "InSyncHasAll", "CommitsAreKept"];
+    let properties =
+        [sim::brokers::rot::RULE, "InSyncHasAll", "CommitsAreKept", "ReplicasMatchModel"];
     is_found(Mutant::OverlookLostStart, "rotting-cards", &properties);
 }
 

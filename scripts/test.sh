@@ -24,6 +24,8 @@ cd "$root" || exit 1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 logs=$target/test-logs
 export TEST_SKIP_FILE=$logs/skipped RUST_BACKTRACE=${RUST_BACKTRACE:-1}
+# An incremental build takes longer the first time, and needs more memory.
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 
 stages="fmt          source format
 deny         licences, sources and forbidden crates among the dependencies

@@ -45,6 +45,7 @@ class Job:
     # Whether it runs all unit tests of a crate. Those are never deferred.
     is_whole_program: bool = False
     is_deferred: bool = False
+    runs_alone: bool = False
     process: subprocess.Popen = None
     started: float = 0
     ended: float = 0
@@ -101,12 +102,15 @@ def find_jobs(options):
     # Only the tests of Rust can be marked as ignored.
     if options.ignored:
         jobs.clear()
+    samples = read_long_tests()["ignored"]
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "internals": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
         left_out = [] if options.all else list_tests(program, "--ignored")
         if options.ignored:
             left_out = [test for test in tests if test not in left_out]
+        else:
+            left_out = [test for test in left_out if f"{name}::{test}" not in samples]
         left_out += [test for test in tests if f"{name}::{test}" in options.skip]
         if stage == "unit" or name == "sim":
             command = [program, "--test-threads=2", "--include-ignored", "--exact", *(f"--skip={test}" for test in left_out)]
@@ -160,13 +164,16 @@ def write_basic_record(jobs, options):
 def choose_jobs(jobs, options):
     """Returns the jobs to start in this part. The long ones come first, because at the end they would leave cores idle."""
     long = read_long_tests()
-    slow = long["extended"]
+    slow = long["extended"] + long["ignored"]
     if options.part == "basic":
         jobs = [job for job in jobs if job.stage != "clients" and position(job, slow) == len(slow)]
     elif options.part == "extended":
         done = read_basic_record(options)
         jobs = [job for job in jobs if job.name not in done]
-    return sorted(jobs, key=lambda job: position(job, slow + long["basic"]))
+
+    for job in jobs:
+        job.runs_alone = position(job, long["alone"]) < len(long["alone"])
+    return sorted(jobs, key=lambda job: (not job.runs_alone, position(job, slow + long["basic"])))
 
 
 class IdleCores:
@@ -271,7 +278,9 @@ def run(jobs, options):
                 if finish(job, f"{ended + 1}/{len(jobs)}", options):
                     running.remove(job)
             has_room = idle.sample() >= 0.5 or len(running) < min_jobs
-            if waiting and has_room and len(running) < max_jobs:
+            # Such jobs come first, so none starts next to another job.
+            is_reserved = any(job.runs_alone for job in running)
+            if waiting and has_room and not is_reserved and len(running) < max_jobs:
                 start(waiting[0], options)
                 running.append(waiting.pop(0))
             else:

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use harness::proc::{Finished, Port, binary, exchange, repo_root, run, target_dir};
 
-use crate::healthy::{assert_no_warning, wait_for_no_finding};
+use crate::healthy::{assert_no_finding, assert_no_warning};
 
 /// Programs of every Debian machine, as far as the scripts need them before they build.
 const TOOLS: [&str; 16] = [
@@ -233,11 +233,9 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
         assert!(finished.stdout.contains(part), "{part}: {finished:?}");
     }
     assert!(exchange(zk.addr(), b"srvr").starts_with(b"Zookeeper version: "));
-    wait_for_no_finding(|| {
-        let mut doctor = machine.command("kafka-doctor.sh", &[]);
-        doctor.args(["--json", "--config"]).arg(machine.file("data"));
-        run(doctor, b"")
-    });
+    let mut doctor = machine.command("kafka-doctor.sh", &[]);
+    doctor.args(["--json", "--config"]).arg(machine.file("data"));
+    assert_no_finding(&run(doctor, b""));
     assert_no_warning(&machine.file("data/logs"));
     let stopped = started.stop();
     for name in ["zk-server", "broker"] {

@@ -1,18 +1,18 @@
 //! Assertions for servers that were set up by the manual: the doctor finds nothing, and the logs have no warning.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test: reads logs")]
-#![allow(clippy::print_stdout, reason = "a failed test shows the findings")]
 
 use std::path::Path;
 
-use harness::proc::{Finished, target_dir, wait_until};
+use harness::proc::{Finished, target_dir};
 use serde_json::Value;
 
 /// Checks of the hardware and the load of the machine that runs the tests.
 const HARDWARE_CHECKS: [&str; 8] =
     ["disk", "fs-errors", "power", "files", "swap", "oom", "fsync", "wear"];
-/// Parts of the warnings about a machine that is busy with other tests. A new session waits for ZooKeeper's sync.
-const LOAD_WARNINGS: [&str; 3] =
-    ["fsync-ing the write ahead log", "stood still", "no ZooKeeper server answers yet"];
+/// Parts of the warnings about a machine with a slow disk, or with other work.
+const LOAD_WARNINGS: [&str; 2] = ["fsync-ing the write ahead log", "stood still"];
+/// The warning about a second election. The manual explains it for members that start at the same time.
+const SECOND_ELECTION: &str = "a new election follows";
 
 /// Returns the findings in the doctor's `--json` that concern the setup.
 #[track_caller]
@@ -27,14 +27,12 @@ pub(crate) fn findings(doctor: &Finished) -> Vec<Value> {
     findings
 }
 
-/// Repeats a run of the doctor, because a server on a busy machine can miss its deadline.
+/// A test that calls this belongs into the section `alone` of long-tests.txt, because a server on a busy machine can miss the
+/// doctor's deadline.
 #[track_caller]
-pub(crate) fn wait_for_no_finding(doctor: impl Fn() -> Finished) {
-    wait_until("a doctor without findings", || {
-        let findings = findings(&doctor());
-        println!("findings: {findings:?}");
-        findings.is_empty()
-    });
+pub(crate) fn assert_no_finding(doctor: &Finished) {
+    let findings = findings(doctor);
+    assert!(findings.is_empty(), "{findings:#?}");
 }
 
 /// Reads all files in a folder of logs.
@@ -50,7 +48,7 @@ pub(crate) fn assert_no_warning(logs: &Path) {
         names_target && line.contains("a folder that lasts")
     };
     let warnings: Vec<&str> = warnings
-        .filter(|line| !is_of_target(line))
+        .filter(|line| !is_of_target(line) && !line.contains(SECOND_ELECTION))
         .filter(|line| !LOAD_WARNINGS.iter().any(|part| line.contains(part)))
         .collect();
     assert!(warnings.is_empty(), "{logs:?}: {warnings:#?}");

@@ -36,19 +36,20 @@ fn commands_of_the_manual_run_a_cluster_that_keeps_its_records_in_volumes() {
         assert!(!log.contains(alarm), "{log}");
     }
     for doctor in ["kafka1 kafka-doctor.sh", "zoo1 zkDoctor.sh"] {
-        crate::healthy::wait_for_no_finding(|| try_compose(&format!("exec {doctor} --json")));
+        wait_until("a content doctor", || {
+            let findings = crate::healthy::findings(&try_compose(&format!("exec {doctor} --json")));
+            println!("{doctor}: {findings:?}");
+            findings.is_empty()
+        });
     }
     compose("exec zoo1 zkWhy.sh --leader");
 
-    // The console producer retries only three times, as Apache's does. A busy disk can take longer to create a log.
-    let produce =
-        |line: &str| wait_until("an accepted record", || try_compose(line).status.success());
-    produce(write);
+    compose(write);
     assert_eq!(compose(read), "hello\n");
     compose(
         "exec kafka1 kafka-topics.sh --bootstrap-server kafka1:9092 --create --topic lone --replica-assignment 3",
     );
-    produce(&write.replace("--topic test", "--topic lone"));
+    compose(&write.replace("--topic test", "--topic lone"));
 
     // New containers have only the volumes of the former ones.
     compose(down);

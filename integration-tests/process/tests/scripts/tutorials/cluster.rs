@@ -16,7 +16,7 @@ use harness::peers::broker_count;
 use harness::proc::{Finished, install, repo_root, run, skipped, target_dir, wait_until};
 use harness::zk::four_letter;
 
-use crate::healthy::{assert_no_warning, wait_for_no_finding};
+use crate::healthy::{assert_no_finding, assert_no_warning};
 use crate::tutorials::lab::show_logs;
 
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
@@ -267,11 +267,10 @@ fn cluster_of_the_manual_has_no_finding_and_no_warning() {
     wait_until("the first server to report the others", || {
         pis.on(0, "grep -r 'No quorum for' /opt/zookeeper/logs").status.success()
     });
-    // A vote that arrives just as an election ends causes a second election, with a true warning.
     for machine in 1..3 {
         pis.on(machine, zookeeper).success();
-        pis.wait_for_leader(&[0, 1, 2][..=machine]);
     }
+    pis.wait_for_leader(&[0, 1, 2]);
     let kafka = "/opt/kafka/bin/kafka-server-start.sh -daemon /opt/kafka/config/server.properties";
     for machine in 0..3 {
         pis.on(machine, kafka).success();
@@ -279,7 +278,7 @@ fn cluster_of_the_manual_has_no_finding_and_no_warning() {
     }
     pis.on(0, &format!("{TOPICS} --create --topic test --partitions 3")).success();
     pis.wait_for_recovery(0);
-    wait_for_no_finding(|| pis.on(0, "/opt/kafka/bin/kafka-doctor.sh --json"));
+    assert_no_finding(&pis.on(0, "/opt/kafka/bin/kafka-doctor.sh --json"));
     for name in NAMES {
         for logs in ["opt/zookeeper/logs", "opt/kafka/logs"] {
             assert_no_warning(&pis.dir.path().join(name).join(logs));

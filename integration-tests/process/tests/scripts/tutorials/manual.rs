@@ -4,7 +4,7 @@ use harness::machine::Machine;
 use harness::netns::{Net, unavailable};
 use harness::proc::{install, repo_root, run, skipped, target_dir};
 
-use crate::healthy::{assert_no_warning, wait_for_no_finding};
+use crate::healthy::{assert_no_finding, assert_no_warning};
 
 /// Returns the indented lines of a chapter.
 fn commands<'a>(page: &'a str, heading: &str) -> Vec<&'a str> {
@@ -38,7 +38,7 @@ fn one_machine_of_the_manual_has_no_finding_and_no_warning() {
         output = shell(line).success();
     }
     assert_eq!(output, "hello\n");
-    wait_for_no_finding(|| shell("zkDoctor.sh --json"));
+    assert_no_finding(&shell("zkDoctor.sh --json"));
     for logs in ["zookeeper/logs", "kafka/logs"] {
         assert_no_warning(&opt.join(logs));
     }

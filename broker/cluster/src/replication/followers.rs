@@ -609,7 +609,7 @@ impl Followers {
                 // The content of the log is no longer known.
                 followed.follower = None;
                 followed.leader_offsets = LeaderOffsets::UNKNOWN;
-                self.pause(partition, error, now);
+                self.count_failure(partition, error, failures_until_report(error.code()), now);
             }
         }
     }

@@ -14,7 +14,7 @@ use broker_cluster::dial::{Timeouts, dial};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
 use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
-use broker_service::net::Net;
+use broker_net::Net;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
 use proto_client::kafka_client::Security;

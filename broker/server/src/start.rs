@@ -29,6 +29,7 @@ use broker_storage::metrics::BrokerState;
 use broker_storage::shard::{
     BootNotes, ClockNote, DirFacts, Inventory, LogDirs, LogManager, LogManagerSettings,
 };
+use broker_storage::threads::spawn_task;
 use proto::java::text::trim;
 use proto_client::zk_client::{ClientConfig, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
@@ -53,7 +54,7 @@ use crate::start_error::{StartError, to_start_error};
 use broker_cluster::replication::fetchers::Fetchers;
 use broker_cluster::txn::producer_id_blocks::skip_used_ids;
 use broker_cluster::txn::{ProducerIds, ZkBlocks};
-use broker_service::net::Net;
+use broker_net::Net;
 use broker_service::service::coordinators::{attach_groups, attach_transactions};
 use broker_service::service::local_logs::BrokerLogs;
 use broker_service::service::{Broker, isr};
@@ -247,15 +248,15 @@ async fn run_broker(
     let (net_stop, net_stopped) = watch::channel(false);
     // other brokers and the controller may call as soon as the registration is seen
     net.serve(&broker, &net_stopped);
-    let membership = tokio::spawn(membership.run(events));
+    let membership = spawn_task(membership.run(events));
     let end = tokio::select! {
         started = wait_until_started(&broker, is_started) => {
             started?;
             let config = Arc::clone(&broker.config());
             if config.node.is_some() {
-                tokio::spawn(roles::announce(broker.clone(), lifetime));
+                spawn_task(roles::announce(broker.clone(), lifetime));
             }
-            tokio::spawn(dial_advertised(config, broker.cluster_id.clone(), doubtful));
+            spawn_task(dial_advertised(config, broker.cluster_id.clone(), doubtful));
             tokio::select! {
                 stop = stop_events.wait() => stop,
                 why = watch_dir_failures(&broker, failures) => Err(why),
@@ -498,10 +499,10 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
     broker_service::service::full_disk::start(broker);
     broker_service::service::repair::start(broker);
     broker_service::service::first_metadata::start(broker);
-    tokio::spawn(broker_service::service::deleted_topics::watch_outages(broker.clone()));
+    spawn_task(broker_service::service::deleted_topics::watch_outages(broker.clone()));
 
     let recovering = broker.clone();
-    tokio::spawn(async move { recovering.serve_deferred().await });
+    spawn_task(async move { recovering.serve_deferred().await });
 }
 
 /// Waits for the registration, and logs that the broker serves.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use broker_common::config::{KafkaConfig, Settings};
-use broker_service::net::Net;
+use broker_net::Net;
 use broker_service::service::Broker;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings};
 use proto::java::properties::Properties;

@@ -1,8 +1,7 @@
-//! A running broker: its shared state, the handlers of requests, and its connections.
+//! A running broker: its shared state, and the handlers of requests.
 #![warn(clippy::match_bool)]
 
 pub mod handlers;
 pub mod latch;
 pub mod loggers;
-pub mod net;
 pub mod service;

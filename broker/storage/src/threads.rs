@@ -17,6 +17,14 @@ use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 use tokio::sync::{mpsc, oneshot};
 
+/// Starts a task on the current runtime. The box lets all tasks share one copy of tokio's generic code.
+pub fn spawn_task<T: Send + 'static>(
+    task: impl Future<Output = T> + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    let task: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(task);
+    tokio::spawn(task)
+}
+
 /// Purpose of a group of threads.
 #[derive(Debug, Clone, Copy)]
 pub struct Purpose {

@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use broker_common::extensions::Extension;
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_storage::threads::spawn_task;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use proto::kafka::messages::stop_replica::{
@@ -65,7 +66,7 @@ impl Channel {
         F: Future<Output = ()> + Send + 'static,
     {
         let (sender, queue) = mpsc::channel(MAX_QUEUED_REQUESTS);
-        let task = tokio::spawn(serve(queue));
+        let task = spawn_task(serve(queue));
         Self { queue: sender, task }
     }
 

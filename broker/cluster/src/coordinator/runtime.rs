@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use broker_common::ids::LeaderEpoch;
+use broker_storage::threads::spawn_task;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::records::Compression;
@@ -105,7 +106,7 @@ impl<M: Machine> Coordinator<M> {
             shown_ms: AtomicU64::new(0),
             changed: Notify::new(),
         });
-        tokio::spawn(run_timers(Arc::downgrade(&coordinator)));
+        spawn_task(run_timers(Arc::downgrade(&coordinator)));
         coordinator
     }
 

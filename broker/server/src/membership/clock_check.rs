@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::service::Broker;
+use broker_storage::threads::spawn_task;
 use proto::kafka::extensions::znodes::CLOCK_PROBE_PREFIX;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto_runtime::process::clock::now_ms;
@@ -15,7 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) async fn start(broker: &Arc<Broker>, client: &ZkClient) {
     compare(broker, client).await;
     let broker = broker.clone();
-    tokio::spawn(async move {
+    spawn_task(async move {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if !broker.shards().clock().has_doubts() {

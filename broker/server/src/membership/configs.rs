@@ -15,6 +15,7 @@ use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use broker_service::service::Broker;
 use broker_service::service::stored_settings::{broker_entities, topic_entity};
+use broker_storage::threads::spawn_task;
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
 use proto::zk::stat::Stat;
@@ -76,14 +77,14 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
 
     let updating = broker.clone();
     let reading = broker.clone();
-    tokio::spawn(async move {
+    spawn_task(async move {
         loop {
             for (topic, _pending) in updating.stored_settings.take_outdated().await {
                 update_logs(&updating, updating.replicas.hosted_partitions_of(&topic));
             }
         }
     });
-    tokio::spawn(async move {
+    spawn_task(async move {
         loop {
             reading.stored_settings.wait_for_unknown().await;
             let count = reading.stored_settings.unknown_entities().len();
@@ -426,7 +427,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
 /// As many threads for the logs as `num.io.threads` is now. In a task of its own, which may wait for a disk.
 fn resize_shards(broker: &Arc<Broker>) {
     let broker = broker.clone();
-    tokio::spawn(async move {
+    spawn_task(async move {
         let shards = broker.shards();
         let before = shards.threads().count();
         let wanted = usize::try_from(broker.config().num_io_threads).unwrap_or(1);
@@ -447,7 +448,7 @@ fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
     for partition in partitions {
         let broker = broker.clone();
         let pending = broker.stored_settings.begin_log_update();
-        tokio::spawn(async move {
+        spawn_task(async move {
             let latest = broker.clone();
             let topic = partition.topic.clone();
             let set = broker.replicas.shards().run_on(partition, move |hosted| {

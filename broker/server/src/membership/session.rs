@@ -17,6 +17,7 @@ use broker_cluster::controller::request::QueueMarks;
 use broker_common::zk::paths;
 use broker_storage::metrics::Metrics;
 use broker_storage::shard::boot_id;
+use broker_storage::threads::spawn_task;
 use indexmap::IndexMap;
 use proto_client::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
 use tokio::sync::{Notify, oneshot};
@@ -122,7 +123,7 @@ impl Inbox {
     ) -> Arc<Self> {
         let inbox = Arc::new(Self::default());
         let sink = inbox.clone();
-        tokio::spawn(async move {
+        spawn_task(async move {
             let accept = |event| {
                 if let ZkEvent::State(state) = &event {
                     count(*state, &metrics);

@@ -26,6 +26,7 @@ use broker_service::service::controller_channels::{Channels, controller_rules};
 use broker_service::service::local_logs::BrokerLogs;
 use broker_service::service::{Broker, members, missed_deletions};
 use broker_storage::shard::{BootNotes, IdNotes};
+use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
@@ -294,7 +295,7 @@ impl ClusterMembership {
                 note.await;
             } else {
                 // The note follows the recovery. After a crash in between, the next start checks the logs as thoroughly.
-                tokio::spawn(note);
+                spawn_task(note);
             }
         }
         None

@@ -8,6 +8,7 @@ use std::time::Duration;
 use broker_common::security::{TOKEN_CHANGES, TOKENS};
 use broker_common::zk::access;
 use broker_service::service::{Broker, TokenStore};
+use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::clock::now_ms;
 use tracing::{error, info, warn};
@@ -23,7 +24,7 @@ pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), 
         access::create_all(client, folder, None).await?;
     }
     store.load(client).await?;
-    tokio::spawn(remove_expired_loop(broker.clone()));
+    spawn_task(remove_expired_loop(broker.clone()));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::service::{Broker, inquiry};
+use broker_storage::threads::spawn_task;
 use proto_page::Audience;
 use proto_status::http::{Limits, Request, Response, serve};
 use tracing::{info, warn};
@@ -26,7 +27,7 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
 
     // The pages of other brokers show the curves of one whose port is taken.
     if inquiry::audience(broker) != Audience::Off {
-        tokio::spawn(sampler::run(broker.clone()));
+        spawn_task(sampler::run(broker.clone()));
     }
 
     let port = u16::try_from(port).unwrap_or(0);
@@ -51,8 +52,8 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     let lags = Arc::new(LagReader::default());
     let page = Arc::new(StatusPage::new(&broker, port));
     let watched = page.clone();
-    tokio::spawn(async move { watched.watch_brokers().await });
-    tokio::spawn(serve(listener, HTTP_LIMITS, move |request| {
+    spawn_task(async move { watched.watch_brokers().await });
+    spawn_task(serve(listener, HTTP_LIMITS, move |request| {
         answer(broker.clone(), lags.clone(), page.clone(), request)
     }));
 }

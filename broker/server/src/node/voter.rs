@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use broker_common::config::node::Node;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::{self, voter_config};
+use broker_storage::threads::spawn_task;
 use proto_runtime::net::listen::IPV4_PROPERTY;
 use proto_runtime::process::{java_options, syncs};
 use rustix::fs::{FlockOperation, flock};
@@ -68,7 +69,7 @@ impl Voter {
         let mut child = spawn(&program, &folder)?;
         let input = child.stdin.take();
         let (report, mut state) = watch::channel(State::Starting);
-        tokio::spawn(watch_child(child, lock, report));
+        spawn_task(watch_child(child, lock, report));
 
         let first = state.wait_for(|state| *state != State::Starting).await.map(|it| it.clone());
         match first.map_err(to_start_error)? {

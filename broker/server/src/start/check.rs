@@ -4,7 +4,7 @@ use std::path::Path;
 
 use broker_common::config::{KafkaConfig, keys, strip_listener_prefix};
 use broker_common::zk::protection::{certificate_warnings, client_config};
-use broker_service::net::check_protection;
+use broker_net::check_protection;
 use proto::escape;
 use proto_runtime::logging::{LogConfig, without_hidden};
 use proto_status::check::{Problem, ProblemKind, Report};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
 use broker_common::zk::settings::Unknown;
-use broker_service::net::check_protection;
+use broker_net::check_protection;
 use broker_service::service::stored_settings::broker_entities;
 use proto_client::zk_client::ZkClient;
 use proto_status::check::{Problem, ProblemKind};

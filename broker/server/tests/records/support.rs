@@ -10,7 +10,7 @@ use broker_cluster::txn::{Block, BlockSource, ProducerIds};
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_service::net::Net;
+use broker_net::Net;
 use broker_service::service::Broker;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;

@@ -68,7 +68,7 @@ impl Call {
     }
 
     /// Whether the client may be another broker of this cluster.
-    pub(super) fn is_from_broker(&self) -> bool {
+    pub fn is_from_broker(&self) -> bool {
         *self.peer.listener == *self.broker.config().inter_broker_listener
             && self.is_allowed_on_cluster(Operation::ClusterAction)
     }

@@ -12,7 +12,7 @@ use proto_security::kerberos::{KerberosError, NameError};
 use proto_security::oauth::KeysError;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LoginError {
+pub enum LoginError {
     #[error("it did not send its next message within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("it reads no answers")]

@@ -15,12 +15,12 @@ use crate::service::Broker;
 
 /// The user that a client has proved to be.
 #[derive(Debug)]
-pub(crate) struct Identity {
-    pub(crate) principal: Principal,
+pub struct Identity {
+    pub principal: Principal,
     /// end of the credential, in milliseconds since 1970
     pub(super) expires_ms: Option<i64>,
     /// the credential is a delegation token
-    pub(crate) is_delegated: bool,
+    pub is_delegated: bool,
 }
 
 impl Identity {

@@ -86,10 +86,10 @@ use proto::kafka::header::{HeaderError, RequestHeader};
 use proto::kafka::{ApiKey, FrameOut, Message, Request, Str, VersionRange, frame};
 use tracing::{debug, warn};
 
-pub(crate) use login_error::LoginError;
+pub use login_error::LoginError;
 pub use peer::Peer;
 use refusals::Refusable;
-pub(crate) use sasl::{Granted, Login, Refusal, Step};
+pub use sasl::{Granted, Login, Refusal, Step};
 
 use crate::service::Broker;
 use broker_common::security::Operation;
@@ -386,7 +386,7 @@ fn find(key: ApiKey) -> Option<&'static Api> {
 /// Whether a request may begin while the one before it, of the API `previous`, is in progress. Kafka promises that a
 /// connection's requests take effect in their order: an OffsetFetch sees the commit before it, and a member's LeaveGroup
 /// follows its last commit. Reads of logs have no effect, and appends keep their order in the log's queue.
-pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
+pub fn may_overlap(previous: i16, next: i16) -> bool {
     match ApiKey::try_from(previous) {
         Ok(ApiKey::Fetch | ApiKey::ListOffsets) => true,
         Ok(ApiKey::Produce) => next == previous,
@@ -401,7 +401,7 @@ pub(crate) fn may_overlap(previous: i16, next: i16) -> bool {
 const MAX_DECODED_BYTES: usize = 64 << 20;
 
 /// Begins one request. Called by a connection in the order of its requests.
-pub(crate) fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled {
+pub fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled {
     let mut decoder = Decoder::bounded(&frame, MAX_DECODED_BYTES);
     let header = match RequestHeader::read(&mut decoder) {
         Ok(header) => header,

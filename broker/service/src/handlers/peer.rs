@@ -24,11 +24,11 @@ static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug)]
 pub struct Peer {
-    pub(super) connection: ConnectionId,
+    pub connection: ConnectionId,
     /// the broker's uptime at the last request of a transaction to a coordinator, or else at the connection's start
     pub(super) last_txn_request_ms: AtomicU64,
     pub address: SocketAddr,
-    pub(crate) socket: Weak<TcpStream>,
+    pub socket: Weak<TcpStream>,
     /// name of the listener that it came through
     pub listener: Arc<str>,
     pub principal: Principal,
@@ -79,7 +79,7 @@ impl Peer {
     }
 
     /// Returns this client without a name, for the requests of a login.
-    pub(crate) fn to_stranger(&self) -> Self {
+    pub fn to_stranger(&self) -> Self {
         let mut stranger = Self::new(self.address, self.listener.clone(), 0);
         stranger.greeting = self.greeting.clone();
         stranger.software = self.software.clone();
@@ -101,12 +101,12 @@ impl Peer {
         self.may_request_tokens.load(Ordering::Acquire)
     }
 
-    pub(crate) fn allow_token_requests(&self, is_allowed: bool) {
+    pub fn allow_token_requests(&self, is_allowed: bool) {
         self.may_request_tokens.store(is_allowed, Ordering::Release);
     }
 
     /// The permissions of this client that are known already.
-    pub(super) fn access(&self) -> MutexGuard<'_, PeerAccess> {
+    pub fn access(&self) -> MutexGuard<'_, PeerAccess> {
         let new = || PeerAccess::new(self.principal.clone(), self.address.ip());
         let access = self.access.get_or_init(|| Box::new(Mutex::new(new())));
         access.lock().unwrap_or_else(PoisonError::into_inner)
@@ -125,12 +125,12 @@ impl Peer {
         self.held_until_ms.load(Ordering::Acquire)
     }
 
-    pub(crate) fn is_muted(&self) -> bool {
+    pub fn is_muted(&self) -> bool {
         self.muted_until() != 0
     }
 
     /// The time is over, unless it is another by now.
-    pub(crate) fn unmute(&self, ms: u64) {
+    pub fn unmute(&self, ms: u64) {
         let exchanged = Ordering::AcqRel;
         let failed = Ordering::Acquire;
         let _ = self.held_until_ms.compare_exchange(ms, 0, exchanged, failed);

@@ -43,7 +43,7 @@ pub(super) fn authenticate(call: Call, _: SaslAuthenticateRequest) -> Handled {
 }
 
 /// One client's login: takes its messages, and returns the answers.
-pub(crate) struct Login {
+pub struct Login {
     settings: Arc<SaslSettings>,
     stage: Stage,
     /// tokens are in requests of SaslAuthenticate; without a header after a handshake of version 0
@@ -66,27 +66,27 @@ enum Stage {
 
 /// Result of a message.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub enum Step {
     Continue(Bytes),
     Done(Bytes, Granted),
 }
 
 /// A successful login.
 #[derive(Debug)]
-pub(crate) struct Granted {
-    pub(crate) mechanism: Mechanism,
-    pub(crate) identity: Identity,
+pub struct Granted {
+    pub mechanism: Mechanism,
+    pub identity: Identity,
     /// `None`: the session does not end
-    pub(crate) lifetime: Option<Duration>,
+    pub lifetime: Option<Duration>,
 }
 
 /// The end of a login without a principal.
 #[derive(Debug)]
-pub(crate) struct Refusal {
+pub struct Refusal {
     /// Java's clients do not try again after it. Without one they do.
-    pub(crate) answer: Option<Bytes>,
+    pub answer: Option<Bytes>,
     /// for the log
-    pub(crate) why: LoginError,
+    pub why: LoginError,
 }
 
 fn silent_refusal(why: LoginError) -> Refusal {
@@ -112,10 +112,7 @@ fn read<R: Request>(header: &RequestHeader, body: &mut Decoder<'_>) -> Result<R,
 
 impl Login {
     /// A login that renews a session must have the mechanism and the principal of the `previous` one.
-    pub(crate) fn new(
-        settings: Arc<SaslSettings>,
-        previous: Option<(Mechanism, Principal)>,
-    ) -> Self {
+    pub fn new(settings: Arc<SaslSettings>, previous: Option<(Mechanism, Principal)>) -> Self {
         Self {
             settings,
             stage: Stage::Start,
@@ -127,7 +124,7 @@ impl Login {
     }
 
     /// Mechanism and user, as far as they are known.
-    pub(crate) fn describe_attempt(&self) -> String {
+    pub fn describe_attempt(&self) -> String {
         let mechanism = self.mechanism.map_or("", Mechanism::name);
         match &self.user {
             Some(user) => format!("{mechanism} user {}", quote_for_log(user)),
@@ -136,7 +133,7 @@ impl Login {
     }
 
     /// `authentication` or `re-authentication`
-    pub(crate) fn auth_kind_name(&self) -> &'static str {
+    pub fn auth_kind_name(&self) -> &'static str {
         match self.previous {
             Some(_) => "re-authentication",
             None => "authentication",
@@ -144,7 +141,7 @@ impl Login {
     }
 
     /// The reason of a refusal that the client has not confirmed yet.
-    pub(crate) fn pending_refusal(&self) -> Option<Refusal> {
+    pub fn pending_refusal(&self) -> Option<Refusal> {
         let Stage::Token(expected) = &self.stage else {
             return None;
         };
@@ -157,7 +154,7 @@ impl Login {
     }
 
     /// Takes the next message, without its length.
-    pub(crate) async fn receive(
+    pub async fn receive(
         &mut self,
         broker: &Arc<Broker>,
         peer: &Arc<Peer>,

@@ -206,7 +206,7 @@ impl Broker {
         self.clock.uptime_ms()
     }
 
-    pub(crate) fn add_acceptor(&self, listener: &str, acceptor: Arc<Acceptor>) {
+    pub fn add_acceptor(&self, listener: &str, acceptor: Arc<Acceptor>) {
         let mut acceptors = self.acceptors.lock().unwrap_or_else(PoisonError::into_inner);
         acceptors.insert(listener.to_lowercase(), acceptor);
     }
@@ -253,7 +253,7 @@ impl Broker {
     }
 
     /// Changes whenever dynamic changes have replaced the configuration.
-    pub(crate) fn watch_config(&self) -> watch::Receiver<()> {
+    pub fn watch_config(&self) -> watch::Receiver<()> {
         self.reconfigured.subscribe()
     }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use broker_cluster::controller::request::{ControllerRequest, QueueMarks};
 use broker_common::extensions::Extension;
 use broker_common::ids::BrokerId;
+use broker_storage::threads::spawn_task;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
@@ -53,7 +54,7 @@ impl CatchUp {
             return None;
         }
 
-        let mut task = tokio::spawn(step);
+        let mut task = spawn_task(step);
         let Ok(ended) = tokio::time::timeout(limit, &mut task).await else {
             self.late().insert(id, task.abort_handle());
             return None;

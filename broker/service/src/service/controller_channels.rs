@@ -20,6 +20,7 @@ use broker_cluster::dial::Timeouts;
 use broker_cluster::replication::topic_ids::{new_late_topic_id, new_topic_id};
 use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use broker_storage::threads::spawn_task;
 use proto_runtime::join_bounded::join_bounded;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -127,13 +128,13 @@ impl BrokerTransport for Channels {
     }
 
     fn check_copies(&mut self, all: Vec<Copies>) -> Option<Event> {
-        tokio::spawn(self.copy_checker.clone().answer(all, self.events.clone()));
+        spawn_task(self.copy_checker.clone().answer(all, self.events.clone()));
         None
     }
 
     fn deliver_later(&mut self, event: Event, delay: Duration) {
         let events = self.events.clone();
-        tokio::spawn(async move {
+        spawn_task(async move {
             tokio::time::sleep(delay).await;
             let _ = events.send(event).await;
         });
@@ -142,7 +143,7 @@ impl BrokerTransport for Channels {
     fn topics_found(&mut self, names: &[String]) {
         let broker = self.broker.clone();
         let names = names.to_vec();
-        tokio::spawn(async move {
+        spawn_task(async move {
             let reads = names.iter().map(|name| broker.read_topic_overrides(name));
             join_bounded(reads.collect()).await;
         });

@@ -17,6 +17,7 @@ use broker_cluster::txn;
 use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::extensions::Extension;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
+use broker_storage::threads::spawn_task;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::types::Tags;
 use tokio::runtime::Handle;
@@ -42,7 +43,7 @@ pub fn attach_transactions(broker: &Arc<Broker>) -> Loader<TransactionCoordinato
     let transactions =
         txn::driver::start(&config, broker.shards().clone(), broker.metrics.clone(), markers);
     let _ = broker.transactions.set(transactions.clone());
-    tokio::spawn(txn_markers::send(Arc::downgrade(broker), inbox));
+    spawn_task(txn_markers::send(Arc::downgrade(broker), inbox));
     let buffer = config.transaction_state_log_load_buffer_size;
     loader(broker, transactions, buffer)
 }
@@ -79,7 +80,7 @@ fn loader<M: Machine>(
 ) -> Loader<M> {
     let following = coordinator.clone();
     let metadata = broker.clone();
-    tokio::spawn(async move { follow_partition_count(following, &metadata.metadata).await });
+    spawn_task(async move { follow_partition_count(following, &metadata.metadata).await });
     Loader {
         coordinator,
         shards: broker.shards().clone(),

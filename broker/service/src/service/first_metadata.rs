@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use broker_common::zk::json::{LeaderAndIsr, TopicAssignment};
 use broker_common::zk::{access, paths};
+use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{Error, ZkClient};
 
 use super::Broker;
@@ -21,7 +22,7 @@ const REREAD_PAUSE: Duration = Duration::from_secs(1);
 /// Starts the task that opens `cluster_known`.
 pub fn start(broker: &Arc<Broker>) {
     let broker = broker.clone();
-    tokio::spawn(async move {
+    spawn_task(async move {
         broker.joined.wait().await;
         broker.metadata.wait_for(|image| image.nodes.contains_key(&broker.id)).await;
         tokio::select! {

@@ -8,6 +8,7 @@ use broker_cluster::log_election::full_disk::withdraw;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::partition::Withdrawal;
+use broker_storage::threads::spawn_task;
 use tracing::debug;
 
 use super::Broker;
@@ -16,7 +17,7 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Once, within a tokio runtime.
 pub fn start(broker: &Arc<Broker>) {
-    tokio::spawn(run(broker.clone()));
+    spawn_task(run(broker.clone()));
 }
 
 async fn run(broker: Arc<Broker>) {

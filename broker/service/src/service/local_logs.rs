@@ -13,6 +13,7 @@ use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_
 use broker_storage::log::LogError;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
+use broker_storage::threads::spawn_task;
 use proto::kafka::Uuid;
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::console::env_var;
@@ -164,7 +165,7 @@ impl BrokerLogs {
 /// Keeps the names of the missing logs in [`CONTAINER_WAITING_FILE`], until no log is missing.
 #[allow(clippy::disallowed_methods, reason = "a driver: writes a file that is in memory")]
 fn show_in_health_check(inventory: Arc<Inventory>, mut missing: Vec<TopicPartition>) {
-    tokio::spawn(async move {
+    spawn_task(async move {
         let mut shown = None;
         while !missing.is_empty() {
             missing.retain(|partition| inventory.is_missing(partition));

@@ -12,6 +12,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::zk::access::{children, get, retry};
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::{ZkError, paths};
+use broker_storage::threads::spawn_task;
 use proto::kafka::Uuid;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto_client::zk_client::ZkClient;
@@ -37,7 +38,7 @@ pub fn watch(client: &ZkClient, broker: &Arc<Broker>) {
 
     let client = client.clone();
     let broker = broker.clone();
-    tokio::spawn(async move {
+    spawn_task(async move {
         let folder = paths::missed_deletions(broker.id);
         if let Ok(Some(_)) = retry(|| client.exists(&folder, true)).await {
             apply(&client, &broker).await;

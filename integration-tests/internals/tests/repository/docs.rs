@@ -490,7 +490,9 @@ fn loggers_name_modules_that_exist() {
                     let path = format!("broker/{name}/src/{path}");
                     root().join(&path).exists() || root().join(format!("{path}.rs")).exists()
                 };
-                !["common", "storage", "cluster", "service", "server"].into_iter().any(is_in)
+                let is_crate = root().join("broker").join(&path).exists();
+                !is_crate
+                    && !["common", "storage", "cluster", "service", "server"].into_iter().any(is_in)
             })
             .map(|module| format!("broker/service/src/loggers.rs names {module}, which is gone"))
             .collect(),

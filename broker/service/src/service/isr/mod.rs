@@ -22,6 +22,7 @@ use broker_common::zk::paths;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::partition::isr::{ChangeKind, ConfirmedIsr, IsrChangeResult};
 use broker_storage::shard::{IsrEvent, RequestedIsrChange};
+use broker_storage::threads::spawn_task;
 use proto::kafka::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, RequestPartitionData,
     RequestTopicData,
@@ -75,7 +76,7 @@ pub fn start(broker: &Arc<Broker>) {
             report: IsrReport::default(),
             report_due: None,
         };
-        tokio::spawn(sender.run(events));
+        spawn_task(sender.run(events));
     }
 }
 

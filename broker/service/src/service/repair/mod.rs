@@ -14,6 +14,7 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, Room, next_inspection};
 use broker_storage::shard::{Partition, ShardGone};
+use broker_storage::threads::spawn_task;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -130,7 +131,7 @@ impl Rest {
 
 /// Starts the task. To be called once, within a tokio runtime.
 pub fn start(broker: &Arc<Broker>) {
-    tokio::spawn(run(broker.clone()));
+    spawn_task(run(broker.clone()));
 }
 
 /// The result of a long repair's task.

@@ -12,6 +12,7 @@ use broker_cluster::dial::Unreachable;
 use broker_cluster::replication::versions::{Protocol, request_version};
 use broker_cluster::txn::effect::{MarkerResult, Markers, Results};
 use broker_cluster::txn::markers::{build_request, group_by_leader, results_of};
+use broker_storage::threads::spawn_task;
 use proto::kafka::messages::write_txn_markers::{WritableTxnMarkerResult, WriteTxnMarkersRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
@@ -75,7 +76,7 @@ pub(crate) async fn send(broker: Weak<Broker>, mut inbox: mpsc::UnboundedReceive
         for (leader, markers) in leaders {
             let begin = || {
                 let (queue, waiting) = mpsc::unbounded_channel();
-                tokio::spawn(send_to(leader, broker.clone(), waiting));
+                spawn_task(send_to(leader, broker.clone(), waiting));
                 queue
             };
             // its task ends with the broker
@@ -107,7 +108,7 @@ async fn send_to(leader: i32, broker: Weak<Broker>, mut waiting: mpsc::Unbounded
             return;
         };
 
-        tokio::spawn(async move {
+        spawn_task(async move {
             let request = build_request(&all);
             let answers = if leader == broker.id {
                 Some(write_markers(&broker, &request.markers).await)

@@ -52,7 +52,7 @@ const BROKER_STORAGE_LAYERS: [&str; 8] =
     ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
-const BROKER_LAYERS: [&str; 22] = [
+const BROKER_LAYERS: [&str; 21] = [
     "dial",
     "latch",
     "loggers",
@@ -70,7 +70,6 @@ const BROKER_LAYERS: [&str; 22] = [
     "membership",
     "handlers",
     "monitor",
-    "net",
     "shutdown",
     "addresses",
     "node",

@@ -50,7 +50,7 @@ fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
 const MEMBERS: [&str; 5] =
     ["proto", "zk-server", "broker", "scripts/deploy/planner", "integration-tests"];
 /// Each crate, and the crates of this workspace that it may depend on, in addition to theirs.
-const CRATES: [(&str, &[&str]); 23] = [
+const CRATES: [(&str, &[&str]); 24] = [
     ("proto/wire", &[]),
     ("proto/runtime", &["proto/wire"]),
     ("proto/container", &["proto/runtime"]),
@@ -65,7 +65,8 @@ const CRATES: [(&str, &[&str]); 23] = [
     ("broker/storage", &["broker/common"]),
     ("broker/cluster", &["broker/storage"]),
     ("broker/service", &["broker/cluster", "proto/page"]),
-    ("broker/server", &["broker/service"]),
+    ("broker/net", &["broker/service"]),
+    ("broker/server", &["broker/net"]),
     ("broker/record-tools", &["broker/common"]),
     ("broker/tools", &["broker/record-tools", "proto/page", "proto/container"]),
     ("scripts/deploy/planner", &["broker/common"]),
@@ -347,7 +348,7 @@ fn keys_of_the_broker_that_have_an_effect_are_read() {
 
     const TABLE: &str = "broker/common/src/config/broker.rs";
     let mut code = String::new();
-    let crates = ["common", "storage", "cluster", "service", "server"];
+    let crates = ["common", "storage", "cluster", "service", "net", "server"];
     for (path, text) in crates.iter().flat_map(|name| sources(&format!("broker/{name}/src"))) {
         let text = text.split("#[cfg(test)]").next().unwrap_or_default();
         match path.as_str() {

@@ -10,9 +10,9 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{ZkError, access, paths};
+use broker_service::service::Broker;
+use broker_storage::threads::spawn_task;
 use tracing::debug;
-
-use crate::service::Broker;
 
 /// Minimum time between two lookups.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ impl BrokerAddresses {
     /// Whether the last lookup has found this address. Starts the next lookup, so a new broker's second attempt succeeds.
     pub(super) fn recognize(self: &Arc<Self>, broker: &Arc<Broker>, address: IpAddr) -> bool {
         if !self.is_looking_up.swap(true, Ordering::AcqRel) {
-            tokio::spawn(self.clone().refresh(broker.clone()));
+            spawn_task(self.clone().refresh(broker.clone()));
         }
         self.known.load().contains(&address)
     }

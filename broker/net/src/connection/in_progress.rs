@@ -4,12 +4,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use broker_service::handlers::Answer;
 use broker_storage::metrics::RequestTimer;
 
 use super::produce_window::Span;
-use crate::handlers::Answer;
-use crate::net::memory::Reservation;
-use crate::net::signals::Signal;
+use crate::memory::Reservation;
+use crate::signals::Signal;
 
 type PendingAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
 

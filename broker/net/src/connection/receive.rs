@@ -7,8 +7,8 @@ use proto::kafka::ApiKey;
 use tokio::io::Interest;
 
 use super::{Connection, READ_SIZE_RANGE};
-use crate::net::close_reason::CloseReason;
-use crate::net::frames::{self, Next};
+use crate::close_reason::CloseReason;
+use crate::frames::{self, Next};
 
 impl Connection {
     /// Starts the deadline for the rest of a request that has reserved memory.

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker_service::handlers::{Granted, Peer};
+use broker_service::service::Broker;
 use proto::kafka::ApiKey;
 use proto::sasl::Mechanism;
 
 use super::close_reason::CloseReason;
 use super::login::{Logins, Wire};
-use crate::handlers::{Granted, Peer};
-use crate::service::Broker;
 
 /// A SaslHandshake within this time after the previous one gets ILLEGAL_SASL_STATE.
 const MIN_HANDSHAKE_INTERVAL: Duration = Duration::from_secs(1);

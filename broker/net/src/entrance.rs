@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use broker_common::config::{EndPoint, KafkaConfig, SecurityError};
 use broker_common::security::Principal;
+use broker_service::handlers::Peer;
+use broker_service::service::Broker;
 use broker_storage::metrics::ListenerMeters;
 use proto::sasl::Mechanism;
 use proto_security::oauth::Validator;
@@ -17,8 +19,6 @@ use super::login::{Logins, Wire};
 use super::secure::{Secure, open_listener};
 use super::session::Session;
 use super::tls::Tls;
-use crate::handlers::Peer;
-use crate::service::Broker;
 
 /// One listener that is not PLAINTEXT.
 #[derive(Debug)]

@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use broker_common::config::{EndPoint, KafkaConfig};
+use broker_service::handlers::Peer;
+use broker_service::service::Broker;
 use broker_storage::metrics::ListenerMeters;
-use broker_storage::threads::{Purpose, Threads};
+use broker_storage::threads::{Purpose, Threads, spawn_task};
 use proto_runtime::net::complaints::Complaints;
 use proto_runtime::net::listen::{self, Listener};
 use proto_runtime::net::port_holder;
@@ -29,8 +31,6 @@ use super::limits::{Limits, Quotas};
 use super::memory::Memory;
 use super::open::OpenConnections;
 use super::page_cache::Readers;
-use crate::handlers::Peer;
-use crate::service::Broker;
 
 /// A listener that cannot be bound, and the line to change.
 #[derive(Debug, thiserror::Error)]
@@ -227,7 +227,7 @@ impl Net {
             lowered_note: s.lowered_note.clone().inspect(|note| info!("{note}")),
         });
 
-        tokio::spawn(super::trim::trim_regularly(Arc::downgrade(&shared.threads)));
+        spawn_task(super::trim::trim_regularly(Arc::downgrade(&shared.threads)));
         let connections = Arc::downgrade(&shared);
         let is_short = move || {
             if let Some(shared) = connections.upgrade() {
@@ -275,7 +275,7 @@ impl Net {
                 shared: shared.clone(),
                 stop: stop.clone(),
             };
-            tokio::spawn(acceptor.run(listener));
+            spawn_task(acceptor.run(listener));
         }
     }
 }
@@ -554,7 +554,7 @@ impl Shared {
     fn refuse_after(self: &Arc<Self>, stream: std::net::TcpStream, delay: Duration) {
         let shared = self.clone();
         if shared.refused.fetch_add(1, Ordering::AcqRel) < MAX_REFUSED {
-            tokio::spawn(async move {
+            spawn_task(async move {
                 tokio::time::sleep(delay).await;
                 drop(stream);
                 shared.refused.fetch_sub(1, Ordering::AcqRel);

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::config::{EndPoint, KafkaConfig, SaslSettings, SecurityError};
+use broker_service::handlers::{Granted, Login, LoginError, Peer, Refusal, Step};
+use broker_service::service::Broker;
 use bytes::Bytes;
 use proto::sasl::Mechanism;
 use proto_runtime::net::complaints::Complaints;
@@ -22,8 +24,6 @@ use tracing::{debug, warn};
 use super::buffers::ReadBuffer;
 use super::frames::{self, FrameError, Next};
 use super::tls::Tls;
-use crate::handlers::{Granted, Login, LoginError, Peer, Refusal, Step};
-use crate::service::Broker;
 
 /// Time that a client has for each message of its login.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use broker_common::config::{EndPoint, KafkaConfig, SecurityError, SecurityProtocol};
 use broker_common::security::{Principal, PrincipalRules};
+use broker_service::service::Broker;
 use broker_storage::metrics::ListenerMeters;
 use proto_runtime::net::names::canonical_host_name;
 use proto_security::tls::{
@@ -15,8 +16,6 @@ use proto_security::tls::{
 };
 use tokio::net::TcpStream;
 use tracing::{debug, warn};
-
-use crate::service::Broker;
 
 /// Time after which a client that sends nothing during its handshake is disconnected.
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(10);

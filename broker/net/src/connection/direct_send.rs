@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Wake, Waker};
 use std::time::Instant;
 
+use broker_service::handlers::Answer;
+use broker_service::service::Broker;
 use proto::kafka::{FrameOut, Segment};
 use tokio::net::TcpStream;
 
 use super::{Connection, InProgress, LazyClock, Work};
-use crate::handlers::Answer;
-use crate::service::Broker;
 
 /// Parts of a frame that one call writes. The connection writes further ones.
 const MAX_SLICES: usize = 8;

@@ -181,10 +181,10 @@ memory_kb() {
 # Prints the number of compilers that fit into the memory at once, for a command of cargo with these arguments.
 count_jobs() {
   local job_kb jobs cores
-  # The compiler needs this much for the broker.
+  # The largest compiler needs nearly this much.
   case " $* " in
-    *' --profile quickstart '* | *' --profile dev '*) job_kb=2000000 ;;
-    *' --release '* | *' --profile '*) job_kb=3400000 ;;
+    *' --profile packaged '*) job_kb=3400000 ;;
+    *' --release '* | *' --profile release '* | *' --profile quickstart '* | *' --profile dev '*) job_kb=1700000 ;;
     *) job_kb=2500000 ;;
   esac
 

@@ -314,12 +314,12 @@ fn build_starts_only_the_compilers_that_fit_into_the_memory() {
     ];
     let container_in_v1 = [
         ("proc/self/cgroup", "5:cpu:/\n4:memory:/docker/1"),
-        ("sys/fs/cgroup/memory/memory.limit_in_bytes", "8000000000"),
+        ("sys/fs/cgroup/memory/memory.limit_in_bytes", "6000000000"),
     ];
     let small_board = [("proc/meminfo", "MemTotal:  1900000 kB")];
 
     for (files, jobs) in
-        [(&[][..], 4), (&parent_in_v2, 1), (&container_in_v1, 2), (&small_board, 1)]
+        [(&[][..], 4), (&parent_in_v2, 2), (&container_in_v1, 3), (&small_board, 1)]
     {
         let machine = machine_with_kernel_files("echo $CARGO_BUILD_JOBS", files);
         assert_eq!(machine.run("install.sh", &[]).stdout, format!("{jobs}\n"), "{files:?}");

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use proto_runtime::format::text::{format_clock, format_count};
 use serde::{Deserialize, Serialize};
 
-use super::{BrokerState, Cluster, Partition, Server, State};
+use super::{Broker, BrokerState, Cluster, Partition, Server, State};
 use crate::findings::rules::Health;
 use crate::findings::{Finding, Level, Rule};
 
@@ -272,6 +272,11 @@ impl<'a> Outage<'a> {
         }
     }
 
+    fn remaining_brokers(&self) -> impl Iterator<Item = &Broker> {
+        let all = self.cluster.brokers.iter();
+        all.filter(|(id, _)| !self.brokers.contains(id)).map(|(_, broker)| broker)
+    }
+
     fn is_full(&self, broker: i32) -> bool {
         let dirs = self.cluster.brokers.get(&broker).map_or(&[][..], |one| &one.log_dirs);
         !dirs.is_empty() && dirs.iter().all(|dir| dir.shortage.is_some())
@@ -280,7 +285,11 @@ impl<'a> Outage<'a> {
     /// Returns the worst effect on the topic of offsets. A consumer joins its group only when the coordinator has written there.
     fn judge_groups(&self) -> Effect {
         let Some(topic) = self.cluster.topics.get("__consumer_offsets") else {
-            return Effect::None;
+            // The first group creates the topic, which needs most of its replicas.
+            let remaining = self.remaining_brokers().count();
+            let is_minority = (1..=self.brokers.len()).contains(&remaining);
+            let is_stuck = is_minority && may_have_quorum(self.servers);
+            return if is_stuck { Effect::NoWrites } else { Effect::None };
         };
         let effects = topic.partitions.iter().map(|one| self.judge(one, topic.min_in_sync));
         effects.fold(Effect::None, Effect::max)
@@ -311,8 +320,14 @@ impl<'a> Outage<'a> {
         let partitions = format_count(count(worst), "partition");
 
         let quorum = if self.is_of_nodes() { "The quorum" } else { "ZooKeeper" };
+        let mut dirs = self.remaining_brokers().flat_map(|one| &one.log_dirs);
         let works = if self.cluster.brokers.is_empty() {
             format!("{quorum} still serves reads and writes.")
+        } else if dirs.any(|dir| dir.shortage.is_some()) {
+            // The model does not know which of a broker's disks has a partition.
+            "A full disk may stop producers and groups.".to_owned()
+        } else if self.remaining_brokers().any(|one| one.state == BrokerState::Silent) {
+            "A broker that does not answer may stop clients.".to_owned()
         } else {
             "Clients can still read and write.".to_owned()
         };
@@ -354,7 +369,7 @@ impl<'a> Outage<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{Broker, LogDir, Shortage, Topic};
+    use crate::cluster::{LogDir, Shortage, Topic};
 
     fn describe(in_sync: &[i32], min_in_sync: Option<usize>) -> String {
         Outage::new(&cluster_with("t", in_sync, min_in_sync), &[]).describe_effect().1
@@ -389,6 +404,25 @@ mod tests {
         let full = LogDir { shortage: Some(Shortage::Inodes), ..LogDir::default() };
         cluster.brokers.get_mut(&2).unwrap().log_dirs.push(full);
         assert_eq!(Outage::new(&cluster, &[]).describe_effect().0, Effect::NoWrites);
+    }
+
+    #[test]
+    fn verdict_promises_no_reads_to_a_first_group_while_most_brokers_are_down() {
+        assert!(describe(&[1], Some(2)).starts_with("Clients without a group can still read"));
+        assert!(describe(&[1, 2], Some(2)).starts_with("Clients can still read and write."));
+    }
+
+    #[test]
+    fn verdict_promises_nothing_next_to_a_silent_broker_or_one_full_disk_of_two() {
+        let full = LogDir { shortage: Some(Shortage::Inodes), ..LogDir::default() };
+        for (state, log_dirs) in
+            [(BrokerState::Up, vec![full, LogDir::default()]), (BrokerState::Silent, Vec::new())]
+        {
+            let mut cluster = cluster_with("t", &[1, 2], Some(2));
+            cluster.brokers.insert(2, Broker { state, log_dirs, ..Broker::default() });
+            let (_, sentence) = Outage::new(&cluster, &[]).describe_effect();
+            assert!(!sentence.contains("can still"), "{sentence}");
+        }
     }
 
     #[test]

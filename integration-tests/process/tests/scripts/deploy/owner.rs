@@ -117,8 +117,8 @@ fn remove_time(sentence: &str) -> String {
 #[ignore = "further ways through deploy.sh"]
 fn page_doctor_and_notification_agree_in_ten_states() {
     const LAST_RESERVE: &str = "Clients can still read and write. One more failure stops writes.";
-    const NO_WRITES: &str =
-        "Clients can still read, but cannot write to 3 partitions with acks=all.";
+    const NO_WRITES: &str = "Clients without a group can still read, but cannot write to 3 partitions with acks=all. \
+                             Consumers may be unable to join their groups.";
     const NO_QUORUM: &str = "ZooKeeper has no leader, so clients cannot rely on reads or writes.";
     const NO_READS: &str = "Clients can neither read nor write 1 partition.";
     const SINGLE: &str = "kafka-topics.sh --bootstrap-server pi-node13:9092 --create --topic single --replica-assignment 3";

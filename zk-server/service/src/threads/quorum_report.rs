@@ -49,6 +49,8 @@ struct QuorumReport {
     lost: Option<(u64, u64)>,
     /// since when a quorum has failed to elect a leader, and when the last warning about that was logged
     stuck: Option<(u64, u64)>,
+    /// the last moment at which too few servers were heard for an election
+    too_few_at: u64,
 }
 
 impl QuorumReport {
@@ -69,7 +71,7 @@ impl QuorumReport {
         let reachable = reachability.reachable_voters(since, now_us);
         if reachability.view.is_quorum(&reachable) {
             let due = self.stuck.map(|(_, logged_at)| logged_at + WARN_AGAIN_US);
-            if now_us >= due.unwrap_or(since + ELECTION_US) {
+            if now_us >= due.unwrap_or(since.max(self.too_few_at) + ELECTION_US) {
                 self.stuck = Some((self.stuck.map_or(since, |(begun, _)| begun), now_us));
                 return Some(Line::Warn(
                     reachability.no_leader_text(&reachable, (now_us - since) / 1_000_000),
@@ -78,6 +80,7 @@ impl QuorumReport {
             return self.quorum_back_line(reachability, now_us, &reachable);
         }
 
+        self.too_few_at = now_us;
         let logged_at = self.lost.map(|(_, logged_at)| logged_at);
         let due = logged_at.map_or(since + WARN_AFTER_US, |logged_at| logged_at + WARN_AGAIN_US);
         if now_us < due {
@@ -293,6 +296,15 @@ mod tests {
             )
         );
         assert_eq!(look(&mut report, &contacts, None, 81 * S), None);
+    }
+
+    #[test]
+    fn quorum_that_returns_gets_time_for_its_election() {
+        let mut report = QuorumReport::default();
+        look(&mut report, &[contact(2, None), contact(3, None)], Some(10 * S), 40 * S);
+        let back = [contact(2, Some(41 * S)), contact(3, None)];
+        assert!(matches!(look(&mut report, &back, Some(10 * S), 41 * S), Some(Line::Info(_))));
+        assert!(matches!(look(&mut report, &back, Some(10 * S), 55 * S), Some(Line::Warn(_))));
     }
 
     #[test]

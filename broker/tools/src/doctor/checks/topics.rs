@@ -230,7 +230,7 @@ pub(super) fn check_min_isr_all(facts: &Facts) -> Vec<Finding> {
     strict
         .map(|topic| {
             let name = &topic.name;
-            let count = min_in_sync(topic);
+            let count = replication_factor(topic);
             let sentence = format!(
                 "{name} takes acks=all only while all {count} replicas are in sync: one loss stops producers"
             );

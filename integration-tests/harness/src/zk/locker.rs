@@ -169,7 +169,11 @@ impl Locker {
         self.release();
         self.turns.fetch_add(1, Ordering::AcqRel);
         self.given_back = Some(name.to_owned());
-        delete_turn(client, name)
+        delete_turn(client, name)?;
+
+        // After this reply, no server may list the znode to this session again.
+        self.given_back = None;
+        Ok(())
     }
 
     fn release(&mut self) {

@@ -43,6 +43,8 @@ pub(crate) fn assert_no_warning(logs: &Path) {
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     assert!(text.contains(" INFO "), "{logs:?} has no log");
     let warnings = text.lines().filter(|line| line.contains(" WARN ") || line.contains(" ERROR "));
+    // The log and the console output each have the line.
+    assert!(text.matches(SECOND_ELECTION).count() <= 2, "{logs:?}: the elections repeat");
     let is_of_target = |line: &str| {
         let names_target = line.contains(target_dir().to_str().unwrap());
         names_target && line.contains("a folder that lasts")

@@ -40,10 +40,8 @@ jobs:
           echo 'pi ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/pi
           chown -R pi: .
       # A login gives the user the system's umask.
-      - run: su --login -w CI,CARGO_INCREMENTAL,CARGO_PROFILE_DEV_DEBUG,TEST_SEED,PROPTEST_RNG_SEED pi -c "$PWD/scripts/test.sh"
+      - run: su --login -w CI,TEST_SEED,PROPTEST_RNG_SEED pi -c "$PWD/scripts/test.sh"
         env:
-          CARGO_INCREMENTAL: "0"
-          CARGO_PROFILE_DEV_DEBUG: "0"
           # With fixed seeds, a tag gets the same result as its commit.
           TEST_SEED: "0"
           PROPTEST_RNG_SEED: "0"

@@ -1,4 +1,4 @@
-//! Fetches from one leader: a task with a thread and a connection of its own, which does what its [`Followers`] need next. Checksums
+//! Fetches from one leader: a task with a thread and a connection of its own, which does what its `Followers` need next. Checksums
 //! are compared here; the partitions' shards get slices of the answer's frame. Mirrors
 //! kafka.server.ReplicaFetcherThread and RemoteLeaderEndPoint.
 //!

@@ -127,7 +127,7 @@ impl Broker {
         image.topics.keys().all(|topic| self.may_coordinate(topic))
     }
 
-    /// As [`Self::may_lead`], for all partitions of a coordinator's topic that are led here.
+    /// As `may_lead`, for all partitions of a coordinator's topic that are led here.
     pub fn may_coordinate(&self, topic: &str) -> bool {
         if self.lease.is_valid() {
             return true;

@@ -99,7 +99,7 @@ fn context_has_each_member_of_the_workspace() {
     let (list, _) = rest.split_once(']').unwrap();
     let members: Vec<&str> = list.split('"').skip(1).step_by(2).collect();
 
-    assert!(members.contains(&"zk-server"), "{members:?}");
+    assert!(members.contains(&"zk-server/programs"), "{members:?}");
     for member in members {
         assert!(is_in_context(Path::new(member)), "add {member} to .dockerignore");
     }

@@ -8,6 +8,7 @@ An event is a dictionary with its kind in `event`, its time in `at`, and the nam
     begun, aborted      a transaction has `records`, and its abort was confirmed
     read                a member of `group` has received `records`
     fatal               the client cannot continue, a record has failed for good, or a server has crashed
+    hung                a server has not stopped in time, and was killed
     stalled             a record of the busy producer has expired while its leader moved
     suspended           a session with a `timeout` has lost its connection
     connected, expired  the session has a connection again, or has ended
@@ -141,6 +142,6 @@ def count(events, stored):
         SECOND_HOLDERS: len(find_second_holders(events)),
         STALLED: len(select(events, "stalled")),
         # One error can fail all records that a client has in flight.
-        FATAL: len({(event["client"], int(event["at"])) for event in select(events, "fatal")}),
+        FATAL: len({(event["client"], int(event["at"])) for event in select(events, "fatal", "hung")}),
     }
     return whole | add(rounds), rounds

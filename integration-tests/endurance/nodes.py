@@ -80,9 +80,10 @@ class Node(Server):
         while any(map(read_status, both)) and time.monotonic() < deadline:
             time.sleep(0.05)
         if left := list(filter(read_status, both)):
-            # As for an ordinary server, a slow orderly stop is no error.
             if ending == signal.SIGKILL:
                 self.journal.note("fatal", client=self.name, error="one process of the node has outlived the other")
+            else:
+                self.note_hanging_stop()
             send(left, signal.SIGKILL)
         process.wait()
 

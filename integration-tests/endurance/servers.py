@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-# A server that has not ended this long after SIGTERM is killed.
+# A server that has not ended this long after SIGTERM has failed, and is killed.
 STOP_WAIT_S = 30
 RESTART_DELAY_S = 5
 RUST_PANIC_STATUS = 101
@@ -47,8 +47,12 @@ class Server:
         try:
             process.wait(STOP_WAIT_S)
         except subprocess.TimeoutExpired:
+            self.note_hanging_stop()
             process.kill()
             process.wait()
+
+    def note_hanging_stop(self) -> None:
+        self.journal.note("hung", client=self.name, error=f"the server has not stopped in {STOP_WAIT_S} s")
 
     def is_halted(self):
         """Returns whether a pause has reached all threads."""

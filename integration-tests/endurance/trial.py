@@ -23,7 +23,7 @@ import nodes
 from conditions import Round
 from machines import Machines
 from operating import shift
-from ordinary import episodes
+from ordinary import course
 from plan import FAILOVER_PLAN, make_plan
 from topics import alarms, background, healing
 from topics.plans import HEALING
@@ -146,7 +146,7 @@ def main():
         if "scripts" in order:
             result = shift.run_plan(folder, order)
         elif "go_clients" in order:
-            result = episodes.run_plan(folder, order)
+            result = course.run_plan(folder, order)
         elif "topics" in order:
             result = (healing if order["kind"] == HEALING else alarms).run_plan(folder, order)
         else:

@@ -8,7 +8,6 @@ import contextlib
 import itertools
 import pathlib
 import subprocess
-import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -17,18 +16,18 @@ from confluent_kafka.admin import AclBinding, AdminClient, NewTopic
 
 import cluster
 import ledger
-from machines import NUMBERS
 from workload import Program
 
 from . import tls
+from .budgets import CONNECT_S
 from .plans import Plan
-from .site import Site, name_of
+from .site import Site, format_addresses, name_of
 
 DEADLINE_S = 60
-BROKERS = ",".join(f"{name_of(machine)}:9092" for machine in NUMBERS)
-SETTINGS = cluster.CLIENT_SETTINGS | {"bootstrap.servers": BROKERS, "reconnect.backoff.max.ms": 500, "socket.connection.setup.timeout.ms": 3000}
+# The plan adds its brokers.
+SETTINGS = cluster.CLIENT_SETTINGS | {"reconnect.backoff.max.ms": 500, "socket.connection.setup.timeout.ms": CONNECT_S * 1000}
 PARTITIONS = [0, 1, 2]
-CONFIGS: dict[str, dict[str, str]] = {"events": {}, "sensors": {}, "table": {"cleanup.policy": "compact"}, "orders": {}, "transfers": {}}
+CONFIGS: dict[str, dict[str, str]] = {"events": {}, "sensors": {}, "table": {"cleanup.policy": "compact"}, "orders": {}, "transfers": {}, "visits": {}}
 # Each has another partition of __consumer_offsets.
 GROUPS = ["g0", "g1", "g2"]
 # Java's admin client repeats a request after these errors. librdkafka leaves that to its caller.
@@ -72,7 +71,7 @@ def ask_coordinator(group: str, method: str, **arguments: Any) -> dict[tuple[str
 
 
 def await_metadata(machine: int, what: str, holds: Callable[[Any], bool]) -> Any:
-    address = str(SETTINGS["bootstrap.servers"]).split(",")[NUMBERS.index(machine)]
+    address = str(SETTINGS["bootstrap.servers"]).split(",")[machine - 1]
     admin = AdminClient(SETTINGS | {"bootstrap.servers": address})
     answers = []
 
@@ -87,7 +86,7 @@ def await_metadata(machine: int, what: str, holds: Callable[[Any], bool]) -> Any
     return answers[-1]
 
 
-def switch_to_tls(folder: pathlib.Path) -> None:
+def switch_to_tls(folder: pathlib.Path, machines: list[int]) -> None:
     """Grants the clients' certificate its rights, and lets all further clients of librdkafka use it."""
     admin = AdminClient(SETTINGS)
     for resource in ["GROUP", "TRANSACTIONAL_ID", "TOPIC"]:
@@ -95,8 +94,8 @@ def switch_to_tls(folder: pathlib.Path) -> None:
         admin.create_acls([acl])[acl].result()
 
     SETTINGS.update(tls.client_settings(folder))
-    SETTINGS["bootstrap.servers"] = ",".join(f"{name_of(machine)}:{tls.PORT}" for machine in NUMBERS)
-    for machine in NUMBERS:
+    SETTINGS["bootstrap.servers"] = format_addresses(machines, tls.PORT)
+    for machine in machines:
         await_metadata(machine, "the topics that the last ACL allows", lambda known: bool(known.topics))
 
 
@@ -120,7 +119,8 @@ def read_all(topics: list[str]) -> list[Any]:
 
 class Users:
     def __init__(self, plan: Plan) -> None:
-        self.assignment = [order[: plan.replicas] for order in cluster.REPLICAS]
+        SETTINGS["bootstrap.servers"] = format_addresses(plan.machines, cluster.KAFKA_PORT)
+        self.assignment = [[machine for machine in order if machine in plan.machines][: plan.replicas] for order in cluster.REPLICAS]
         self.configs = CONFIGS | {"readings": {"retention.ms": "5000"} if plan.has_short_retention else {}}
         if plan.has_java:
             self.configs |= {topic: {} for topic in cluster.CHECKED_TOPICS}
@@ -131,7 +131,6 @@ class Users:
         self.deleted: set[bytes] = set()
         self.offsets: dict[tuple[str, str], int] = {}
         self.complaints: list[str] = []
-        self.is_over = threading.Event()
 
     def create(self, topic: str) -> None:
         new = NewTopic(topic, len(PARTITIONS), replica_assignment=self.assignment, config=self.configs.get(topic, {}))
@@ -163,19 +162,6 @@ class Users:
             producer.produce(topic, value, key, partition, on_delivery=self.on_delivery)
         producer.flush()
 
-    def write_all_day(self) -> None:
-        """Runs one idempotent producer through all episodes."""
-        producer = Producer(SETTINGS | {"enable.idempotence": True, "message.timeout.ms": 0, "socket.timeout.ms": 10000})
-        try:
-            while not self.is_over.wait(0.5):
-                number = next(self.numbers)
-                producer.produce("events", str(number), partition=number % len(PARTITIONS), on_delivery=self.on_delivery)
-                producer.poll(0)
-            if producer.flush(DEADLINE_S):
-                self.complaints.append("the idempotent producer does not finish")
-        except (KafkaException, SystemError) as error:
-            self.complaints.append(f"the idempotent producer ends with {error}")
-
     @contextlib.contextmanager
     def open_transaction(self) -> Iterator[None]:
         """Keeps a transaction open, also in the compacted topic. Its commit must succeed."""
@@ -193,7 +179,7 @@ class Users:
     @contextlib.contextmanager
     def run_java_clients(self, site: Site) -> Iterator[None]:
         """Runs an idempotent producer, a transactional one and a consumer. The site's journal gets their fatal errors."""
-        java = Program("java", ["env", "CLIENT_COPIES=1", *site.order["java_clients"], BROKERS], site.folder, site.journal)
+        java = Program("java", ["env", "CLIENT_COPIES=1", *site.order["java_clients"], site.format_running_brokers()], site.folder, site.journal)
         cluster.wait_for(lambda: java.find_problem("served"), 3 * DEADLINE_S)
 
         yield
@@ -202,9 +188,9 @@ class Users:
         java.kill()
         self.records["java"] = {record.encode(): None for record in ledger.records_of(site.journal.events, "acknowledged")}
 
-    def commit(self) -> None:
+    def commit(self, topics: list[str] = CONSUMED) -> None:
         for group in GROUPS:
-            offsets = [TopicPartition(topic, 0, next(self.numbers)) for topic in CONSUMED]
+            offsets = [TopicPartition(topic, 0, next(self.numbers)) for topic in topics]
             self.offsets |= ask_coordinator(group, "commit", offsets=offsets, asynchronous=False)
 
     def run_go_clients(self, program: str) -> None:

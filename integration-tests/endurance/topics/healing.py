@@ -91,6 +91,6 @@ def run_plan(folder: pathlib.Path, order: dict[str, Any]) -> dict[str, Any]:
     broken = site.replicas.judge(model)
     whole = [topic for topic in topics if topic not in broken]
     return {
-        "complaints": [*complaints, *broken.values(), *site.list_crashes()],
+        "complaints": [*complaints, *broken.values(), *site.list_crashes("hung")],
         "summary": f"{len(whole)} of {len(topics)} topics end whole after {damages} damages; {len(model.compacted)} of all are compacted",
     }

@@ -61,5 +61,5 @@ class Site:
         cluster.wait_for(lambda: cluster.find_broker_problem(topics=[]), WAIT_S)
         self.replicas.await_sync()
 
-    def list_crashes(self) -> list[str]:
-        return [f"{event['client']}: {event['error']}" for event in ledger.select(self.journal.events, "fatal", "exited")]
+    def list_crashes(self, *further_events: str) -> list[str]:
+        return [f"{event['client']}: {event['error']}" for event in ledger.select(self.journal.events, "fatal", "exited", *further_events)]

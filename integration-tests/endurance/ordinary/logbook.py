@@ -1,0 +1,79 @@
+"""Collects the servers' warnings with the time of the host, and finds those that no event explains."""
+
+import dataclasses
+import math
+import pathlib
+import re
+import threading
+import time
+
+from .budgets import Span
+
+POLL_S = 0.2
+# The test itself has waited for the host if a poll takes this long.
+STALL_S = 1
+# A server gathers some warnings for a moment, so they may follow the end of their event.
+ECHO_S = 5
+WARNING = re.compile(r" (WARN|ERROR|FATAL) |panicked")
+
+
+@dataclasses.dataclass(frozen=True)
+class Line:
+    at: float
+    server: str
+    text: str
+
+
+@dataclasses.dataclass
+class Period:
+    """The time of an event, with the patterns of its warnings. `<away>` in a pattern is the number of a machine that it has hit."""
+
+    name: str
+    patterns: list[str]
+    began: float
+    ended: float = math.inf
+    away: set[int] = dataclasses.field(default_factory=set)
+
+    def matches(self, pattern: str, line: Line) -> bool:
+        numbers = "|".join(map(str, self.away)) or "?!"
+        return self.began <= line.at <= self.ended + ECHO_S and bool(re.search(pattern.replace("<away>", f"({numbers})"), line.text))
+
+    def explains(self, line: Line) -> bool:
+        return any(self.matches(pattern, line) for pattern in self.patterns)
+
+
+def list_unexplained(lines: list[Line], periods: list[Period]) -> list[str]:
+    """Returns one complaint for all lines that differ only in numbers."""
+    complaints: dict[str, str] = {}
+    for line in lines:
+        if not any(period.explains(line) for period in periods):
+            latest = [period for period in periods if period.began <= line.at][-1]
+            complaints.setdefault(re.sub(r"\d+", "", line.text), f"{latest.name}: {line.server} logs: {line.text}")
+    return list(complaints.values())
+
+
+class Logbook:
+    def __init__(self, paths: dict[str, pathlib.Path]) -> None:
+        self.files = {server: path.open("a+b") for server, path in paths.items()}
+        self.rests = dict.fromkeys(paths, b"")
+        self.lines: list[Line] = []
+        self.stalls: list[Span] = []
+        self.lock = threading.Lock()
+        threading.Thread(target=self.follow, daemon=True).start()
+
+    def follow(self) -> None:
+        while True:
+            began = time.monotonic()
+            time.sleep(POLL_S)
+            self.read()
+            if time.monotonic() - began > STALL_S:
+                self.stalls.append((began, time.monotonic()))
+
+    def read(self) -> list[Line]:
+        """Returns all warnings so far."""
+        with self.lock:
+            for server, file in self.files.items():
+                whole, _, self.rests[server] = (self.rests[server] + file.read()).rpartition(b"\n")
+                warnings = filter(WARNING.search, whole.decode(errors="replace").splitlines())
+                self.lines += [Line(time.monotonic(), server, text) for text in warnings]
+            return list(self.lines)

@@ -20,7 +20,7 @@
 #   scripts/soak.sh endurance [MINUTES]  only the endurance test; 0 minutes is one plan
 #   scripts/soak.sh nodes [MINUTES]      the endurance test with combined nodes of process.roles, on our servers alone
 #   scripts/soak.sh operator [MINUTES]   the endurance test with an operator who follows the manual, on our servers alone
-#   scripts/soak.sh ordinary [N]         N days (1) of clean stops, late starts and other ordinary events, with a strict ledger
+#   scripts/soak.sh ordinary [N]         N days (1) of clean stops, late starts and other ordinary events, with budgets for waits
 #   scripts/soak.sh topics [N]           real brokers with damage, absences and compactions: N topics (200) must end whole
 #   scripts/soak.sh false-alarms [N]     Apache's 2.7 and 3.9 write N topics (24), in which our scrub must find nothing
 #   scripts/soak.sh sequences [N]        N random calls (2500) go to Kafka 4.4 and our nodes, and as many to 3.9 and our brokers

@@ -79,4 +79,4 @@ def run_plan(folder: pathlib.Path, order: dict[str, Any]) -> dict[str, Any]:
         day.judge.complain(str(problem))
 
     complaints = day.users.complaints + day.site.list_crashes() + day.judge.list_complaints()
-    return {"complaints": list(dict.fromkeys(complaints)), "summary": "\n".join(day.judge.waits)}
+    return {"complaints": list(dict.fromkeys(complaints)), "summary": day.judge.summarize()}

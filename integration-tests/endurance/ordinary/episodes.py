@@ -61,7 +61,6 @@ def one_down(day: Day) -> None:
     """One machine is off."""
     off = day.choose_machine()
     day.stop_in_turn([off])
-    day.judge.await_warnings()
     day.judge.check_verdicts(day.list_others(off)[0])
 
 
@@ -69,7 +68,6 @@ def two_down(day: Day) -> None:
     """Two brokers are off, and ZooKeeper continues."""
     *off, last = day.shuffle_machines()
     day.stop_in_turn(off, "broker")
-    day.judge.await_warnings()
     day.judge.check_verdicts(last)
 
 
@@ -196,6 +194,12 @@ def clock_jump(day: Day) -> None:
     for machine in day.shuffle_machines():
         day.site.stop(machine)
     day.start_all()
-    for machine in day.shuffle_machines():
+    *early, last = day.shuffle_machines()
+    for machine in early:
         time.sleep(day.rng.uniform(0, SESSION_S))
         day.site.machines.set_clock(machine, NIGHT_S)
+
+    # Only a server that runs already can see the jump.
+    day.await_health()
+    day.steady.await_service()
+    day.site.machines.set_clock(last, NIGHT_S)

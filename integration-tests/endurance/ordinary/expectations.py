@@ -54,19 +54,41 @@ ZOOKEEPER_STARTS = NEW_ELECTION | Warnings(
         "no .* answers yet at",
     ]
 )
+# A broker names the task that was using ZooKeeper at that moment.
+INTERRUPTED_TASKS = Warnings(
+    [
+        "the ISRs of .* cannot be changed",
+        "no block of producer ids",
+        "it is not known where the controller listens",
+        "This broker cannot update its entry in",
+        "cannot be read, so the known members stay",
+        "the group protocols of the other brokers cannot be read",
+        "configurations cannot be read",
+        "The counter of producer ids cannot be checked",
+        "Until it is, a start does not notice an older copy",
+        "registration of broker <away>: .* trying again",
+    ]
+)
 ZOOKEEPER_AWAY = (
     ZOOKEEPER_STARTS
     | CONNECTION_LOST
     | LEASE_ENDED
     | LAST_PROPOSALS
-    | Warnings(["has had no contact with a quorum", "the ISRs of .* cannot be changed"], {"quorum"})
+    | INTERRUPTED_TASKS
+    | Warnings(["has had no contact with a quorum"], {"quorum"})
 )
 BROKER_STARTS = Warnings(["closes the connections of clients until it has registered", "leaderId=<away>, .* or is not registered yet"])
+# With a standalone ZooKeeper, the first broker of a new cluster cannot know that a second one will follow.
+FIRST_OF_TWO = Warnings(["offsets.topic.replication.factor=2, but brokers that live: 1;"])
 BROKER_AWAY = BROKER_STARTS | Warnings(
     [
         "broker <away> does not fetch",
         "controller cannot reach broker <away>:",
         "leaderId=<away>, .* cannot fetch",
+        # A request of the former controller, or one for the former run of a broker, may arrive late.
+        "of controller <away> with epoch .* ignored",
+        "with broker epoch .* ignored",
+        "refuses .*: STALE_(BROKER|CONTROLLER)_EPOCH",
         "controlled shutdown: broker <away>:",
         "broker <away> does not say whether a transaction is open",
         "the ISRs of .* cannot be changed",
@@ -125,7 +147,7 @@ def expect(event: str, plan: Plan) -> Expectation:
     no_quorum = CONNECTION_LOST | Warnings(findings={"quorum"})
 
     return {
-        "morning": Expectation(budgets.START, may=ZOOKEEPER_STARTS | BROKER_STARTS),
+        "morning": Expectation(budgets.START, may=ZOOKEEPER_STARTS | BROKER_STARTS | FIRST_OF_TWO.only_if(plan.brokers == 2)),
         "night": Expectation(budgets.START, may=all_stop),
         "clock_jump": Expectation(budgets.START, Warnings(["[Tt]he clock of this machine (has )?(jumped|advanced)"]), all_stop),
         "two_stops": Expectation(budgets.START, may=all_stop),

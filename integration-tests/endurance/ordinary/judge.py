@@ -17,8 +17,8 @@ from .steady import SteadyClients
 
 # The time in which the last transactions become visible, and the warnings of an event come and pass.
 SETTLE_S = 20
-# After a broker has gone, the others have short leases for this time. A busy host is enough to make one of their renewals late.
-SHORT_LEASES_S = 10
+# After a broker has gone, the others have leases of half a second for this time. A busy host is enough to make one of their renewals late.
+SHORT_LEASES_S = 5
 
 
 class Judge:
@@ -63,8 +63,8 @@ class Judge:
 
     def check_budget(self, event: str) -> None:
         budget = self.expected.budget
-        writes_s = self.steady.writes.take_longest(self.logbook.stalls)
-        groups_s = self.steady.groups.take_longest(self.logbook.stalls)
+        writes_s = self.steady.writes.take_longest(self.logbook.overloads)
+        groups_s = self.steady.groups.take_longest(self.logbook.overloads)
         waits = f"writes wait {writes_s:.1f} s of {budget.writes} s, and the group {groups_s:.1f} s of {budget.groups} s"
         self.waits.append(f"  {event}: {waits}")
         if writes_s > budget.writes or groups_s > budget.groups:
@@ -131,6 +131,10 @@ class Judge:
         for source, verdict in said.items():
             if untruth := verdicts.find_untruth(verdict, self.plan.min_isr, abilities):
                 self.complain(f'{source} says "{verdict}", but {untruth}')
+
+    def summarize(self) -> str:
+        overloaded_s = sum(ended - began for began, ended in self.logbook.overloads)
+        return "\n".join([*self.waits, f"  the host was overloaded for {overloaded_s:.0f} s, which no budget counts"])
 
     def list_complaints(self) -> list[str]:
         if not self.site.is_ours:

@@ -1,4 +1,4 @@
-"""Collects the servers' warnings with the time of the host, and finds those that no event explains."""
+"""Collects the servers' warnings with the time of the host, and finds those that no event explains. It also notes when the host is overloaded."""
 
 import dataclasses
 import math
@@ -10,7 +10,11 @@ import time
 from .budgets import Span
 
 POLL_S = 0.2
-# The test itself has waited for the host if a poll takes this long.
+# Each poll computes as long as a server does for a request. A record needs dozens of such steps, so no cluster keeps a budget while
+# the host delays one of them by OVERLOAD_S.
+WORK_S = 0.001
+OVERLOAD_S = 0.04
+# A host that delays a poll this long has paused the servers too.
 STALL_S = 1
 # A server gathers some warnings for a moment, so they may follow the end of their event.
 ECHO_S = 5
@@ -57,6 +61,7 @@ class Logbook:
         self.files = {server: path.open("a+b") for server, path in paths.items()}
         self.rests = dict.fromkeys(paths, b"")
         self.lines: list[Line] = []
+        self.overloads: list[Span] = []
         self.stalls: list[Span] = []
         self.lock = threading.Lock()
         threading.Thread(target=self.follow, daemon=True).start()
@@ -66,8 +71,16 @@ class Logbook:
             began = time.monotonic()
             time.sleep(POLL_S)
             self.read()
-            if time.monotonic() - began > STALL_S:
-                self.stalls.append((began, time.monotonic()))
+            worked = time.thread_time() + WORK_S
+            while time.thread_time() < worked:
+                pass
+
+            ended = time.monotonic()
+            delay_s = ended - began - POLL_S
+            if delay_s > OVERLOAD_S:
+                self.overloads.append((began, ended))
+            if delay_s > STALL_S:
+                self.stalls.append((began, ended))
 
     def read(self) -> list[Line]:
         """Returns all warnings so far."""

@@ -11,9 +11,10 @@ SEED_OFFSET = 807
 # These are functions of owners.py. The other episodes are in episodes.py.
 OWNERS_EPISODES = ["mistyped_name", "removed_log", "moved_folder", "removed_folder", "replaced_folder", "restored_backup", "followed_advice"]
 DISK_LIMIT = "log.dir.limit=200000000"
+SHORT_RECOVERY = "unclean.recovery.timeout.ms=10000"
 OPTIONAL_SETTINGS = [
     DISK_LIMIT,
-    "unclean.recovery.timeout.ms=10000",
+    SHORT_RECOVERY,
     "quota.producer.default=1000000",
     "log.roll.ms=5000",
     "auto.leader.rebalance.enable=false",
@@ -112,4 +113,8 @@ def draw(seed: int) -> Plan:
         # A JVM takes much processor time.
         has_java=rng.random() < 0.1,
     )
-    return dataclasses.replace(plan, episodes=draw_episodes(plan, rng))
+    episodes = draw_episodes(plan, rng)
+
+    # With this setting the owner gives up the records of acks=1 that only a late machine has: see docs/reference/recovery.md.
+    settings = [line for line in plan.settings if line != SHORT_RECOVERY or "night" not in episodes]
+    return dataclasses.replace(plan, episodes=episodes, settings=settings)

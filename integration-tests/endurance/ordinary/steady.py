@@ -41,9 +41,9 @@ class Waits:
             self.outages.append((self.outage_since, time.monotonic()))
         self.outage_since = None
 
-    def take_longest(self, stalls: list[Span]) -> float:
+    def take_longest(self, overloads: list[Span]) -> float:
         ended, self.ended = self.ended, []
-        return max((count_seconds(wait, self.outages + stalls) for wait in ended), default=0)
+        return max((count_seconds(wait, self.outages + overloads) for wait in ended), default=0)
 
 
 class SteadyClients:

@@ -90,7 +90,7 @@ def find_jobs(options):
         command = [HERE / "suites" / suite / "run", *(further if options.all else [])]
         jobs.append(Job("clients", f"suites::{suite}", command, HERE.parent))
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
-    jobs.append(Job("clients", "endurance::ordinary", ["env", "TEST_SEED=11", sys.executable, HERE / "endurance/run.py", "ordinary"], HERE.parent))
+    jobs.append(Job("clients", "endurance::ordinary", ["env", "TEST_SEED=818", sys.executable, HERE / "endurance/run.py", "ordinary"], HERE.parent))
     jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
     jobs.append(Job("clients", "endurance::topics", [sys.executable, HERE / "endurance/run.py", "topics", "16"], HERE.parent))
     jobs.append(Job("clients", "endurance::false_alarms", [sys.executable, HERE / "endurance/run.py", "false-alarms", "12"], HERE.parent))

@@ -28,6 +28,7 @@ OUT_OF_ORDER = "records out of order"
 ABORTED = "aborted records read"
 SECOND_HOLDERS = "second holders"
 STALLED = "stalled producers"
+HUNG = "stops that hang"
 FATAL = "fatal errors"
 LOST_SESSIONS = "lost sessions"
 LOST_CONNECTIONS = "lost connections of sessions"
@@ -141,7 +142,8 @@ def count(events, stored):
         ABORTED: len(records_of(events, "aborted") & (records_of(events, "read") | set(stored))),
         SECOND_HOLDERS: len(find_second_holders(events)),
         STALLED: len(select(events, "stalled")),
+        HUNG: len(select(events, "hung")),
         # One error can fail all records that a client has in flight.
-        FATAL: len({(event["client"], int(event["at"])) for event in select(events, "fatal", "hung")}),
+        FATAL: len({(event["client"], int(event["at"])) for event in select(events, "fatal")}),
     }
     return whole | add(rounds), rounds

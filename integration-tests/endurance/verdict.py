@@ -9,7 +9,7 @@ import math
 import ledger
 
 # These must be 0, whatever Apache's servers do.
-FORBIDDEN = [ledger.LOST, ledger.DOUBLED, ledger.OUT_OF_ORDER, ledger.ABORTED, ledger.SECOND_HOLDERS, ledger.STALLED]
+FORBIDDEN = [ledger.LOST, ledger.DOUBLED, ledger.OUT_OF_ORDER, ledger.ABORTED, ledger.SECOND_HOLDERS, ledger.STALLED, ledger.HUNG]
 # Ours may exceed Apache's number by this share, plus the noise of the measure.
 MARGIN_SHARE = 0.1
 # The noise of one round. The noise of N rounds is the square root of N times as large, so a long run is judged more strictly.

@@ -129,6 +129,9 @@ class Judge:
         abilities = newcomers.find_abilities(self.site.format_running_brokers(), promises)
         log(f"verdicts: {said}; clients: {sorted(abilities)}")
         for source, verdict in said.items():
+            # Full disks alone are no outage of a server.
+            if self.site.away and not verdicts.EFFECT.search(verdict):
+                self.complain(f'{source} says "{verdict}", and nothing about clients')
             if untruth := verdicts.find_untruth(verdict, self.plan.min_isr, abilities):
                 self.complain(f'{source} says "{verdict}", but {untruth}')
 

@@ -78,7 +78,7 @@ class Logbook:
             ended = time.monotonic()
             delay_s = ended - began - POLL_S
             if delay_s > OVERLOAD_S:
-                self.overloads.append((began, ended))
+                self.overloads.append((began + POLL_S, ended))
             if delay_s > STALL_S:
                 self.stalls.append((began, ended))
 

@@ -40,7 +40,7 @@ def removed_log(day: Day) -> None:
     file = day.site.machines.card_of(day.choose_machine()) / "logs/server.log"
     file.unlink()
     day.users.create("homework")
-    cluster.wait_for(lambda: None if file.exists() else "server.log does not return", SETTLE_S)
+    cluster.wait_for(lambda: None if file.exists() and file.stat().st_size else "server.log does not return", SETTLE_S)
 
 
 def moved_folder(day: Day) -> None:

@@ -6,8 +6,6 @@ import random
 import complaints
 
 NAME = "ordinary"
-# With this offset the seed of run_tests.py draws a short day with three brokers.
-SEED_OFFSET = 807
 # These are functions of owners.py. The other episodes are in episodes.py.
 OWNERS_EPISODES = ["mistyped_name", "removed_log", "moved_folder", "removed_folder", "replaced_folder", "restored_backup", "followed_advice"]
 DISK_LIMIT = "log.dir.limit=200000000"
@@ -85,7 +83,7 @@ def draw_episodes(plan: Plan, rng: random.Random) -> list[str]:
 
 
 def draw(seed: int) -> Plan:
-    rng = random.Random(seed + SEED_OFFSET)
+    rng = random.Random(seed)
     brokers = rng.choice([1, 2, 3, 3])
     replicas = min(brokers, rng.choice([1, 2, 3, 3, 3, 3]))
     offsets_replicas = min(brokers, rng.choice([1, 2, 3, 3, 3, 3]))

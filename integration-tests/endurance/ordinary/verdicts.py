@@ -6,6 +6,8 @@ WRITE = "a producer writes"
 READ = "a consumer without a group reads"
 JOIN = "a consumer in a group reads"
 ABILITIES = {WRITE, READ, JOIN}
+# A verdict on an outage has one of these. With other words, no promise would be found in it.
+EFFECT = re.compile("can still read|neither read nor write|cannot rely on reads or writes|may stop (producers|clients)")
 
 
 def list_promises(verdict: str, min_isr: int) -> set[str]:

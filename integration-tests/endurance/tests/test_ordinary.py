@@ -11,7 +11,7 @@ from ordinary import budgets, expectations, plans, verdicts
 from ordinary.logbook import ECHO_S, Line, Period, list_unexplained
 
 # The seed of run_tests.py.
-SHORT_DAY = plans.draw(11)
+SHORT_DAY = plans.draw(818)
 
 
 class OrdinaryDayTest(unittest.TestCase):

@@ -53,6 +53,7 @@ pub struct BatchHeader {
     pub count: i32,
 }
 
+#[inline]
 fn be<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);

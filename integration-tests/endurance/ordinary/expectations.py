@@ -109,6 +109,8 @@ SESSION_LOST = Warnings(["ZooKeeper session .* has expired", r"\] resigned: ", "
 ALL_AWAY = ZOOKEEPER_AWAY | BROKER_AWAY | BELOW_MINIMUM | NO_LEADER
 SILENCE = ALL_AWAY | SESSION_LOST | Warnings(["This broker was replaced while it was paused or cut off"], {"broker-silent", "port"})
 NO_NAME = Warnings(["pi<away> (has no address|is not an address of this machine)"])
+# A lone node that listens on all addresses needs its name only to reach its own voter.
+NO_NAME_OF_VOTER = Warnings(["no quorum answers at pi<away>.* failed to lookup address.* check their names"])
 LOST_FILES = Warnings(["its files were removed, moved or replaced while the server ran"], {"damage"})
 
 
@@ -139,6 +141,7 @@ def expect_all_day(plan: Plan) -> Expectation:
 def expect(event: str, plan: Plan) -> Expectation:
     fewest = min(plan.replicas, plan.offsets_replicas)
     has_reserve = fewest > plan.min_isr
+    is_lone_node = plan.has_nodes and plan.brokers == 1
     stop = budgets.HANDOVER if has_reserve else budgets.START
     broker_away = BROKER_AWAY | BELOW_MINIMUM.only_if(not has_reserve) | NO_LEADER.only_if(fewest == 1) | ZOOKEEPER_AWAY.only_if(plan.has_nodes)
     machine_away = broker_away | ZOOKEEPER_AWAY
@@ -160,7 +163,7 @@ def expect(event: str, plan: Plan) -> Expectation:
         "full_disks": Expectation(budgets.ROOM, Warnings(["disk .*is (nearly )?full"], {"disk"}), broker_away | BELOW_MINIMUM),
         "election": Expectation(budgets.ELECTION, NEW_ELECTION, ZOOKEEPER_AWAY),
         "topic_returns": Expectation(stop, may=machine_away | Warnings(["deletion of topic orders waits for broker <away>"])),
-        "late_name": Expectation(stop, NO_NAME, machine_away),
+        "late_name": Expectation(stop, NO_NAME_OF_VOTER if is_lone_node and not plan.listens_by_name else NO_NAME, machine_away | NO_NAME),
         "new_addresses": Expectation(budgets.SILENCE, may=SILENCE),
         "no_threads": Expectation(budgets.UNNOTICED, may=Warnings(["cannot start a thread", "as none can be started"])),
         "pause": Expectation(budgets.SILENCE, Warnings(["stood still for"]), SILENCE),

@@ -107,7 +107,9 @@ async fn wait_for_quorum(
         }
 
         let remedy = address::describe_loopback(formatted).await;
-        let remedy = remedy.as_deref().unwrap_or("start more than half of the controllers");
+        let remedy = remedy
+            .as_deref()
+            .unwrap_or("start more than half of the controllers, or check their names");
         let missing = format!(
             "{place}: no quorum answers at {} ({failures}): {remedy}",
             formatted.node.connect_string()

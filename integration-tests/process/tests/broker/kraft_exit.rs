@@ -23,6 +23,10 @@ use proto::kafka::messages::metadata::{MetadataRequest, MetadataResponse};
 const APACHE: &str = "kafka-3.9.2";
 const BROKERS: [usize; 2] = [1, 2];
 const MIGRATION: &str = "zookeeper.metadata.migration.enable=true";
+/// Apache's channels to the controller share their sensors, and race when the kind of controller changes. After this error, a
+/// leader adds no replica to an ISR any more.
+const LOST_CHANNEL: &str = "alter-partition-channel-manager]: Error due to\n\
+                            java.lang.IllegalArgumentException: A metric named";
 
 /// Program and configuration of a broker.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -176,11 +180,15 @@ impl Cluster {
         }
     }
 
+    fn has_logged(&self, node: usize, text: &str) -> bool {
+        self.processes[node].as_ref().unwrap().log().contains(text)
+    }
+
     #[track_caller]
     fn wait_for_log(&mut self, node: usize, text: &str) {
         wait_until(text, || {
             self.assert_running();
-            self.processes[node].as_ref().unwrap().log().contains(text)
+            self.has_logged(node, text)
         });
     }
 
@@ -190,8 +198,8 @@ impl Cluster {
         broker.call(12, &request).ok()
     }
 
-    #[track_caller]
-    fn wait_in_sync(&mut self) {
+    fn is_in_sync(&mut self) -> bool {
+        self.assert_running();
         let topics = self.topic_ids.len();
         let is_in_sync = |known: MetadataResponse| {
             let mut partitions = known.topics.iter().flat_map(|topic| &topic.partitions);
@@ -199,11 +207,12 @@ impl Cluster {
                 && known.topics.len() >= topics
                 && partitions.all(|one| one.leader_id >= 0 && one.isr_nodes.len() == BROKERS.len())
         };
-        wait_until("both brokers, with all replicas in sync", || {
-            self.assert_running();
-            let mut known = BROKERS.iter().map(|id| self.metadata(*id));
-            known.all(|known| known.is_some_and(is_in_sync))
-        });
+        BROKERS.iter().all(|id| self.metadata(*id).is_some_and(is_in_sync))
+    }
+
+    #[track_caller]
+    fn wait_in_sync(&mut self) {
+        wait_until("both brokers, with all replicas in sync", || self.is_in_sync());
     }
 
     fn znode(&self, path: &str) -> Option<String> {
@@ -298,9 +307,13 @@ fn revert(cluster: &mut Cluster) {
     for id in BROKERS {
         cluster.wait_for_log(id, &format!(" epoch {epoch} with correlation id"));
     }
-    for id in BROKERS {
-        cluster.restart(id, Mode::Ours);
-    }
+
+    cluster.stop(1);
+    cluster.start(1, Mode::Ours);
+    wait_until("the turn of the second broker", || {
+        cluster.is_in_sync() || cluster.has_logged(2, LOST_CHANNEL)
+    });
+    cluster.restart(2, Mode::Ours);
 }
 
 fn migrate_and_revert(dir: &Path, java: Java) -> Cluster {

@@ -80,12 +80,14 @@ impl HoldCost {
 
         // A move starts over after a purge. With only one of these reasons, a log might never leave a nearly full disk.
         let is_held_for_move = self.is_moving && !(outgrows_log && threatens_disk);
-        if held <= ALWAYS_HELD_BYTES || is_held_for_move {
+        if held <= ALWAYS_HELD_BYTES {
+            None
+        } else if self.retention_bytes.is_some_and(is_near) {
+            Some("they bring the log near retention.bytes")
+        } else if is_held_for_move {
             None
         } else if outgrows_log {
             Some("they are larger than the rest of the log")
-        } else if self.retention_bytes.is_some_and(is_near) {
-            Some("they bring the log near retention.bytes")
         } else if threatens_disk {
             Some("the disk needs their room")
         } else {
@@ -218,7 +220,9 @@ mod tests {
                 is_moving: false,
             };
             assert_eq!(cost.find_excess().is_some(), is_given_up, "{cost:?}");
-            assert_eq!(HoldCost { is_moving: true, ..cost }.find_excess(), None, "{cost:?}");
+
+            let in_move = HoldCost { is_moving: true, ..cost }.find_excess();
+            assert_eq!(in_move.is_some(), is_given_up && retention_bytes.is_some(), "{cost:?}");
         }
     }
 }

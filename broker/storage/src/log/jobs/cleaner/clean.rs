@@ -540,7 +540,8 @@ impl<A: CleanerHost> Round<'_, A> {
         };
 
         let mut without_key = 0;
-        let mut deletions = u64::from(marker_may_go && !may_purge);
+        let mut deletion_bytes = u64::from(marker_may_go && !may_purge);
+        let mut kept_bytes = deletion_bytes;
         let (left, counts) = batch.filter(filter, &mut self.scratch, |record| {
             if drops_all_records || header.is_control() {
                 return !drops_all_records;
@@ -557,18 +558,22 @@ impl<A: CleanerHost> Round<'_, A> {
                 return false;
             }
 
-            let is_purged = may_purge && record.value.is_none();
-            if is_purged {
+            if may_purge && record.value.is_none() {
                 self.purged_end = header.next_offset();
+                return false;
             }
-            deletions += u64::from(record.value.is_none() && !is_purged);
-            !is_purged
+
+            let length = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len) as u64;
+            let bytes = RECORD_OVERHEAD_BYTES + length(record.key) + length(record.value);
+            kept_bytes += bytes;
+            deletion_bytes += if record.value.is_none() { bytes } else { 0 };
+            true
         })?;
 
-        // The batch may be compressed, so each of its records counts as an equal part.
+        // The batch may be compressed, so the deletions get their share of its size. A marker is a whole batch.
         let size = if let Filtered::Other(bytes) = &left { bytes.len() } else { header.size };
         self.stats.deletion_bytes +=
-            (size as u64 * deletions).checked_div(counts.kept as u64).unwrap_or(0);
+            (size as u64 * deletion_bytes).checked_div(kept_bytes).unwrap_or(0);
         self.stats.without_key += without_key;
         self.stats.records.read += counts.read;
         self.stats.records.kept += counts.kept;
@@ -586,6 +591,9 @@ impl<A: CleanerHost> Round<'_, A> {
         }
     }
 }
+
+/// The usual size of a record without its key and its value.
+const RECORD_OVERHEAD_BYTES: u64 = 8;
 
 /// Where a batch lies.
 #[derive(Debug, Clone, Copy)]

@@ -97,6 +97,11 @@ impl StallTimer {
                     done => return done,
                 }
                 sleep(SESSION_POLL_INTERVAL).await;
+
+                // A client that has given up may already have sent a later change to another broker.
+                if self.client.as_ref().is_some_and(|client| !client.is_connected()) {
+                    return Err(self.refusal());
+                }
             }
         };
         self.run(tries).await
@@ -184,6 +189,10 @@ mod tests {
 
         drop(client);
         assert_eq!(request.await.unwrap_err().code, ErrorCode::REQUEST_TIMED_OUT);
+
+        let mut results = [Err(ErrorCode::REQUEST_TIMED_OUT.into()), Ok(())].into_iter();
+        let abandoned = StallTimer::new(timer.client.as_ref().unwrap());
+        assert!(abandoned.repeat(|| std::future::ready(results.next().unwrap())).await.is_err());
     }
 
     #[tokio::test]

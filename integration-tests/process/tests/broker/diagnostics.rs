@@ -199,6 +199,34 @@ fn a_coordinator_that_is_not_alive_is_named_once() {
     wait_until("the coordinator to be back", || ask(&mut client).error_code.is_none());
 }
 
+#[test]
+fn tools_wait_for_the_successor_of_a_killed_broker() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let zookeeper = server.connect_string();
+    let lines = ["zookeeper.session.timeout.ms=6000"];
+    let mut controller = BrokerConfig::new(&dir.path().join("1"), 1, &zookeeper, &lines).start();
+    let config = BrokerConfig::new(&dir.path().join("2"), 2, &zookeeper, &lines);
+    let _successor = config.start();
+
+    let ask = |line: &str| tool(&format!("{line} --bootstrap-server {}", config.addr())).success();
+    ask("topics --create --topic __consumer_offsets --replica-assignment 1:2");
+    ask("topics --create --topic t --replica-assignment 1:2");
+    let reset = "consumer-groups --group g --topic t --reset-offsets --to-offset 0 --execute";
+    ask(reset);
+
+    controller.kill();
+    std::thread::scope(|scope| {
+        for (line, expected) in [
+            ("topics --create --topic later --replica-assignment 2", "Created topic later."),
+            ("get-offsets --topic t", "t:0:0"),
+            (reset, "NEW-OFFSET"),
+        ] {
+            scope.spawn(move || assert!(ask(line).contains(expected), "{line}"));
+        }
+    });
+}
+
 /// Java's broker continues without a warning.
 #[test]
 fn records_that_went_while_the_broker_was_stopped_are_logged() {

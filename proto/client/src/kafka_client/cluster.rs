@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::connection::{CallError, Connection, Options};
+use super::failover::Failover;
 use super::reports::{REPORT_AFTER, WaitReporter};
 
 /// Connections to the brokers of one cluster, opened as they are needed. A clone begins with those that stand.
@@ -346,10 +347,15 @@ impl Cluster {
         if self.brokers.is_empty() {
             self.fetch_metadata(Some(&[])).await?;
         }
-        match self.controller_id {
-            id if id >= 0 => self.connect_broker(id).await,
-            _ => self.connect_any().await,
+
+        let mut failover = Failover::default();
+        while self.controller_id >= 0 {
+            match self.connect_broker(self.controller_id).await {
+                Err(error) => failover.wait(self, error).await?,
+                connected => return connected,
+            }
         }
+        self.connect_any().await
     }
 
     /// Asks for the given topics, or for all. Does not create them. While brokers do not know their cluster, it asks one

@@ -37,6 +37,7 @@ pub mod assignor;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
+mod failover;
 pub mod fetcher;
 mod hold;
 mod incremental;

@@ -13,10 +13,11 @@ use proto::kafka::messages::offset_delete::{
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 
-use super::retry::Patience;
+use super::retry::{Patience, ask_for_offsets};
 use super::{AdminError, UNANSWERED};
+use crate::kafka_client::failover::Failover;
 use crate::kafka_client::offsets::{
-    Committer, TopicPartition, commit, fetch_committed, group_by_topic, list_offsets,
+    Committer, TopicPartition, commit, fetch_committed, group_by_topic,
 };
 use crate::kafka_client::{Cluster, Connection};
 
@@ -41,8 +42,13 @@ impl Cluster {
 
     /// Connects to a group's coordinator. A refusal has only its code.
     pub async fn connect_coordinator(&mut self, group: &str) -> Result<Connection, AdminError> {
-        let found = self.find_coordinator(group, self.retry_timeout).await?;
-        found.map_err(|refusal| refusal.code.into())
+        let mut failover = Failover::default();
+        loop {
+            match self.find_coordinator(group, self.retry_timeout).await {
+                Ok(found) => return found.map_err(|refusal| refusal.code.into()),
+                Err(error) => failover.wait(self, error).await?,
+            }
+        }
     }
 
     /// Returns the coordinator's entry for a group, which may have an error code.
@@ -189,7 +195,7 @@ impl Cluster {
         let mut offsets = BTreeMap::new();
         let mut patience = Patience(self.retry_timeout);
         while !wanted.is_empty() {
-            let found = list_offsets(self, &wanted, 0).await?;
+            let found = ask_for_offsets(self, &wanted).await?;
             for (partition, offset) in found {
                 match offset {
                     Ok(offset) => {
@@ -209,8 +215,10 @@ impl Cluster {
     }
 
     pub async fn delete_group(&mut self, group: &str) -> Result<ErrorCode, AdminError> {
-        if let Err(refusal) = self.find_coordinator(group, self.retry_timeout).await? {
-            return Ok(refusal.code);
+        match self.connect_coordinator(group).await {
+            Ok(_) => {}
+            Err(AdminError::Refused(refusal)) => return Ok(refusal.code),
+            Err(error) => return Err(error),
         }
 
         let request = DeleteGroupsRequest {

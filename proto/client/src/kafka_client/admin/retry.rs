@@ -6,6 +6,7 @@ use std::time::Duration;
 use proto::kafka::{ErrorCode, Request};
 
 use super::AdminError;
+use crate::kafka_client::failover::Failover;
 use crate::kafka_client::offsets::{self, ByPartition, TopicPartition};
 use crate::kafka_client::{CallError, Cluster};
 
@@ -109,7 +110,21 @@ pub async fn list_offsets(
     cluster: &mut Cluster,
     times: BTreeMap<TopicPartition, i64>,
 ) -> Result<ByPartition, CallError> {
-    follow_leaders(times, async |times| offsets::list_offsets(cluster, times, 0).await).await
+    follow_leaders(times, async |times| ask_for_offsets(cluster, times).await).await
+}
+
+/// Asks the leaders for offsets, and again while one of them cannot be reached.
+pub(super) async fn ask_for_offsets(
+    cluster: &mut Cluster,
+    times: &BTreeMap<TopicPartition, i64>,
+) -> Result<ByPartition, CallError> {
+    let mut failover = Failover::default();
+    loop {
+        match offsets::list_offsets(cluster, times, 0).await {
+            Err(error) => failover.wait(cluster, error).await?,
+            found => return found,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -111,6 +111,8 @@ pub struct Store {
     pairing: Pairing,
     /// `pairing` does not know the newest log.
     is_pairing_stale: bool,
+    /// Nothing was stored since the recovery, so no open log can show that the folders were replaced.
+    is_idle: bool,
 }
 
 impl Store {
@@ -137,6 +139,7 @@ impl Store {
         Ok(Self {
             pairing: Pairing::new(disk.clone(), log_dir.clone(), snap_dir.clone(), id, is_synced),
             is_pairing_stale: false,
+            is_idle: false,
             log: new_log(&disk, &log_dir, &config, None),
             disk,
             config,
@@ -175,14 +178,17 @@ impl Store {
         self.trail = recovered.trail.clone();
         self.damaged = false;
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(recovered.zxid));
+
+        self.is_idle = false;
         self.update_pairing();
+        self.is_idle = true;
         Ok(recovered)
     }
 
     /// Records in both folders how far the files reach. All that was appended is synced.
     pub fn update_pairing(&mut self) {
         // The folders may be a restored backup by now, which does not reach that far.
-        if self.log.is_detached() {
+        if self.log.is_detached() || (self.is_idle && !self.is_pairing_stale) {
             return;
         }
         let Some(end) = self.log.last_zxid() else {
@@ -202,6 +208,7 @@ impl Store {
     pub fn append(&mut self, zxid: Zxid, record: &[u8]) -> Result<(), StoreError> {
         self.log.append(zxid, record)?;
         self.trail.push(zxid, record);
+        self.is_idle = false;
         Ok(())
     }
 
@@ -392,6 +399,7 @@ impl Store {
 
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(zxid));
         self.trail = Trail::from_snapshot(zxid);
+        self.is_idle = false;
         self.update_pairing();
         Ok(())
     }

@@ -13,6 +13,7 @@ use proto_runtime::process::files::{self, Access};
 use serde::{Deserialize, Serialize};
 
 use crate::findings::{Finding, Level, Rule};
+use crate::tool::QUORUM_FOLDER;
 
 pub const FILE: &str = "scrub.json";
 const UNFINISHED_FILE: &str = "scrub.json.tmp";
@@ -171,13 +172,21 @@ impl Damage {
     pub fn of_lost_files(folder: &str, now_ms: i64) -> Self {
         let reason = "its files were removed, moved or replaced while the server ran, so a restart from that folder loses this \
                       server's present znodes";
-        let remedy = "if you meant that, stop the server now, and after a move configure the new place; otherwise keep it \
-                      running, and store its znodes again with zkServer.sh scrub";
+        let command = if folder.ends_with(QUORUM_FOLDER) {
+            format!("libs/zk-server --scrub {folder}")
+        } else {
+            "zkServer.sh scrub".to_owned()
+        };
+        let remedy = format!(
+            "to discard them, stop the server now; to keep them, also after a move, run {command} before the server's next \
+             snapshot, election or stop, and then use only the files that it writes"
+        );
+
         Self {
             subject: format!("ZooKeeper's data in {folder}"),
             reason: reason.to_owned(),
             found_ms: now_ms,
-            remedy: remedy.to_owned(),
+            remedy,
         }
     }
 

@@ -333,3 +333,33 @@ fn backup_that_is_restored_before_the_stop_starts_without_a_finding() {
     assert!(has(&server, "/saved") && !has(&server, "/later"));
     wait_until("the end of the finding", || !doctor_reports_loss(&file));
 }
+
+#[test]
+fn idle_server_leaves_a_restored_backup_as_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let config =
+        ZkConfig::new(dir.path()).line(&format!("dataLogDir={}/usb", dir.path().display()));
+    create(&config.start_ours(), "/saved");
+    run_in(dir.path(), "mkdir backup && cp -a data usb backup");
+    create(&config.start_ours(), "/later");
+    let mut server = config.start_ours();
+
+    run_in(dir.path(), "mkdir former && mv data usb former && mv backup/* .");
+    server.process.stop();
+
+    let server = config.start_ours();
+    assert!(has(&server, "/saved") && !has(&server, "/later"));
+}
+
+#[test]
+fn data_folder_that_is_configured_for_the_next_start_is_not_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ZkConfig::new(dir.path());
+    let file = config.write();
+    let server = config.start_ours();
+    create(&server, "/first");
+
+    let edit = "sed -i 's/^dataDir=.*/&-new/' $file; touch -d '2 seconds' $file";
+    run_in(dir.path(), &format!("file={}; {edit}", file.display()));
+    assert!(!doctor_reports_loss(&file));
+}

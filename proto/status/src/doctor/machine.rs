@@ -194,7 +194,12 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
 
 /// Returns the report that a running server cannot write, because its `dataDir` is gone.
 fn report_missing_folder(file: &ConfigFile, folder: &Path) -> Option<Report> {
+    // An edited file may name the folder of the next start.
     let server = ServerProcess::with_file(&file.path)?;
+    if server.is_older_than(Path::new(&file.path))? {
+        return None;
+    }
+
     let name = folder.to_str().filter(|name| !name.contains(HIDDEN) && !name.contains("${"))?;
     let seen_by_server =
         format!("/proc/{}/root{}", server.pid, server.folder?.join(folder).display());

@@ -141,6 +141,19 @@ pub(crate) fn user_of(pid: u32) -> Option<u32> {
 }
 
 impl ServerProcess {
+    /// Whether the file was changed more than a second after this process started.
+    pub(crate) fn is_older_than(&self, file: &Path) -> Option<bool> {
+        const TICKS_PER_SECOND: f64 = 100.0;
+        let changed = std::fs::metadata(file).ok()?.modified().ok()?;
+        let Ok(file_age) = changed.elapsed() else { return Some(true) };
+
+        let stat = read_file(self.pid, "stat");
+        let start_ticks: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
+        let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
+        let uptime: f64 = uptime.split(' ').next()?.parse().ok()?;
+        Some(uptime - start_ticks / TICKS_PER_SECOND > file_age.as_secs_f64() + 1.0)
+    }
+
     /// Returns the servers whose files this process sees, which excludes those in other containers.
     pub(crate) fn all() -> Vec<Self> {
         all_pids().filter_map(Self::read).collect()

@@ -36,7 +36,7 @@ use pace::Pace;
 /// Name of the file in `dataDir` that requests a pass.
 pub const REQUEST_FILE: &str = "scrub.request";
 
-const WRONG_EPOCH: &str = "it is missing or has another epoch";
+const WRONG_EPOCH: &str = "it was missing or had another epoch at the last scrub";
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after a start, or after a pass that has failed, in which no pass begins by itself.
@@ -269,7 +269,8 @@ impl Scrubber {
     }
 
     fn report_wrong_epochs(&mut self) {
-        const REMEDY: &str = "when the snapshots and logs are intact and all other members serve, stop this one, remove that file, and start it";
+        const REMEDY: &str = "an election writes it again, so first scrub again; if only this remains and all other members serve, \
+                              stop this one, remove that file, and start it";
         for path in self.wrong_epochs.drain(..) {
             let damage = Damage {
                 subject: path.display().to_string(),

@@ -77,17 +77,16 @@ impl HoldCost {
         let is_near = |limit: u64| held > limit.saturating_sub(2 * rest) / PART_OF_LIMIT;
         let outgrows_log = held > SMALL_HOLD_BYTES.max(rest);
         let threatens_disk = self.deletion_bytes_of_all_logs > self.spare_bytes / PART_OF_LIMIT;
+        let threatens_keys = self.retention_bytes.is_some_and(is_near);
 
-        // A move starts over after a purge. With only one of these reasons, a log might never leave a nearly full disk.
-        let is_held_for_move = self.is_moving && !(outgrows_log && threatens_disk);
-        if held <= ALWAYS_HELD_BYTES {
-            None
-        } else if self.retention_bytes.is_some_and(is_near) {
-            Some("they bring the log near retention.bytes")
-        } else if is_held_for_move {
+        // A move starts over after a purge. A log on a nearly full disk, or at its retention.bytes, must still be able to move.
+        let outweighs_move = (outgrows_log && threatens_disk) || (held > rest && threatens_keys);
+        if held <= ALWAYS_HELD_BYTES || (self.is_moving && !outweighs_move) {
             None
         } else if outgrows_log {
             Some("they are larger than the rest of the log")
+        } else if threatens_keys {
+            Some("they bring the log near retention.bytes")
         } else if threatens_disk {
             Some("the disk needs their room")
         } else {
@@ -222,7 +221,7 @@ mod tests {
             assert_eq!(cost.find_excess().is_some(), is_given_up, "{cost:?}");
 
             let in_move = HoldCost { is_moving: true, ..cost }.find_excess();
-            assert_eq!(in_move.is_some(), is_given_up && retention_bytes.is_some(), "{cost:?}");
+            assert_eq!(in_move.is_some(), retention_bytes == Some(3 * MB), "{cost:?}");
         }
     }
 }

@@ -323,6 +323,11 @@ impl Shared {
         next
     }
 
+    /// Whether a move waits for a free thread.
+    fn is_thread_needed(&self) -> bool {
+        self.lock().moves.len() > self.max_threads
+    }
+
     fn check_wanted(
         &self,
         state: &State,
@@ -440,8 +445,10 @@ impl Shared {
                 }
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
-                // The copy would not know what it is missing, so the move waits for the repair.
-                Err(LogError::Missing { .. }) => self.pause(id, partition)?,
+                // The copy would not know what it is missing, so the move waits for the repair. That may never come.
+                Err(LogError::Missing { .. }) if !self.is_thread_needed() => {
+                    self.pause(id, partition)?
+                }
                 Err(error) => return Err(MoveError::Source(error)),
             }
         }

@@ -211,6 +211,8 @@ fn log_purges_no_deletion_while_it_moves() {
         assert!(may_purge().await);
         let to = begin_slowly(&manager, &pair).await;
         until("the hold", async || !may_purge().await).await;
+        let why = manager.shards().run_on(tp(0), |hosted| hosted.explain_kept(0)).await;
+        assert!(why.unwrap().unwrap().contains("waits for its move"));
 
         manager.shards().throttles().log_dirs.set_limit(None);
         until("the end of the hold", async || may_purge().await).await;
@@ -443,6 +445,37 @@ fn copy_stays_when_the_source_fails_during_the_move() {
         assert!(kept.len() == 1 && kept[0].ends_with("-stray"), "{kept:?}");
     });
     manager.close(BrokerEpoch(1));
+}
+
+#[test]
+fn damaged_logs_do_not_hold_up_the_move_of_an_intact_one() {
+    let pair = Pair::new();
+    let manager = start_with(&[pair.dir("a")]);
+    run(async {
+        for n in 0..3 {
+            lead(&manager, n).await;
+            for _ in 0..100 {
+                append(manager.shards(), n, &[b'x'; 2000]).await;
+            }
+        }
+    });
+    manager.close(BrokerEpoch(1));
+    for n in 0..2 {
+        let segment = pair.dir(&format!("a/t-{n}/00000000000000000000.log"));
+        let segment = fs::OpenOptions::new().write(true).open(segment).unwrap();
+        segment.write_all_at(b"a bad sector", 5000).unwrap();
+    }
+
+    let manager = pair.start();
+    run(async {
+        for n in 0..3 {
+            lead(&manager, n).await;
+            manager.move_to(&tp(n), pair.dir("b").to_str().unwrap(), true).await.unwrap();
+        }
+        until("the intact log to move", async || pair.dir("b/t-2").is_dir()).await;
+    });
+    assert!(pair.dir("a/t-0").is_dir() && pair.dir("a/t-1").is_dir());
+    manager.close(BrokerEpoch(2));
 }
 
 /// The broker was killed before the copy took the log's place, and created the partition again while the old disk was away.

@@ -88,6 +88,11 @@ impl Partition {
                 &format!("{why}, so nothing is deleted or compacted"),
             ));
         }
+        let config = self.log.config();
+        if config.delete && !self.may_run(JobKind::Retention { is_compacted: config.compact }) {
+            return Ok(describe_kept(&self.log, "retention waits for its move to another disk"));
+        }
+
         let kept = explain_kept(&mut self.log, &self.context.clock_watch.read(wall_ms))?;
         Ok(kept + &self.explain_limit())
     }

@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use harness::proc::{let_time_pass, skipped, wait_until};
-use harness::zk::{Ensemble, Gone, Kind, ZkClient, reconfig};
+use harness::proc::{Process, binary, let_time_pass, run, skipped, wait_until};
+use harness::zk::{Ensemble, Gone, Kind, ZkClient, ZkConfig, reconfig};
 use harness::{java_or_skip, netns};
 use proto::zk::ErrorCode;
 
@@ -393,6 +393,30 @@ fn member_owns_nothing_until_its_late_name_is_its_own() {
 
     ensemble.wait_log(1, "my election bind port: late:3888");
     assert_eq!(ensemble.take(2).wait().code(), Some(14));
+}
+
+#[test]
+fn start_waits_until_a_late_ipv6_address_can_be_bound() {
+    if let Some(why) = netns::unavailable() {
+        return skipped(&why);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let file = ZkConfig::new(dir.path()).line("clientPortAddress=[fd02::1]").write();
+    let mut command = Command::new("unshare");
+    command.arg("--net").arg(binary("zk-server")).arg(file);
+    let server = Process::spawn("zk-server", command, &dir.path().join("out"));
+    wait_until("the wait", || server.log().contains("The start waits up to 60 s"));
+
+    let inside = |line: &str| {
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--target", &server.pid().to_string(), "sh", "-ec", line]);
+        run(command, b"").success()
+    };
+    inside(
+        "ip link add name v0 type veth peer name v1; for one in lo v0 v1; do ip link set $one up; done",
+    );
+    inside("ip address add fd02::1/64 dev v0");
+    wait_until("the client port", || inside("ss -ltn").contains("[fd02::1]"));
 }
 
 #[test]

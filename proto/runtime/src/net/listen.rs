@@ -124,13 +124,19 @@ pub struct OwnHosts {
 }
 
 /// Describes a host whose name or network may still arrive. Returns `None` if any host can be bound, or if no wait would help.
-async fn find_late_host(hosts: &[String]) -> Option<String> {
+async fn find_late_host(hosts: &[String], has_waited: bool) -> Option<String> {
     let mut late = None;
     for host in hosts {
         let reason = match timeout(LOOKUP_TIMEOUT, look_up(host, 0)).await {
             Ok(Ok(found)) if found.iter().any(has_address) => return None,
-            Ok(Ok(found)) if !found.iter().any(is_network_absent) => continue,
-            Ok(Ok(_)) => "its network is absent".to_owned(),
+            Ok(Ok(found)) if found.iter().any(is_network_absent) => {
+                "its network is absent".to_owned()
+            }
+            // The route arrives first, while the kernel still checks that no other machine has the address.
+            Ok(Ok(found)) if has_waited && found.iter().all(SocketAddr::is_ipv6) => {
+                "no interface has it".to_owned()
+            }
+            Ok(Ok(_)) => continue,
             Ok(Err(error)) => error.to_string(),
             Err(_) => "the name service does not answer".to_owned(),
         };
@@ -145,10 +151,10 @@ pub async fn wait_for_hosts(ports: &[OwnHosts], warn: impl Fn(&str)) -> Result<(
     let deadline = Instant::now() + START_TIMEOUT;
     let seconds = START_TIMEOUT.as_secs();
     for OwnHosts { place, hosts } in ports {
-        let Some(late) = find_late_host(hosts).await else { continue };
+        let Some(late) = find_late_host(hosts, false).await else { continue };
         warn(&format!("{place}: {late}. The start waits up to {seconds} s for it."));
 
-        while let Some(late) = find_late_host(hosts).await {
+        while let Some(late) = find_late_host(hosts, true).await {
             if Instant::now() >= deadline {
                 return Err(format!(
                     "{place}: after {seconds} s, {late}: correct that host, or start again when the network is up."
@@ -333,8 +339,8 @@ mod tests {
     async fn one_of_several_hosts_is_enough() {
         // The C library asks no name server for a name with an empty label.
         let hosts = ["no..name", "127.0.0.1"].map(str::to_owned);
-        assert!(find_late_host(&hosts[..1]).await.is_some());
-        assert_eq!(find_late_host(&hosts).await, None);
+        assert!(find_late_host(&hosts[..1], false).await.is_some());
+        assert_eq!(find_late_host(&hosts, false).await, None);
     }
 
     #[tokio::test]

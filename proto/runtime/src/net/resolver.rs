@@ -96,6 +96,8 @@ impl Resolver {
     }
 
     async fn look_up(self: &Arc<Self>, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        // Java accepts an IPv6 address in brackets wherever it accepts a host.
+        let host = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
         if let Ok(ip) = host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, port)]);
         }
@@ -263,7 +265,7 @@ mod tests {
     #[tokio::test]
     async fn addresses_are_not_looked_up() {
         let (resolver, _answers, count) = by_hand();
-        for (host, shown) in [("10.0.0.1", "10.0.0.1:7"), ("::1", "[::1]:7")] {
+        for (host, shown) in [("10.0.0.1", "10.0.0.1:7"), ("::1", "[::1]:7"), ("[::]", "[::]:7")] {
             assert_eq!(resolver.look_up(host, 7).await.unwrap(), at(shown));
         }
         assert_eq!(count.load(Ordering::Acquire), 0);

@@ -122,6 +122,9 @@ pub(crate) fn transaction_options(
     })
 }
 
+/// The time in which a broker's own timeout has to reach the producer.
+const MAX_ANSWER_DELAY: Duration = Duration::from_secs(2);
+
 /// Fails where trying on would not help.
 pub(crate) async fn connect(
     servers: &str,
@@ -135,7 +138,7 @@ pub(crate) async fn connect(
         // it tries on
         connect_timeout: REPORT_AFTER,
         // Leaves room for the time that the broker itself may take.
-        request_timeout: options.request_timeout * 2,
+        request_timeout: options.request_timeout + options.request_timeout.min(MAX_ANSWER_DELAY),
         security,
         ..ClientOptions::default()
     };

@@ -8,6 +8,7 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::proc::{Finished, Port, Process, binary, run, wait_until};
 use harness::zk::ZkConfig;
+use nix::sys::signal::Signal;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::records::{BatchBuilder, BatchOptions};
@@ -225,6 +226,36 @@ fn tools_wait_for_the_successor_of_a_killed_broker() {
             scope.spawn(move || assert!(ask(line).contains(expected), "{line}"));
         }
     });
+}
+
+#[test]
+fn producer_asks_a_hung_leader_for_no_metadata() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = ["zookeeper.session.timeout.ms=6000"];
+    let configs = [1, 2].map(|id| {
+        BrokerConfig::new(&dir.path().join(id.to_string()), id, &server.connect_string(), &lines)
+    });
+    let [mut leader, _successor] = configs.each_ref().map(BrokerConfig::start);
+    let place = format!("--topic t --bootstrap-server {}", configs[0].addr());
+    tool(&format!("topics --create --replica-assignment 1:2 {place}")).success();
+
+    let settings = dir.path().join("producer.properties");
+    std::fs::write(&settings, "request.timeout.ms=5000").unwrap();
+    let mut command = Command::new(binary("kafka-tools"));
+    command
+        .args(format!("verifiable-producer --throughput 10 {place} --producer.config").split(' '))
+        .arg(settings);
+    let producer = Process::spawn("producer", command, &dir.path().join("out"));
+    wait_line(&producer, &["producer_send_success"]);
+
+    leader.signal(Signal::SIGSTOP);
+    wait_until("a record at the successor", || {
+        let log = producer.log();
+        log.split_once("did not answer").is_some_and(|(_, later)| later.contains("send_success"))
+    });
+    assert!(!producer.log().contains("did not answer Metadata"), "{}", producer.log());
+    leader.kill();
 }
 
 /// Java's broker continues without a warning.

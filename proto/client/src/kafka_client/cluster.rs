@@ -425,13 +425,16 @@ impl Cluster {
             answer => answer,
         };
 
-        let response = answer.inspect_err(|_| {
-            self.connections.remove(&BOOTSTRAP);
-            self.passed_over = self.passed_over.wrapping_add(1);
-        })?;
+        let response = answer.inspect_err(|_| self.pass_over_bootstrap())?;
         self.brokers.clone_from(&response.brokers);
         self.controller_id = response.controller_id;
         Ok(response)
+    }
+
+    /// Sends the next request for metadata to a broker that answers by then, because the present one may hang.
+    pub(super) fn pass_over_bootstrap(&mut self) {
+        self.connections.remove(&BOOTSTRAP);
+        self.passed_over = self.passed_over.wrapping_add(1);
     }
 
     /// Returns the text of an error, with the likely reason if a broker has closed a new connection.

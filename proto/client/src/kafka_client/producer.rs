@@ -23,7 +23,7 @@ use super::connection::{CallError, Connection};
 use super::partitioner::{Partitioner, partition_for_key};
 use super::produce_call::{Outcome, partition_outcomes, send_request};
 pub use super::producer_record::ProducerRecord;
-use super::producer_record::{build_message_set, build_record_batch};
+use super::producer_record::{build_message_set, build_record_batch, sequence_after};
 pub use super::reports::DeliveryError;
 use super::reports::Reported;
 use super::transactions::{TransactionError, TransactionOptions, Transactions};
@@ -451,6 +451,9 @@ impl Producer {
             let Ok((partitions, answer)) = done else {
                 continue; // a task that panicked: its batches are sent again
             };
+            if matches!(answer, Err(CallError::Timeout { .. })) {
+                self.cluster.pass_over_bootstrap();
+            }
             for (at, outcome) in partition_outcomes(&partitions, answer) {
                 again |= self.apply_outcome(at, outcome, reported);
             }
@@ -517,7 +520,8 @@ impl Producer {
             batch.attempts <= options.retries && batch.created.elapsed() < options.delivery_timeout;
         let reason = match outcome {
             Outcome::Done(base_offset) => {
-                partition.next_sequence = sequence_after(partition.next_sequence, batch);
+                partition.next_sequence =
+                    sequence_after(partition.next_sequence, batch.records.len());
                 let done = partition.queue.pop_front();
                 if !options.keep_acked {
                     return false;
@@ -690,10 +694,4 @@ impl Producer {
             }
         }
     }
-}
-
-/// The first sequence number behind a batch. Sequence numbers wrap around after the highest.
-fn sequence_after(first: i32, batch: &Batch) -> i32 {
-    let next = first.unsigned_abs() + batch.records.len() as u32;
-    (next & i32::MAX.unsigned_abs()) as i32
 }

@@ -55,3 +55,9 @@ pub(super) fn build_message_set(
     builder.finish_into(&mut out)?;
     Ok(out)
 }
+
+/// Returns the first sequence number behind a batch. Sequence numbers wrap around after the highest.
+pub(super) fn sequence_after(first: i32, record_count: usize) -> i32 {
+    let next = first.unsigned_abs() + record_count as u32;
+    (next & i32::MAX.unsigned_abs()) as i32
+}

@@ -170,7 +170,7 @@ impl Report {
 impl Damage {
     /// Describes a running ZooKeeper server whose files are no longer in `folder`.
     pub fn of_lost_files(folder: &str, now_ms: i64) -> Self {
-        let reason = "its files were removed, moved or replaced while the server ran, so a restart from that folder loses this \
+        let reason = "its files were removed, moved or replaced while the server ran, so a restart from that folder may lose this \
                       server's present znodes";
         let command = if folder.ends_with(QUORUM_FOLDER) {
             format!("libs/zk-server --scrub {folder}")

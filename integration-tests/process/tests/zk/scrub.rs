@@ -253,6 +253,31 @@ fn follower_gets_the_transactions_of_a_log_that_its_leader_has_set_aside() {
 }
 
 #[test]
+fn member_without_the_end_of_an_epoch_does_not_spread_its_loss() {
+    for accident in ["rm", "truncate -s 16"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+        for path in ["/first", "/second"] {
+            ensemble.start_all_led_by_highest(&[Kind::Ours; 3]);
+            ensemble.through(3, |client| client.create(path, 0));
+            ensemble.wait_level();
+            (1..=3).for_each(|id| ensemble.kill(id));
+        }
+
+        let data = ensemble.member_dir(3).join("data");
+        run_in(&data, &format!("{accident} version-2/{}", names(&data, "log.")[0]));
+        ensemble.start(3, Kind::Ours);
+        ensemble.wait_log(3, "its epoch began with other znodes");
+
+        (1..=2).for_each(|id| ensemble.start(id, Kind::Ours));
+        ensemble.wait_serving();
+        for id in 1..=3 {
+            assert!(ensemble.through(id, |client| client.synced("/first")).is_some(), "{accident}");
+        }
+    }
+}
+
+#[test]
 fn apaches_server_starts_from_repaired_files() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();
@@ -268,7 +293,7 @@ fn apaches_server_starts_from_repaired_files() {
     assert!(has(&server, "/before") && has(&server, "/after"));
 }
 
-const LOSS: &str = "a restart from that folder loses";
+const LOSS: &str = "a restart from that folder may lose";
 
 fn doctor_reports_loss(file: &Path) -> bool {
     let mut doctor = Command::new(binary("zk-server"));

@@ -6,6 +6,7 @@ use proto::zk::txn::TxnHeader;
 use super::recover::Replay;
 use crate::ids::Zxid;
 use crate::image::{Image, ImageSink};
+use crate::tree::txn::Record;
 use crate::tree::{Database, EphemeralTypes};
 
 /// Settings of the database.
@@ -42,11 +43,33 @@ pub(super) struct Restoring {
     pub(super) database: Database,
     /// snapshots whose digest is not that of the tree they give
     pub(super) mismatches: Vec<Zxid>,
+    /// A new epoch has begun, and no digest has shown yet that the former one is whole. Zxids cannot show that.
+    is_epoch_unconfirmed: bool,
 }
 
 impl Restoring {
     pub(super) fn new(settings: DatabaseSettings) -> Self {
-        Self { database: settings.new_database(), settings, mismatches: Vec::new() }
+        Self {
+            database: settings.new_database(),
+            settings,
+            mismatches: Vec::new(),
+            is_epoch_unconfirmed: false,
+        }
+    }
+
+    /// Fails if the digests begin to differ with an epoch. As a leader, this member would give its incomplete tree to all others.
+    fn confirm_epoch(&mut self, record: &[u8]) -> Result<(), String> {
+        if !self.is_epoch_unconfirmed || Record::tree_digest(record).is_none() {
+            return Ok(());
+        }
+
+        self.is_epoch_unconfirmed = false;
+        if self.database.digest_mismatches() > 0 {
+            return Err("its digest shows that its epoch began with other znodes than these files give, so an earlier log or \
+                        snapshot is probably incomplete or missing"
+                .to_owned());
+        }
+        Ok(())
     }
 }
 
@@ -72,8 +95,13 @@ impl Replay for Restoring {
     }
 
     fn apply(&mut self, header: &TxnHeader, record: &[u8]) -> Result<(), String> {
+        if Zxid(header.zxid).epoch() > self.database.last_zxid().epoch() {
+            self.is_epoch_unconfirmed = self.database.digest_mismatches() == 0;
+        }
         let applied = self.database.apply_logged(record);
         applied.map_err(|error| error.to_string())?;
+        self.confirm_epoch(record)?;
+
         if self.settings.commit_log > 0 {
             let record = Bytes::copy_from_slice(record);
             self.database.committed_mut().push(Zxid(header.zxid), record);

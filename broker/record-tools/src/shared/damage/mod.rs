@@ -282,7 +282,7 @@ impl DamageTool {
             }
             if status.has_open_work {
                 print_line(&format!(
-                    "A segment in {dir} is suspect, and the broker is examining it."
+                    "A segment in {dir} is suspect, and the broker is examining it, or a log there is being compared with another replica."
                 ));
             }
             if let Some(finding) = status.report.failing_disk(&dir, now_ms()) {

@@ -211,16 +211,16 @@ fn tools_wait_for_the_successor_of_a_killed_broker() {
     let _successor = config.start();
 
     let ask = |line: &str| tool(&format!("{line} --bootstrap-server {}", config.addr())).success();
-    ask("topics --create --topic __consumer_offsets --replica-assignment 1:2");
-    ask("topics --create --topic t --replica-assignment 1:2");
-    let reset = "consumer-groups --group g --topic t --reset-offsets --to-offset 0 --execute";
+    ask("kafka-topics --create --topic __consumer_offsets --replica-assignment 1:2");
+    ask("kafka-topics --create --topic t --replica-assignment 1:2");
+    let reset = "kafka-consumer-groups --group g --topic t --reset-offsets --to-offset 0 --execute";
     ask(reset);
 
     controller.kill();
     std::thread::scope(|scope| {
         for (line, expected) in [
-            ("topics --create --topic later --replica-assignment 2", "Created topic later."),
-            ("get-offsets --topic t", "t:0:0"),
+            ("kafka-topics --create --topic later --replica-assignment 2", "Created topic later."),
+            ("kafka-get-offsets --topic t", "t:0:0"),
             (reset, "NEW-OFFSET"),
         ] {
             scope.spawn(move || assert!(ask(line).contains(expected), "{line}"));
@@ -238,13 +238,16 @@ fn producer_asks_a_hung_leader_for_no_metadata() {
     });
     let [mut leader, _successor] = configs.each_ref().map(BrokerConfig::start);
     let place = format!("--topic t --bootstrap-server {}", configs[0].addr());
-    tool(&format!("topics --create --replica-assignment 1:2 {place}")).success();
+    tool(&format!("kafka-topics --create --replica-assignment 1:2 {place}")).success();
 
     let settings = dir.path().join("producer.properties");
     std::fs::write(&settings, "request.timeout.ms=5000").unwrap();
     let mut command = Command::new(binary("kafka-tools"));
     command
-        .args(format!("verifiable-producer --throughput 10 {place} --producer.config").split(' '))
+        .args(
+            format!("kafka-verifiable-producer --throughput 10 {place} --producer.config")
+                .split(' '),
+        )
         .arg(settings);
     let producer = Process::spawn("producer", command, &dir.path().join("out"));
     wait_line(&producer, &["producer_send_success"]);

@@ -406,6 +406,27 @@ fn member_without_a_quorum_is_not_called_down() {
     });
 }
 
+#[test]
+fn members_on_one_host_are_asked_at_their_own_ports() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    ensemble.start_all_led_by_highest(&[Kind::Ours; 3]);
+    let [first, second, leader] =
+        [1, 2, 3].map(|id| format!("{}/zoo.cfg", ensemble.member_dir(id).display()));
+
+    let all = doctor(&["--config", &leader, &first, &second]).stdout;
+    assert!(!all.contains("cannot be reached") && !all.contains("[quorum]"), "{all}");
+
+    ensemble.kill(1);
+    let one = doctor(&["--config", &leader]).stdout;
+    let [dead, unasked] = [1, 2].map(|id| ensemble.ports(id)[2]);
+    assert_contains(
+        &one,
+        &[&format!(":{dead} does not answer"), &format!(":{unasked} runs, and was not asked")],
+    );
+    assert!(!one.contains("cannot be reached") && !one.contains("no majority"), "{one}");
+}
+
 /// An `ssh` that runs the command here. The clock of pi2 is 5 s ahead.
 const SSH: &str = r#"#!/bin/sh
 while [ "$1" != -- ]; do shift; done

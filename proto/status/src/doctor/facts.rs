@@ -217,6 +217,8 @@ pub struct Member {
     pub closed: Vec<String>,
     /// its port for elections takes connections
     pub is_electing: bool,
+    /// the doctor does not know its port for clients, so `address` is the one for elections
+    pub is_port_unknown: bool,
 }
 
 impl Member {
@@ -235,7 +237,7 @@ impl Member {
 
     /// Whether its port for clients takes connections.
     pub fn is_open(&self) -> bool {
-        !self.closed.contains(&self.address)
+        !self.is_port_unknown && !self.closed.contains(&self.address)
     }
 }
 

@@ -112,7 +112,7 @@ pub(super) async fn inspect(
                 stores.extend(certificates::all_zookeeper_stores(&with_secrets));
                 if machine.ensemble.members.is_empty() {
                     machine.ensemble =
-                        zookeeper::inspect_ensemble(&file, &with_secrets, kafka).await;
+                        zookeeper::inspect_ensemble(&file, paths, &with_secrets, kafka).await;
                 }
             }
             (Kind::Broker, Some(kafka)) => {

@@ -1,6 +1,6 @@
 //! Asks ZooKeeper from this machine: each member with `srvr`, their ports, and the sizes of znodes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,7 +51,8 @@ pub struct Quorum {
 /// A server's port for clients, and its line in `zoo.cfg`.
 struct Target {
     host: String,
-    port: u16,
+    /// `None`: only a `zoo.cfg` that the doctor does not have names it
+    port: Option<u16>,
     server: Option<QuorumServer>,
 }
 
@@ -63,18 +64,29 @@ fn address(host: &str, port: u16) -> String {
     }
 }
 
+impl Target {
+    /// Returns the address for clients, or else the one for elections.
+    fn address(&self) -> String {
+        let peer = self.server.as_ref().and_then(|server| server.addresses.first());
+        let election = peer.map(|(_, _, election)| *election);
+        address(&self.host, self.port.or(election).unwrap_or_default())
+    }
+}
+
+fn client_port(file: &ConfigFile, has_tls: bool) -> Option<u16> {
+    let key = if has_tls { "secureClientPort" } else { "clientPort" };
+    file.value(key)?.parse().ok()
+}
+
 /// The ports of a `zoo.cfg` for clients with TLS, or for those without.
 fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
-    let (port_key, host_key) = if has_tls {
-        ("secureClientPort", "secureClientPortAddress")
-    } else {
-        ("clientPort", "clientPortAddress")
-    };
-    let port = file.value(port_key).and_then(|port| port.parse().ok());
+    let host_key = if has_tls { "secureClientPortAddress" } else { "clientPortAddress" };
+    let port = client_port(file, has_tls);
     let servers = file.ensemble().servers;
     if servers.is_empty() {
         let host = connectable_host(file.value(host_key).unwrap_or_default());
-        let alone = port.map(|port| Target { host: host.to_owned(), port, server: None });
+        let alone =
+            port.map(|port| Target { host: host.to_owned(), port: Some(port), server: None });
         return alone.into_iter().collect();
     }
 
@@ -88,9 +100,27 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
         };
         let host = connectable_host(&host).to_owned();
         let server = Some(server);
-        Some(Target { host, port, server })
+        Some(Target { host, port: Some(port), server })
     });
     each.collect()
+}
+
+/// Gives the members that share a host the ports of their own files among `paths`, because they cannot share a port too.
+fn separate_ports(targets: &mut [Target], paths: &[String], has_tls: bool) {
+    let read_port = |path: &String| {
+        let file = ConfigFile::read_as_running(path).ok()?;
+        let myid = ConfigFile::read(&format!("{}/myid", file.value("dataDir")?)).ok()?;
+        Some((myid.number("myid")?, client_port(&file, has_tls)?))
+    };
+    let ports: BTreeMap<i64, u16> = paths.iter().filter_map(read_port).collect();
+
+    let addresses: Vec<String> = targets.iter().map(Target::address).collect();
+    for (target, own) in targets.iter_mut().zip(&addresses) {
+        let is_shared = addresses.iter().filter(|other| *other == own).count() > 1;
+        if is_shared {
+            target.port = target.server.as_ref().and_then(|server| ports.get(&server.id)).copied();
+        }
+    }
 }
 
 /// Whether the members can be asked only with TLS: they have no other port, or one for their own machines.
@@ -116,13 +146,18 @@ enum Answer {
     /// the port is open
     Silent,
     Closed,
+    NotAsked,
     /// by TLS, with the reason
     Refused(std::io::Error),
 }
 
 async fn query_server(target: &Target, tls: Option<&Connector>) -> Answer {
+    let Some(port) = target.port else {
+        return Answer::NotAsked;
+    };
+
     let timeouts = Timeouts { step: ANSWER_TIMEOUT, total: QUERY_TIMEOUT };
-    match probe_server(&target.host, target.port, tls, timeouts).await {
+    match probe_server(&target.host, port, tls, timeouts).await {
         Probe::Answered(srvr)
             if srvr.is_not_serving || srvr.mode.as_deref() == Some("read-only") =>
         {
@@ -157,13 +192,14 @@ async fn measure_lags(leader: &Target, targets: &[Target], tls: Option<&Connecto
 async fn to_member(target: &Target, answer: &Answer) -> Member {
     let mut member = Member {
         id: target.server.as_ref().map(|server| server.id),
-        address: address(&target.host, target.port),
+        address: target.address(),
         ..Member::default()
     };
     match answer {
         Answer::Serves { mode, .. } => member.mode = Some(mode.clone()),
         Answer::Closed => member.closed.push(member.address.clone()),
         Answer::NoQuorum => member.is_waiting = true,
+        Answer::NotAsked => member.is_port_unknown = true,
         Answer::Silent | Answer::Refused(_) => {}
     }
 
@@ -192,6 +228,7 @@ fn refused(why: String) -> Ensemble {
 /// The ensemble of a `zoo.cfg` as this machine sees it. With TLS the doctor shows the certificate of the server.
 pub(super) async fn inspect_ensemble(
     file: &ConfigFile,
+    all_paths: &[String],
     properties: &Properties,
     kafka: Option<&dyn KafkaSupport>,
 ) -> Ensemble {
@@ -209,7 +246,9 @@ pub(super) async fn inspect_ensemble(
         }
     };
 
-    let targets = client_ports(file, connector.is_some());
+    let mut targets = client_ports(file, connector.is_some());
+    separate_ports(&mut targets, all_paths, connector.is_some());
+
     let session = |server: &str| session_config(server, connector.clone(), kafka);
     inspect_servers(&targets, connector.as_deref(), session).await
 }
@@ -225,7 +264,7 @@ pub(super) async fn inspect_quorum(quorum: &Quorum) -> Ensemble {
     let targets: Vec<Target> = servers
         .into_iter()
         .flatten()
-        .map(|server| Target { host: server.host, port: server.port, server: None })
+        .map(|server| Target { host: server.host, port: Some(server.port), server: None })
         .collect();
     let session = |server: &str| Ok(ClientConfig { connect: server.to_owned(), ..client.clone() });
     let mut ensemble = inspect_servers(&targets, client.tls.as_deref(), session).await;

@@ -57,6 +57,7 @@ fn certificate(days_left: i64) -> Certificate {
 fn ensemble() -> Ensemble {
     let member = |id: i32| Member {
         is_electing: false,
+        is_port_unknown: false,
         is_of_node: false,
         id: Some(id.into()),
         address: format!("pi{id}:2181"),

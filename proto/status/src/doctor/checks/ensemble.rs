@@ -10,9 +10,9 @@ use proto_runtime::format::text::format_size;
 use proto_runtime::net::listen::is_every_interface;
 
 use super::service::start_command;
-use crate::cluster::State;
 use crate::cluster::findings::lag_finding;
-use crate::doctor::facts::{ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine};
+use crate::cluster::{Server, State};
+use crate::doctor::facts::{ConfigFile, Facts, Kind, MAX_BUFFER_OPTION, Machine, Member};
 use crate::findings::{Finding, Level, Rule};
 
 /// Default of `jute.maxbuffer`.
@@ -296,8 +296,13 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
     let servers = facts.servers();
     let serving = servers.iter().filter(|one| one.state.is_serving()).count();
     let has_quorum = servers.iter().any(|one| one.state.proves_quorum());
+    let is_unasked =
+        |member: &Member, server: &Server| member.is_port_unknown && server.state == State::Running;
+    let has_unasked =
+        facts.members().iter().zip(&servers).any(|(member, server)| is_unasked(member, server));
     let (level, rest) = match (has_quorum, servers.len()) {
         (_, 1) => (Level::Error, String::new()),
+        _ if has_unasked => (Level::Warning, String::new()),
         (true, _) => (Level::Warning, format!("; {serving} others serve")),
         (false, _) => (Level::Error, "; there is no majority".to_owned()),
     };
@@ -315,6 +320,10 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
             State::Unknown => (
                 "accepts connections, and does not answer",
                 "read its log: it may hang, or refuse this client's certificate or address",
+            ),
+            State::Running if is_unasked(member, server) => (
+                "runs, and was not asked, because only its own zoo.cfg names its port for clients",
+                "name the zoo.cfg of each server after --config, or end each server.N line with ;PORT",
             ),
             State::Running => (
                 "runs, and takes no connection at this port",

@@ -48,8 +48,12 @@ pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {
         ConfigFile::broker_id,
         |id, first, file| {
             let key = file.id_key();
-            let sentence = format!("{key} is {id}, as in {first}: only one of the two can run");
-            Rule::BrokerIdTwice.error(sentence, format!("give each broker a {key} of its own"))
+            let sentence =
+                format!("{key} is {id}, as in {first}: only one of the two can run in a cluster");
+            let command = format!(
+                "give each broker a {key} of its own. But if these are two clusters, name the files of one after --config"
+            );
+            Rule::BrokerIdTwice.error(sentence, command)
         },
         ConfigFile::id_key,
     )

@@ -82,6 +82,16 @@ pub enum StoreError {
     )]
     Replay { path: PathBuf, offset: u64, zxid: Zxid, last_good: Zxid, why: String },
 
+    /// Java only warns. Cutting the log would give up sound transactions, and bring nothing back.
+    #[error(
+        "{dir}: the digest of the transaction 0x{:x} shows that its epoch began with other znodes than these files give. An \
+         earlier log or snapshot is incomplete or missing, or that epoch's leader had other znodes. Restore the missing file from a \
+         copy, or, {REFILL}. Otherwise save the files of all servers, and start this one with digest.enabled=false: the \
+         others may then take its znodes",
+        since.0
+    )]
+    OtherTree { dir: PathBuf, since: Zxid },
+
     #[error("zxid 0x{:x} cannot follow 0x{:x} in the transaction log", zxid.0, last.0)]
     OutOfOrder { zxid: Zxid, last: Zxid },
 

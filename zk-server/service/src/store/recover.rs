@@ -50,6 +50,10 @@ pub trait Replay {
     fn apply(&mut self, header: &TxnHeader, record: &[u8]) -> Result<(), String>;
     /// The state as it is now.
     fn image(&self) -> Image;
+    /// Returns the first transaction of an epoch, if the state has differed from the logged digests ever since.
+    fn differs_since(&self) -> Option<Zxid> {
+        None
+    }
 }
 
 /// Result of the recovery.
@@ -326,6 +330,11 @@ impl Recovery<'_> {
             self.found.replayed += 1;
             self.found.zxid = entry.zxid();
             self.found.trail.push(entry.zxid(), entry.bytes);
+        }
+
+        // As a leader, this member would give its incomplete tree to all others.
+        if let Some(since) = replay.differs_since() {
+            return Err(StoreError::OtherTree { dir: self.log_dir.to_owned(), since });
         }
 
         self.found.replay_took = self.disk.clock().saturating_sub(begun);

@@ -26,6 +26,7 @@ impl StoreError {
                 | Self::DamagedSnapshot { .. }
                 | Self::Hole { .. }
                 | Self::Replay { .. }
+                | Self::OtherTree { .. }
         )
     }
 

@@ -45,6 +45,7 @@ pub(super) struct Restoring {
     pub(super) mismatches: Vec<Zxid>,
     /// A new epoch has begun, and no digest has shown yet that the former one is whole. Zxids cannot show that.
     is_epoch_unconfirmed: bool,
+    differs_since: Option<Zxid>,
 }
 
 impl Restoring {
@@ -54,28 +55,34 @@ impl Restoring {
             settings,
             mismatches: Vec::new(),
             is_epoch_unconfirmed: false,
+            differs_since: None,
         }
     }
 
-    /// Fails if the digests begin to differ with an epoch. As a leader, this member would give its incomplete tree to all others.
-    fn confirm_epoch(&mut self, record: &[u8]) -> Result<(), String> {
-        if !self.is_epoch_unconfirmed || Record::tree_digest(record).is_none() {
-            return Ok(());
+    /// Compares the tree with the digest of a record that was just applied.
+    fn confirm_epoch(&mut self, zxid: Zxid, record: &[u8]) {
+        if !self.is_epoch_unconfirmed && self.differs_since.is_none() {
+            return;
         }
+        let Some(logged) = Record::tree_digest(record) else {
+            return;
+        };
 
         self.is_epoch_unconfirmed = false;
-        if self.database.digest_mismatches() > 0 {
-            return Err("its digest shows that its epoch began with other znodes than these files give, so an earlier log or \
-                        snapshot is probably incomplete or missing"
-                .to_owned());
+        if self.database.tree().digest() == Some(logged) {
+            // A snapshot from Apache's leader may already have the epoch's first writes. Only their digests differ then.
+            self.differs_since = None;
+        } else if self.database.digest_mismatches() > 0 {
+            self.differs_since.get_or_insert(zxid);
         }
-        Ok(())
     }
 }
 
 impl Replay for Restoring {
     fn restart(&mut self) {
         self.database = self.settings.for_snapshot();
+        self.is_epoch_unconfirmed = false;
+        self.differs_since = None;
     }
 
     fn begin_new(&mut self) {
@@ -100,7 +107,7 @@ impl Replay for Restoring {
         }
         let applied = self.database.apply_logged(record);
         applied.map_err(|error| error.to_string())?;
-        self.confirm_epoch(record)?;
+        self.confirm_epoch(Zxid(header.zxid), record);
 
         if self.settings.commit_log > 0 {
             let record = Bytes::copy_from_slice(record);
@@ -111,5 +118,41 @@ impl Replay for Restoring {
 
     fn image(&self) -> Image {
         self.database.image()
+    }
+
+    fn differs_since(&self) -> Option<Zxid> {
+        self.differs_since
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::jute::Jute;
+    use proto::zk::OpCode;
+    use proto::zk::txn::TxnDigest;
+
+    use super::*;
+
+    /// Applies a new session, with a digest that is the tree's plus `error`.
+    fn apply(restoring: &mut Restoring, zxid: i64, error: i64) {
+        let header =
+            TxnHeader { client_id: zxid, cxid: 0, zxid, time: 0, op: OpCode::CreateSession.code() };
+        let mut record = header.to_vec();
+        4000i32.write(&mut record);
+        let tree_digest = restoring.database.tree().digest().unwrap() + error;
+        TxnDigest { version: 2, tree_digest }.write(&mut record);
+        restoring.apply(&header, &record).unwrap();
+    }
+
+    #[test]
+    fn later_digest_confirms_an_epoch() {
+        let mut restoring = Restoring::new(DatabaseSettings { digest: true, ..Default::default() });
+        apply(&mut restoring, 0x1_0000_0001, 0);
+        apply(&mut restoring, 0x2_0000_0001, 1);
+        apply(&mut restoring, 0x3_0000_0001, 1);
+        assert_eq!(restoring.differs_since(), Some(Zxid(0x2_0000_0001)));
+
+        apply(&mut restoring, 0x3_0000_0002, 0);
+        assert_eq!(restoring.differs_since(), None);
     }
 }

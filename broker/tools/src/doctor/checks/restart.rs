@@ -35,8 +35,8 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
 
     let needed = |topic: &Topic| topic.settings.as_ref().map_or(1, |set| set.min_in_sync);
     let stops = |topic: &Topic, one: &Partition| {
-        // A broker that hangs stays in the ISR for a while, and cannot take over.
-        let can_take_over = |other: &&i32| **other != id && !kafka.silent.contains_key(other);
+        // A broker that hangs or has died stays in the ISR for a while, and cannot take over.
+        let can_take_over = |other: &&i32| **other != id && !kafka.has_failed_probe(**other);
         one.in_sync.contains(&id)
             && one.in_sync.iter().filter(can_take_over).count() < needed(topic)
     };

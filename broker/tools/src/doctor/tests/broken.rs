@@ -509,6 +509,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| (f.restart, settings(f).min_in_sync) = (Some(2), 3),
         "each stop of broker 2 stops acks=all on test-0",
     ),
+    (
+        "restart",
+        |f| (f.restart, kafka(f).unreachable) = (Some(2), [3].into()),
+        "stopping broker 2 now stops acks=all on __consumer_offsets-0, test-0",
+    ),
     ("restart", |f| f.restart = Some(9), "broker 9 is not registered"),
     ("restart", |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true), "not checked"),
 ];

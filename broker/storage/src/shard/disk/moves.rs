@@ -12,7 +12,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use proto::records::Batches;
 use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
@@ -259,7 +261,8 @@ impl Shared {
             file::rename_dir(copy, &to).map(|()| {
                 tracing::error!(
                     "The copy of an unfinished move may have records that the log of {partition} does not have, so it is set \
-                     aside as {}. If no other broker has a replica and you want the copy instead, stop the broker, move the \
+                     aside as {}. It lacks all later records. If the log is intact, and compaction has only removed older \
+                     values, you can remove the copy. If no other broker has a replica and you want the copy instead, stop the broker, move the \
                      folder {partition} out of log.dirs, and rename the copy to {}",
                     to.display(),
                     log.display()
@@ -298,7 +301,8 @@ impl Shared {
             entry.folder.clone()
         };
 
-        let is_in_source = folders::has_records_of(source, &found).unwrap_or(false);
+        let is_in_source = folders::has_records_of(source, &found).unwrap_or(false)
+            && self.is_source_readable(id, partition, &found)?;
         let mut state = self.lock();
         let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::Cancelled)?;
         let folder = found.with_file_name(future_name(partition));
@@ -307,6 +311,41 @@ impl Shared {
         entry.is_inherited = false;
         self.discard_copy(partition, &found, is_in_source);
         Ok(folder)
+    }
+
+    /// Reads the offsets of `copy` from the log. A disk that is being replaced may have damaged them since they were copied.
+    fn is_source_readable(
+        &self,
+        id: u64,
+        partition: &TopicPartition,
+        copy: &Path,
+    ) -> Result<bool, MoveError> {
+        let Ok(extent) = folders::read_extent(copy) else {
+            return Ok(false);
+        };
+
+        let mut offset = extent.start;
+        while offset < extent.end {
+            self.check_wanted(&self.lock(), id, partition)?;
+            let next = match self.read(partition, offset, None).and_then(|plan| read_planned(&plan))
+            {
+                Ok(records) => {
+                    let last = Batches::new(&records).map_while(Result::ok).last();
+                    last.map_or(offset, |batch| batch.header.next_offset())
+                }
+                Err(LogError::OffsetOutOfRange { start, .. }) => start,
+                Err(LogError::NotHere { .. }) => {
+                    self.pause(id, partition)?;
+                    continue;
+                }
+                Err(_) => return Ok(false),
+            };
+            if next <= offset {
+                return Ok(false);
+            }
+            offset = next;
+        }
+        Ok(true)
     }
 
     fn next_move(&self) -> Option<(u64, MoveProgress)> {
@@ -421,7 +460,9 @@ impl Shared {
                 continue;
             }
 
-            match self.read(partition, &copy) {
+            let is_empty = copy.log_start() == copy.log_end();
+            let last_epoch = if is_empty { None } else { copy.latest_epoch() };
+            match self.read(partition, copy.log_end(), last_epoch) {
                 Ok(plan) if plan.diverging.is_none() && plan.len == 0 => {
                     let place = to.join(partition.to_string());
                     match self.swap_in_copy(partition, copy, original, &place)? {
@@ -490,16 +531,20 @@ impl Shared {
         Ok((copy, original))
     }
 
-    /// Plans the read of the log from the end of its copy on.
-    fn read(&self, partition: &TopicPartition, copy: &Log) -> Result<ReadPlan, LogError> {
-        let is_empty = copy.log_start() == copy.log_end();
+    /// Plans the read of the log from `offset` on.
+    fn read(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+        last_fetched_epoch: Option<LeaderEpoch>,
+    ) -> Result<ReadPlan, LogError> {
         let item = ReadItem {
             partition: partition.clone(),
-            offset: copy.log_end(),
+            offset,
             max_bytes: COPY_CHUNK_BYTES,
             isolation: Isolation::LogEnd,
             leader_epoch: None,
-            last_fetched_epoch: if is_empty { None } else { copy.latest_epoch() },
+            last_fetched_epoch,
             follower: None,
             any_replica: true,
             near: None,

@@ -427,6 +427,28 @@ fn copy_is_removed_only_if_its_source_has_its_records() {
 }
 
 #[test]
+fn restart_keeps_the_copy_of_records_that_were_damaged_since() {
+    let pair = Pair::new();
+    let (source, future) = interrupt_move(&pair);
+    let segment = source.join("00000000000000000000.log");
+    let intact = fs::read(&segment).unwrap();
+    fs::OpenOptions::new().write(true).open(&segment).unwrap().write_all_at(b"bad", 135).unwrap();
+
+    let manager = pair.start();
+    run(async {
+        lead(&manager, 0).await;
+        until("the comparison", async || !future.exists()).await;
+    });
+    manager.close(BrokerEpoch(2));
+
+    let is_intact_stray = |name: &String| {
+        let copied = future.with_file_name(name).join(segment.file_name().unwrap());
+        name.ends_with("-stray") && fs::read(copied).unwrap() == intact
+    };
+    assert!(pair.temporary().iter().any(is_intact_stray));
+}
+
+#[test]
 fn copy_stays_when_the_source_fails_during_the_move() {
     let pair = Pair::new();
     let manager = pair.start();

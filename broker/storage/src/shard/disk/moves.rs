@@ -34,6 +34,8 @@ use crate::shard::shared::requests::{ReadItem, Tries, not_here_error};
 
 /// Pause of a move that is held back, or whose partition has no role for now.
 const THROTTLED_MOVE_PAUSE: Duration = Duration::from_millis(100);
+/// Pauses for which a move waits for a repair, even if other moves need its thread.
+const MIN_REPAIR_PAUSES: u64 = 50;
 
 /// Written into a log's folder before its copy takes its place, with the copy's folder: a start that finds both removes
 /// this one.
@@ -453,6 +455,7 @@ impl Shared {
         let target = Arc::new(to.to_owned());
         let (copy, mut original) = self.begin_copy(id, partition, &target)?;
         let mut copy = Box::new(copy);
+        let mut repair_pauses = 0;
         loop {
             self.record_progress(id, partition, &copy)?;
             if self.shards.throttles().log_dirs.is_exceeded() || self.dirs.full.contains(to) {
@@ -487,8 +490,11 @@ impl Shared {
                 // nothing is assigned to this broker yet
                 Err(LogError::NotHere { .. }) => self.pause(id, partition)?,
                 // The copy would not know what it is missing, so the move waits for the repair. That may never come.
-                Err(LogError::Missing { .. }) if !self.is_thread_needed() => {
-                    self.pause(id, partition)?
+                Err(LogError::Missing { .. })
+                    if repair_pauses < MIN_REPAIR_PAUSES || !self.is_thread_needed() =>
+                {
+                    repair_pauses += 1;
+                    self.pause(id, partition)?;
                 }
                 Err(error) => return Err(MoveError::Source(error)),
             }

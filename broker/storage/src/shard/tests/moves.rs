@@ -489,6 +489,7 @@ fn damaged_logs_do_not_hold_up_the_move_of_an_intact_one() {
     }
 
     let manager = pair.start();
+    let begun = std::time::Instant::now();
     run(async {
         for n in 0..3 {
             lead(&manager, n).await;
@@ -496,6 +497,7 @@ fn damaged_logs_do_not_hold_up_the_move_of_an_intact_one() {
         }
         until("the intact log to move", async || pair.dir("b/t-2").is_dir()).await;
     });
+    assert!(begun.elapsed().as_secs() >= 5, "a repair has had no time");
     assert!(pair.dir("a/t-0").is_dir() && pair.dir("a/t-1").is_dir());
     manager.close(BrokerEpoch(2));
 }

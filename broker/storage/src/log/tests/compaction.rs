@@ -468,16 +468,19 @@ fn put(log: &mut Log, key: u8, value: Option<&[u8]>, now: i64) {
 
 #[test]
 fn value_in_a_batch_of_tombstones_does_not_count_as_a_deletion() {
-    let (_dir, mut log) = fresh(compacted());
-    let mut batch = BatchBuilder::new(BatchOptions::default());
-    batch.append(NOW, Some(b"live"), Some(&[0; 500]), std::iter::empty());
-    batch.append(NOW, Some(b"gone"), None, std::iter::empty());
-    let bytes = batch.build().unwrap().into();
-    log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
-    (0..100).for_each(|key| put(&mut log, key, Some(&[0; 50]), NOW));
+    let trace = proto::records::Header { key: b"trace", value: Some(&[0; 100]) };
+    for (header, weight) in [(None, 10..20), (Some(trace), 115..140)] {
+        let (_dir, mut log) = fresh(compacted());
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(NOW, Some(b"live"), Some(&[0; 500]), std::iter::empty());
+        batch.append(NOW, Some(b"gone"), None, header.into_iter());
+        let bytes = batch.build().unwrap().into();
+        log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new()).unwrap();
+        (0..100).for_each(|key| put(&mut log, key, Some(&[0; 50]), NOW));
 
-    let held = compact_held(&mut log, NOW).deletion_bytes;
-    assert!((10..20).contains(&held), "{held}");
+        let held = compact_held(&mut log, NOW).deletion_bytes;
+        assert!(weight.contains(&held), "{held}");
+    }
 }
 
 /// A log with `records` records of ten keys.

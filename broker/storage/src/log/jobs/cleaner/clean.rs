@@ -564,7 +564,9 @@ impl<A: CleanerHost> Round<'_, A> {
             }
 
             let length = |field: Option<&[u8]>| field.map_or(0, <[u8]>::len) as u64;
-            let bytes = RECORD_OVERHEAD_BYTES + length(record.key) + length(record.value);
+            let headers: u64 =
+                record.headers.iter().map(|one| length(Some(one.key)) + length(one.value)).sum();
+            let bytes = RECORD_OVERHEAD_BYTES + length(record.key) + length(record.value) + headers;
             kept_bytes += bytes;
             deletion_bytes += if record.value.is_none() { bytes } else { 0 };
             true

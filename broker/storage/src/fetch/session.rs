@@ -151,12 +151,13 @@ struct CachedPartition {
 }
 
 impl CachedPartition {
+    fn new(wanted: Wanted, turn: u64) -> Self {
+        Self { wanted, turn, high_watermark: -1, log_start: -1 }
+    }
+
     /// Remembers an answer; whether the client has to see it.
     fn record_answer(&mut self, answer: &PartitionData) -> bool {
-        let mut is_new = !answer.records.is_empty()
-            || answer.preferred_read_replica >= 0
-            // a follower that does not get this never cuts its log
-            || answer.diverging_epoch.end_offset >= 0;
+        let mut is_new = !answer.records.is_empty() || answer.preferred_read_replica >= 0;
         if self.high_watermark != answer.high_watermark {
             self.high_watermark = answer.high_watermark;
             is_new = true;
@@ -166,8 +167,8 @@ impl CachedPartition {
             is_new = true;
         }
 
-        if answer.error_code != ErrorCode::NONE {
-            // so that the partition is sent again once the error is gone
+        if answer.error_code != ErrorCode::NONE || answer.diverging_epoch.end_offset >= 0 {
+            // A follower takes no high watermark from such an answer, so the next one has to repeat it.
             self.high_watermark = -1;
             is_new = true;
         }
@@ -205,12 +206,7 @@ impl Session {
             cached.wanted = wanted;
         } else {
             self.last_turn += 1;
-            self.slots.insert(CachedPartition {
-                wanted,
-                turn: self.last_turn,
-                high_watermark: -1,
-                log_start: -1,
-            });
+            self.slots.insert(CachedPartition::new(wanted, self.last_turn));
         }
     }
 
@@ -528,12 +524,8 @@ impl FetchSessions {
 
         let id = cache.new_id(self.random);
         let cached = answers.iter().zip(1..).map(|(answer, turn)| {
-            let cached = CachedPartition {
-                wanted: answer.wanted.clone(),
-                turn,
-                high_watermark: answer.data.high_watermark,
-                log_start: answer.data.log_start_offset,
-            };
+            let mut cached = CachedPartition::new(answer.wanted.clone(), turn);
+            cached.record_answer(&answer.data);
             (answer.wanted.slot, cached)
         });
 

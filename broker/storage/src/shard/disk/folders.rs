@@ -250,13 +250,17 @@ fn find_last_batch(folder: &Path) -> io::Result<Option<BatchStart>> {
     Ok(None)
 }
 
+pub(in crate::shard) fn is_of_other_topic(log: &Path, copy: &Path) -> io::Result<bool> {
+    Ok(read_topic_id(log)?.zip(read_topic_id(copy)?).is_some_and(|(one, other)| one != other))
+}
+
 /// Whether the log in `log` makes `copy` needless: it has the last batch of `copy`, or starts after it. A log that was
 /// created again, or that comes from an older disk, has another batch at that offset or none. Reads up to two segments.
 pub(in crate::shard) fn has_records_of(log: &Path, copy: &Path) -> io::Result<bool> {
     let Some(last) = find_last_batch(copy)? else {
         return Ok(!has_records(copy)?);
     };
-    if read_topic_id(log)?.zip(read_topic_id(copy)?).is_some_and(|(one, other)| one != other) {
+    if is_of_other_topic(log, copy)? {
         return Ok(false);
     }
 

@@ -303,8 +303,10 @@ impl Shared {
             entry.folder.clone()
         };
 
-        let is_in_source = folders::has_records_of(source, &found).unwrap_or(false)
-            && self.is_source_readable(id, partition, &found)?;
+        let is_same_log = folders::has_records_of(source, &found).unwrap_or(false)
+            || self.is_compacted_past(partition, source, &found).unwrap_or(false);
+        let is_in_source = is_same_log && self.is_source_readable(id, partition, &found)?;
+
         let mut state = self.lock();
         let entry = state.moves.get_mut(partition).filter(wanted).ok_or(MoveError::Cancelled)?;
         let folder = found.with_file_name(future_name(partition));
@@ -313,6 +315,28 @@ impl Shared {
         entry.is_inherited = false;
         self.discard_copy(partition, &found, is_in_source);
         Ok(folder)
+    }
+
+    /// Whether compaction explains why the log lacks the last batch of `copy`. The same leader epoch at the same offset
+    /// shows that the log had that batch, as it does for a follower.
+    fn is_compacted_past(
+        &self,
+        partition: &TopicPartition,
+        source: &Path,
+        copy: &Path,
+    ) -> Result<bool, LogError> {
+        let extent = folders::read_extent(copy)?;
+        let Some(epoch) = LeaderEpoch(extent.epoch).known() else {
+            return Ok(false);
+        };
+        if folders::is_of_other_topic(source, copy)? {
+            return Ok(false);
+        }
+
+        self.shards.blocking_run_on(partition, move |hosted| {
+            let is_compacted = hosted.log.cleaned_to().is_some_and(|end| end >= extent.end);
+            Ok(is_compacted && hosted.log.find_divergence(epoch, extent.end)?.is_none())
+        })
     }
 
     /// Reads the offsets of `copy` from the log. A disk that is being replaced may have damaged them since they were copied.

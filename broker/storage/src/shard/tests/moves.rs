@@ -530,6 +530,54 @@ async fn put(shards: &Shards, key: &[u8], value: Option<&[u8]>) {
 }
 
 #[test]
+fn copy_of_a_log_that_was_compacted_since_is_removed() {
+    let pair = Pair::new();
+    let config = LogConfig {
+        compact: true,
+        delete: false,
+        min_cleanable_ratio: 0.0,
+        ..LogConfig::default()
+    };
+    let cleaner = CleanerSettings {
+        backoff: Duration::from_millis(10),
+        dedupe_buffer: 1 << 16,
+        ..Default::default()
+    };
+    let settings = LogManagerSettings { cleaner, ..Default::default() };
+    let start = || {
+        let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
+        let loaded = config.clone();
+        let manager = LogManager::start(dirs, &settings, move |_| loaded.clone()).unwrap();
+        run(async {
+            manager.create(tp(0), None, true, config.clone()).await.unwrap().unwrap();
+            let lead = |hosted: &mut Partition| hosted.become_leader(&assigned(1, 3, &[1]));
+            manager.shards().run_on(tp(0), lead).await.unwrap().unwrap();
+        });
+        manager
+    };
+
+    let manager = start();
+    let (_, to) = pair.places();
+    run(async {
+        let shards = manager.shards();
+        put(shards, b"key", Some(&[0; 100_000])).await;
+        shards.throttles().log_dirs.set_limit(SLOW);
+        begin(&manager, &to).await;
+        until("the copy of the value", async || manager.moves.all()[0].end == 1).await;
+
+        put(shards, b"key", Some(b"later")).await;
+        let is_clean = |hosted: &mut Partition| Ok(hosted.log.first_dirty() == 2);
+        until("compaction", async || shards.run_on(tp(0), is_clean).await.unwrap().unwrap()).await;
+    });
+    manager.close(BrokerEpoch(1));
+
+    let manager = start();
+    run(until("the log to move", async || has_moved(&manager, &to).await));
+    manager.close(BrokerEpoch(2));
+    assert!(!pair.temporary().iter().any(|name| name.ends_with("-stray")));
+}
+
+#[test]
 fn move_starts_over_if_its_held_deletions_threaten_the_disk() {
     let pair = Pair::new();
     let cleaner = CleanerSettings {

@@ -69,7 +69,10 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         Ok(Err(failure)) => {
             tracing::error!("Error processing message, terminating consumer process: {failure}");
         }
-        Err(signal) => code = *signal,
+        Err(signal) => {
+            shown.finish_message().await;
+            code = *signal;
+        }
     }
 
     shown.rewind_unwritten(|partition, offset| consumer.rewind(partition, offset));
@@ -152,6 +155,15 @@ impl Shown {
             self.buffered.clear();
         }
         is_written
+    }
+
+    /// Writes the rest of the message that a signal has interrupted.
+    async fn finish_message(&mut self) {
+        let whole = self.buffered.partition_point(|message| message.end <= self.out.written());
+        let start = self.buffered[..whole].last().map_or(0, |message| message.end);
+        if let Some(message) = self.buffered.get(whole) {
+            self.out.finish_record(start..message.end).await;
+        }
     }
 
     /// Gives back the messages that an error or a signal has left unwritten. The last `seek` in a partition has the lowest offset.

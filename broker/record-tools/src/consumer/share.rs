@@ -93,11 +93,14 @@ async fn consume(options: Options) -> Result<i32, Failure> {
             tracing::error!("Error processing message, terminating consumer process: {failure}");
             1
         }
-        Err(signal) => *signal,
+        Err(signal) => {
+            out.finish_record(0..out.buffer.len()).await;
+            *signal
+        }
     };
 
     // An error or a signal has interrupted the write.
-    if !out.buffer.is_empty() {
+    if out.written() < out.buffer.len() {
         consumer.discard_acknowledgements();
     }
 

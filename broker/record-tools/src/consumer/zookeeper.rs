@@ -145,7 +145,10 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
             tracing::error!("Error processing message, stopping consumer: {failure}");
             None
         }
-        Err(signal) => Some(signal),
+        Err(signal) => {
+            shown.finish_message().await;
+            Some(signal)
+        }
     };
 
     shown.rewind_unwritten(|partition, offset| consumer.fetcher.seek(partition, offset));

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::sync::LazyLock;
@@ -12,11 +13,13 @@ use nix::errno::Errno;
 use nix::libc::{O_NOCTTY, O_NONBLOCK, PIPE_BUF};
 use nix::poll::{PollFd, PollFlags, poll};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Limit of one wait for room. A tool that ends waits for the thread with that wait.
 const ROOM_WAIT_MS: u8 = 200;
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A tool ends within a second of a signal, and its last commit needs the rest of that time.
+const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
 const STDOUT_LINK: &str = "/proc/self/fd/1";
 
 /// A terminal with room may take less than a piece. It is opened again, because the shell shares the flags of standard output.
@@ -43,15 +46,31 @@ impl Output {
 
     /// Writes the buffer, and empties it. Returns whether that has succeeded. The future may be dropped while it waits.
     pub(crate) async fn flush(&mut self) -> bool {
+        let is_written = self.write_up_to(self.buffer.len()).await;
+        if is_written {
+            self.buffer.clear();
+            self.written = 0;
+        }
+        is_written
+    }
+
+    /// After a signal, writes the rest of a record that has begun. A reader that has stopped does not hold the tool up for long.
+    pub(crate) async fn finish_record(&mut self, record: Range<usize>) {
+        if record.start < self.written {
+            let _ = timeout(FINISH_TIMEOUT, self.write_up_to(record.end)).await;
+        }
+    }
+
+    async fn write_up_to(&mut self, end: usize) -> bool {
         let stdout = io::stdout();
         let target = TERMINAL.as_ref().map_or(stdout.as_fd(), AsFd::as_fd);
-        while self.written < self.buffer.len() {
+        while self.written < end {
             if !has_event(PollFlags::POLLOUT, 0) {
                 let _ = spawn_blocking(|| has_event(PollFlags::POLLOUT, ROOM_WAIT_MS)).await;
                 continue;
             }
 
-            match nix::unistd::write(target, next_piece(&self.buffer[self.written..])) {
+            match nix::unistd::write(target, next_piece(&self.buffer[self.written..end])) {
                 Ok(size @ 1..) => self.written += size,
                 Err(Errno::EINTR | Errno::EAGAIN) => sleep(Duration::from_millis(1)).await,
                 _ => {
@@ -60,9 +79,6 @@ impl Output {
                 }
             }
         }
-
-        self.buffer.clear();
-        self.written = 0;
         true
     }
 }

@@ -202,6 +202,15 @@ fn a_coordinator_that_is_not_alive_is_named_once() {
 
 #[test]
 fn tools_wait_for_the_successor_of_a_killed_broker() {
+    ask_tools_after(Signal::SIGKILL);
+}
+
+#[test]
+fn tools_wait_for_the_successor_of_a_hung_broker() {
+    ask_tools_after(Signal::SIGSTOP);
+}
+
+fn ask_tools_after(signal: Signal) {
     let dir = tempfile::tempdir().unwrap();
     let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let zookeeper = server.connect_string();
@@ -210,13 +219,17 @@ fn tools_wait_for_the_successor_of_a_killed_broker() {
     let config = BrokerConfig::new(&dir.path().join("2"), 2, &zookeeper, &lines);
     let _successor = config.start();
 
-    let ask = |line: &str| tool(&format!("{line} --bootstrap-server {}", config.addr())).success();
+    let settings = dir.path().join("client.properties");
+    std::fs::write(&settings, "request.timeout.ms=10000").unwrap();
+    let flags =
+        format!("--bootstrap-server {} --command-config {}", config.addr(), settings.display());
+    let ask = |line: &str| tool(&format!("{line} {flags}")).success();
     ask("kafka-topics --create --topic __consumer_offsets --replica-assignment 1:2");
     ask("kafka-topics --create --topic t --replica-assignment 1:2");
     let reset = "kafka-consumer-groups --group g --topic t --reset-offsets --to-offset 0 --execute";
     ask(reset);
 
-    controller.kill();
+    controller.signal(signal);
     std::thread::scope(|scope| {
         for (line, expected) in [
             ("kafka-topics --create --topic later --replica-assignment 2", "Created topic later."),
@@ -226,6 +239,34 @@ fn tools_wait_for_the_successor_of_a_killed_broker() {
             scope.spawn(move || assert!(ask(line).contains(expected), "{line}"));
         }
     });
+    controller.kill();
+}
+
+#[test]
+fn consumer_commits_while_its_bootstrap_broker_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let configs = [1, 2].map(|id| {
+        BrokerConfig::new(&dir.path().join(id.to_string()), id, &server.connect_string(), &[])
+    });
+    let [_coordinator, mut bootstrap] = configs.each_ref().map(BrokerConfig::start);
+    let ask =
+        |line: &str| tool(&format!("{line} --bootstrap-server {}", configs[0].addr())).success();
+    ask("kafka-topics --create --topic __consumer_offsets --replica-assignment 1");
+    ask("kafka-topics --create --topic t --replica-assignment 1");
+
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args("kafka-verifiable-consumer --topic t --group-id g --bootstrap-server".split(' '));
+    command.arg(configs[1].bootstrap());
+    let consumer = Process::spawn("consumer", command, &dir.path().join("out"));
+    ask("kafka-console-producer --topic t --request-timeout-ms 30000");
+    wait_line(&consumer, &["offsets_committed", "\"offset\":1"]);
+
+    bootstrap.signal(Signal::SIGSTOP);
+    ask("kafka-console-producer --topic t --request-timeout-ms 30000");
+    let commit = wait_line(&consumer, &["offsets_committed", "\"offset\":2"]);
+    assert!(commit.contains("\"success\":true"), "{commit}");
+    bootstrap.kill();
 }
 
 #[test]

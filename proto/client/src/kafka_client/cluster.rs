@@ -485,7 +485,7 @@ impl Cluster {
         let step = Duration::from_millis(100);
         let mut waited = Duration::ZERO;
         loop {
-            let refusal = match self.ask_coordinator(key_type, key).await? {
+            let refusal = match self.look_up_coordinator(key_type, key).await? {
                 Ok((id, host, port)) => {
                     let connection =
                         self.retry_connect(|| self.start_connect_at(id, &host, port)).await?;
@@ -504,6 +504,25 @@ impl Cluster {
                 tracing::warn!("{kind} {key} has no coordinator yet: {why}");
             }
         }
+    }
+
+    /// Asks another broker if the first one is silent, because a member's heartbeat waits for the answer.
+    async fn look_up_coordinator(
+        &mut self,
+        key_type: i8,
+        key: &str,
+    ) -> Result<Result<(i32, Str, i32), Refusal>, CallError> {
+        if self.brokers.is_empty() {
+            Box::pin(self.fetch_metadata(Some(&[]))).await?;
+        }
+
+        if self.brokers.len() > 1 {
+            match timeout(HEAD_START, self.ask_coordinator(key_type, key)).await {
+                Ok(answer) => return answer,
+                Err(_) => self.pass_over_bootstrap(),
+            }
+        }
+        self.ask_coordinator(key_type, key).await
     }
 
     async fn ask_coordinator(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use proto::kafka::ApiKey;
 use tokio::time::{Instant, sleep};
 
 use super::{CallError, Cluster};
@@ -23,7 +24,10 @@ impl Failover {
     ) -> Result<(), CallError> {
         let is_unreachable = matches!(
             error,
-            CallError::Down { .. } | CallError::Advertised { .. } | CallError::Connect { .. }
+            CallError::Down { .. }
+                | CallError::Advertised { .. }
+                | CallError::Connect { .. }
+                | CallError::Timeout { api: ApiKey::ApiVersions, .. }
         );
         let waited = self.since.map_or(Duration::ZERO, |since| since.elapsed());
         if !is_unreachable || waited >= cluster.retry_timeout {

@@ -125,9 +125,12 @@ impl IncrementalMember {
             .iter()
             .filter_map(|topic| Some((topic.topic_id, topic.name.as_ref()?)))
             .collect();
+        let ids: BTreeMap<&Str, Uuid> = names.iter().map(|(id, name)| (*name, *id)).collect();
         let named = self.assigned.iter().filter_map(|at| {
             let name = self.owned.get(at).or(names.get(&at.0).copied())?;
-            Some((*at, name.detach()))
+            // Fetches go by name, so they would read a new topic under the assignment of the deleted one.
+            let is_replaced = ids.get(name).is_some_and(|id| ![at.0, Uuid::ZERO].contains(id));
+            (!is_replaced).then(|| (*at, name.detach()))
         });
         let named: BTreeMap<(Uuid, i32), Str> = named.collect();
         let to_partition = |((_, index), name): (&(Uuid, i32), &Str)| (name.clone(), *index);
@@ -193,5 +196,9 @@ mod tests {
         member.on_answer(&answer(3, &[1])).unwrap();
         member.take_assignment(&metadata);
         assert!(member.kept.is_empty(), "another member may have read it meanwhile");
+
+        let mut created_again = metadata;
+        created_again.topics[0].topic_id = Uuid([7; 16]);
+        assert_eq!(member.take_assignment(&created_again), []);
     }
 }

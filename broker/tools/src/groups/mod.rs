@@ -289,14 +289,14 @@ async fn offset_rows(
     group: &str,
     mut shares: Vec<(Vec<TopicPartition>, [&str; 3])>,
 ) -> Result<Vec<OffsetRow>, Failure> {
-    let committed = cluster.committed_offsets(group).await?;
+    let committed = cluster.stored_offsets(group).await?;
     shares.sort_by_key(|(partitions, _)| std::cmp::Reverse(partitions.len()));
     let assigned: BTreeSet<TopicPartition> = shares.iter().flat_map(|(p, _)| p.clone()).collect();
     let all: BTreeSet<&TopicPartition> = assigned.iter().chain(committed.keys()).collect();
     let ends = cluster.offsets_at(all, LATEST).await?;
     let row = |partition: &TopicPartition, [consumer_id, host, client_id]: [&str; 3]| OffsetRow {
         partition: partition.clone(),
-        current: committed.get(partition).copied(),
+        current: committed.get(partition).copied().filter(|offset| *offset >= 0),
         end: ends.get(partition).copied(),
         consumer_id: consumer_id.to_owned(),
         host: host.to_owned(),

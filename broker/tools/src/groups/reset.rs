@@ -92,7 +92,7 @@ async fn selected_partitions(
     group: &str,
 ) -> Result<Vec<TopicPartition>, Failure> {
     if options.all_topics {
-        return Ok(cluster.committed_offsets(group).await?.into_keys().collect());
+        return Ok(cluster.stored_offsets(group).await?.into_keys().collect());
     }
     named_partitions(cluster, &options.topic).await
 }

@@ -11,6 +11,9 @@ use harness::proc::{Process, binary, let_time_pass, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use proto::kafka::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use tempfile::TempDir;
 
 /// More than a pipe takes.
@@ -186,6 +189,22 @@ fn consumer_commits_only_the_records_that_it_has_written() {
 }
 
 #[test]
+fn signal_does_not_tear_a_large_record() {
+    let scene = Scene::new(1);
+    let record = "x".repeat(70_000) + "\n";
+    run(scene.command("kafka-console-producer --topic t"), record.as_bytes()).success();
+
+    let mut consumer = scene.spawn(&format!("{CONSUMER} --group g"), Stdio::piped());
+    let mut output = BufReader::with_capacity(1, consumer.0.stdout.take().unwrap());
+    output.fill_buf().unwrap();
+    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
+    // The reader is slow, so the signal meets a full pipe.
+    let_time_pass(Duration::from_millis(10));
+
+    assert_eq!(std::io::read_to_string(output).unwrap().len(), record.len());
+}
+
+#[test]
 fn consumer_of_a_quiet_topic_ends_with_its_reader() {
     let scene = Scene::with_records();
     let mut consumer = scene.spawn(CONSUMER, Stdio::piped());
@@ -282,4 +301,24 @@ fn consumer_with_the_default_assignors_joins_a_cooperative_group() {
     let internal = "kafka-console-consumer --include __.* --from-beginning --max-messages 1 --property print.offset=true \
                     --property print.value=false --consumer-property exclude.internal.topics=false";
     assert!(scene.ask(internal).starts_with("Offset:0"));
+}
+
+/// KafkaJS commits -2 to reset a group.
+#[test]
+fn partition_with_a_negative_offset_is_described_and_reset() {
+    let scene = Scene::with_records();
+    let reset = "kafka-consumer-groups --group g --reset-offsets --execute";
+    scene.ask(&format!("{reset} --topic t --to-offset 1"));
+
+    let partitions =
+        vec![OffsetCommitRequestPartition { committed_offset: -2, ..Default::default() }];
+    let topics =
+        vec![OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
+    let request = OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
+    RawKafka::connect(scene.config.addr()).unwrap().call(5, &request).unwrap();
+    assert_eq!(scene.committed("g"), 0);
+    assert_eq!(scene.describe("g", "--offsets", 4), [RECORDS]);
+
+    scene.ask(&format!("{reset} --all-topics --to-offset 5"));
+    assert_eq!(scene.committed("g"), 5);
 }

@@ -199,8 +199,8 @@ async fn ask_leader(
 /// Later versions of OffsetCommit and OffsetFetch name topics by their ids.
 const LAST_VERSION_WITH_NAMES: i16 = 9;
 
-/// Offsets that the group has committed, of these partitions or of all; partitions without one are
-/// left out. `require_stable`: an error while a transaction may still change one.
+/// Offsets that the group has committed, of these partitions or of all. Only the list of all has negative
+/// offsets. `require_stable`: an error while a transaction may still change one.
 pub async fn fetch_committed(
     coordinator: &Connection,
     group: &str,
@@ -263,7 +263,7 @@ pub async fn fetch_committed(
     let mut offsets = BTreeMap::new();
     for (partition, offset, error) in rows {
         match error {
-            ErrorCode::NONE if offset >= 0 => {
+            ErrorCode::NONE if offset >= 0 || partitions.is_none() => {
                 offsets.insert(partition, offset);
             }
             ErrorCode::NONE | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {}

@@ -128,6 +128,16 @@ impl Cluster {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
+        let mut offsets = self.stored_offsets(group).await?;
+        offsets.retain(|_, offset| *offset >= 0);
+        Ok(offsets)
+    }
+
+    /// Returns a group's offsets, including the negative ones that KafkaJS commits for a reset.
+    pub async fn stored_offsets(
+        &mut self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
         let mut patience = Patience(self.retry_timeout);
         loop {
             match fetch_committed(&self.connect_coordinator(group).await?, group, None, false)

@@ -67,6 +67,7 @@ const NO_KEYS: &[&str] = &[
     "heartbeat.interval.ms",
     "kraft.version",
     "linger.ms",
+    "max.partition.fetch.bytes",
     "max.poll.",
     "max.request.size",
     "metadata.max.age.ms",

@@ -149,7 +149,10 @@ impl Layout<'_> {
                 "{key} concerns the identity, the addresses or the data of one machine, so --set and --unset do not change it"
             ));
         }
-        if self.is_security_key(strip_listener_prefix(key).unwrap_or(key)) {
+
+        // The doctor advises this line, and `--secure` writes it too.
+        let closes_admin_server = (key, value) == ("admin.serverAddress", Some("127.0.0.1"));
+        if !closes_admin_server && self.is_security_key(strip_listener_prefix(key).unwrap_or(key)) {
             return Some(format!(
                 "{key} belongs to --secure, and a change could open the cluster or lock its servers out. See docs/reference/tls.md"
             ));

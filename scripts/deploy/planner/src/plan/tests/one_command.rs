@@ -227,3 +227,14 @@ fn server_that_a_setting_has_stopped_starts_without_it() {
         Vec::from_iter(world.done.iter().filter(|(n, _)| *n == 1).map(|(_, step)| step));
     assert!(matches!(own_steps[..], [Step::Configure(_), Step::Start(Kafka)]), "{own_steps:?}");
 }
+
+#[test]
+fn admin_server_can_be_closed_as_the_doctor_advises() {
+    let mut world = World::running(3, false);
+    let mut options = Options::default();
+    world.write(1, ZooKeeper, "admin.serverAddress", "0.0.0.0");
+    set(&mut options, "zookeeper:admin.serverAddress", "127.0.0.1");
+
+    world.run(&options, usize::MAX).unwrap();
+    assert!(world.pis[1].started[ZooKeeper as usize].has("admin.serverAddress", "127.0.0.1"));
+}

@@ -481,6 +481,11 @@ impl Shared {
         let mut copy = Box::new(copy);
         let mut repair_pauses = 0;
         loop {
+            // No client reads the copy, and a move that starts over needs the room of its former segments.
+            for former in copy.take_files_to_delete() {
+                former.remove();
+            }
+
             self.record_progress(id, partition, &copy)?;
             if self.shards.throttles().log_dirs.is_exceeded() || self.dirs.full.contains(to) {
                 self.pause(id, partition)?;

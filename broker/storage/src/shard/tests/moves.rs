@@ -222,6 +222,27 @@ fn log_purges_no_deletion_while_it_moves() {
 }
 
 #[test]
+fn move_that_starts_over_frees_its_first_copy() {
+    let pair = Pair::new();
+    let manager = pair.start();
+    run(async {
+        let shards = manager.shards();
+        with_ten_records(&manager).await;
+        let to = begin_slowly(&manager, &pair).await;
+        let has_begun = |hosted: &mut Partition| Ok(hosted.move_target.strong_count() > 0);
+        until("the copy", async || shards.run_on(tp(0), has_begun).await.unwrap().unwrap()).await;
+        let skip = |hosted: &mut Partition| crate::log::truncate_fully(&mut hosted.log, 20, 0);
+        shards.run_on(tp(0), skip).await.unwrap().unwrap();
+
+        shards.throttles().log_dirs.set_limit(None);
+        until("the log to move", async || has_moved(&manager, &to).await).await;
+        let names = crate::log::file::list(&to.join("t-0"), false).unwrap();
+        assert!(!names.iter().any(|name| name.ends_with(".deleted")), "{names:?}");
+    });
+    manager.close(BrokerEpoch(1));
+}
+
+#[test]
 fn move_that_a_stop_interrupts_starts_over() {
     let pair = Pair::new();
     let manager = pair.start();

@@ -268,6 +268,7 @@ fn member_without_the_end_of_an_epoch_does_not_spread_its_loss() {
         run_in(&data, &format!("{accident} version-2/{}", names(&data, "log.")[0]));
         ensemble.start(3, Kind::Ours);
         ensemble.wait_log(3, "its epoch began with other znodes");
+        assert!(scrub(&data).stderr.contains("could not be checked"));
 
         (1..=2).for_each(|id| ensemble.start(id, Kind::Ours));
         ensemble.wait_serving();

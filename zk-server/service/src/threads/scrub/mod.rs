@@ -367,7 +367,8 @@ impl Scrubber {
     /// Returns the verdict, and the transaction that it is about.
     fn check_start(&mut self) -> Result<(Verdict, Zxid), StoreError> {
         let Some(trail) = self.restore_small_files()? else {
-            return Ok((Verdict::Intact, Zxid::NONE));
+            let reason = std::io::Error::other("this member waits for a leader's snapshot");
+            return Ok((Verdict::Unchecked(reason), Zxid::NONE));
         };
 
         let meter: Arc<dyn Meter> = Arc::new(Pace::unplanned(self.net.clone()));

@@ -86,8 +86,7 @@ pub enum StoreError {
     #[error(
         "{dir}: the digest of the transaction 0x{:x} shows that its epoch began with other znodes than these files give. An \
          earlier log or snapshot is incomplete or missing, or that epoch's leader had other znodes. Restore the missing file from a \
-         copy, or, {REFILL}. Otherwise save the files of all servers, and start this one with digest.enabled=false: the \
-         others may then take its znodes",
+         copy, or, {REFILL}. Otherwise docs/reference/messages.md says how to continue with the most complete files",
         since.0
     )]
     OtherTree { dir: PathBuf, since: Zxid },

@@ -15,7 +15,7 @@
 //!   a produce with `acks=1`. One with `acks=all` is appended at once, so its sequence gets no gap, and is acknowledged when it
 //!   is committed.
 //! - With the default lease, that period begins only when the connection to ZooKeeper is lost, because a renewal may wait behind
-//!   slow syncs. The group coordinator's clock stands still while heartbeats wait.
+//!   slow syncs. The group coordinator's clock stands still while heartbeats wait behind those.
 //! - A broker refuses producers and coordinates nothing after that period, or once ZooKeeper or another broker shows that it was
 //!   replaced. It serves fetches, which get only committed records. A request compares the clock with one atomic, so a paused
 //!   process needs no timer to notice.

@@ -151,14 +151,16 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
                 );
             }
 
-            if client.state().is_connected() {
+            let is_connected = client.state().is_connected();
+            if is_connected {
                 broker.lease.with(Lease::on_connected);
             }
 
-            // A member must not time out while its heartbeat waits for the lease.
+            // A member must not time out while its heartbeat waits behind slow syncs. Without ZooKeeper, the network may be
+            // down. Clients then give up their ids, and their groups would wait for members that were kept.
             let heartbeats_wait =
                 broker.lease.is_renewal_late() && !broker.may_coordinate(OFFSETS_TOPIC);
-            if heartbeats_wait {
+            if is_connected && heartbeats_wait {
                 if let Some(groups) = broker.groups.get() {
                     groups.stop_clock_for(RETRY_BACKOFF);
                 }

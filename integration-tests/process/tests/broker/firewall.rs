@@ -9,6 +9,7 @@ use harness::proc::{Firewall, Process, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::produce::ProduceRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
@@ -233,6 +234,33 @@ fn leader_delays_answers_while_its_lease_is_in_doubt() {
     brokers[1].to_zookeeper.allow(zookeeper.addr());
     let answer = &write.join().unwrap().responses[0].partition_responses[0];
     assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 1));
+}
+
+#[test]
+fn silent_member_times_out_while_its_coordinator_is_cut_off() {
+    let dir = tempfile::tempdir().unwrap();
+    let (zookeeper, mut brokers) = start(dir.path(), "offsets.topic.num.partitions=1");
+    brokers[0].connect().call(5, &create_on("__consumer_offsets", [vec![1, 2, 0]])).unwrap();
+    let join = JoinGroupRequest {
+        group_id: "g".into(),
+        session_timeout_ms: 10_000,
+        rebalance_timeout_ms: 300_000,
+        protocol_type: "any".into(),
+        protocols: vec![JoinGroupRequestProtocol { name: "any".into(), ..Default::default() }],
+        ..Default::default()
+    };
+    let mut client = brokers[1].connect();
+    wait_until("the member", || client.call(3, &join).unwrap().error_code.is_none());
+
+    brokers.iter_mut().for_each(|broker| broker.to_zookeeper.reject());
+    brokers[0].process.kill();
+    brokers[1].await_line("The lease of this broker has ended");
+    let write = std::thread::spawn(move || client.call(8, &one_record()).unwrap());
+    brokers[1].await_line("sent no heartbeat for its session timeout");
+    assert!(!write.is_finished(), "the lease is still in doubt");
+
+    brokers[1].to_zookeeper.allow(zookeeper.addr());
+    write.join().unwrap();
 }
 
 #[test]

@@ -10,8 +10,10 @@
 //!   it has records beyond that start.
 //! - A follower that catches up gives each file the time of its newest record. So copied records keep their age after a restart.
 
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
 
 use broker_common::ids::LeaderEpoch;
 
@@ -108,6 +110,19 @@ impl Log {
                 tracing::debug!("[{}] Copied records count as new: {e}", self.state.name);
             }
         }
+    }
+
+    /// Gives the segments from the offset `first` on the time of the file that their records were copied from.
+    pub(crate) fn take_time_of(&mut self, source: &File, first: i64) -> io::Result<()> {
+        let modified = source.metadata()?.modified()?;
+        let modified_ms =
+            modified.duration_since(UNIX_EPOCH).map_err(io::Error::other)?.as_millis();
+
+        let first = self.state.segments.index_of(first).unwrap_or(0);
+        for segment in self.state.segments.range_mut(first..) {
+            segment.set_modified(modified_ms as i64)?;
+        }
+        Ok(())
     }
 
     /// Begins a new segment, if the disk has room for it.

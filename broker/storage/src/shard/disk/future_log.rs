@@ -53,8 +53,22 @@ pub(super) fn apply_to_copy(
         truncate_to(copy, cut.offset, now_ms())?;
         return Ok(0);
     }
-    if !records.is_empty() {
-        append_fetched(copy, records, now_ms())?;
+    let Some(source) = plan.file.as_ref().filter(|_| !records.is_empty()) else {
+        return Ok(0);
+    };
+
+    // The limit of a disk deletes whole segments by the times of their files, so the copy keeps both. It spares compacted logs.
+    let may_be_limited = !copy.config().compact;
+    if may_be_limited && plan.position == 0 && copy.active_bytes() > 0 {
+        copy.roll_for_limit(now_ms())?;
+    }
+
+    let first = copy.log_end();
+    append_fetched(copy, records, now_ms())?;
+    if may_be_limited {
+        if let Err(error) = copy.take_time_of(source, first) {
+            tracing::debug!("The records in {} count as new: {error}", copy.dir().display());
+        }
     }
     Ok(records.len())
 }

@@ -243,6 +243,29 @@ fn move_that_starts_over_frees_its_first_copy() {
 }
 
 #[test]
+fn moved_log_keeps_its_segments_and_their_times() {
+    let pair = Pair::new();
+    let manager = pair.start();
+    let segment = |dir: &Path, base: u64| dir.join(format!("t-0/{base:020}.log"));
+    let time_of = |base: u64| std::time::UNIX_EPOCH + Duration::from_secs(1_700_000_100 + base);
+    run(async {
+        lead(&manager, 0).await;
+        let (from, to) = pair.places();
+        for base in 0..3 {
+            put(manager.shards(), b"key", Some(b"value")).await;
+            fs::File::open(segment(&from, base)).unwrap().set_modified(time_of(base)).unwrap();
+        }
+
+        begin(&manager, &to).await;
+        until("the log to move", async || has_moved(&manager, &to).await).await;
+        for base in 0..3 {
+            assert_eq!(segment(&to, base).metadata().unwrap().modified().unwrap(), time_of(base));
+        }
+    });
+    manager.close(BrokerEpoch(1));
+}
+
+#[test]
 fn move_that_a_stop_interrupts_starts_over() {
     let pair = Pair::new();
     let manager = pair.start();

@@ -61,7 +61,7 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
 
         for (name, refusal) in unknown.into_iter().zip(refusals) {
             warn_of_too_few_brokers(&call.broker, &name, refusal.code, refusal.text());
-            if refusal.code == ErrorCode::LEADER_NOT_AVAILABLE {
+            if refusal.code == ErrorCode::LEADER_NOT_AVAILABLE && call.broker.zk.is_connected() {
                 call.has_made_topic();
             }
             known.errors.insert(name, refusal.code);

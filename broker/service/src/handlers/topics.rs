@@ -295,6 +295,8 @@ pub(super) async fn auto_create(broker: &Broker, name: &str, timer: &StallTimer)
         Err(refused) => Err(refused),
     };
     let created = match made {
+        // The client asks again. Each wait would hold up the other requests of its connection.
+        Ok(_) if !broker.zk.is_connected() => Err(ErrorCode::REQUEST_TIMED_OUT.into()),
         Ok(partitions) => {
             let create = create(broker, name, partitions, &overrides);
             timer.run(create).await.map(drop)

@@ -177,6 +177,14 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
         // the machine may be busy
         assert!(time < MAX_ANSWER_TIME + Duration::from_secs(10), "{name} took {time:?}");
     }
+
+    // A producer keeps asking for a new topic, and its records for others wait behind those requests.
+    let begun = Instant::now();
+    for _ in 0..10 {
+        broker.call(9, &metadata("auto", true)).unwrap();
+    }
+    assert!(begun.elapsed() < 3 * MAX_ANSWER_TIME);
+
     // no ZooKeeper is needed for records
     assert_eq!(broker.append("kept", batch()).error_code, ErrorCode::NONE);
     assert_eq!(broker.read_to_end("kept", 0).len(), 1);

@@ -141,9 +141,13 @@ pub(super) async fn limit_warning(brokers: &mut Brokers, topic: &str) -> Option<
         dirs.iter().filter(|dir| dir.has_limit()).map(|dir| dir.broker).collect();
 
     let mut deleting = Vec::new();
+    // A new value replaces the list, and the limit would delete from each topic that it lacks.
+    let mut to_exempt = BTreeSet::from([topic.to_owned()]);
     for broker in limited {
         let exempt = brokers.fetch_broker_config(broker, EXEMPT_TOPICS).await.unwrap_or_default();
-        if !exempt.split(',').any(|entry| DiskLimit::matches(entry.trim(), topic)) {
+        let mut entries = exempt.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+        to_exempt.extend(entries.clone().map(str::to_owned));
+        if !entries.any(|entry| DiskLimit::matches(entry, topic)) {
             deleting.push(broker.to_string());
         }
     }
@@ -153,7 +157,9 @@ pub(super) async fn limit_warning(brokers: &mut Brokers, topic: &str) -> Option<
 
     Some(format!(
         "the restored records keep their old timestamps, so log.dir.limit of broker {} may delete them first, even during \
-         the restore. To keep them, first add {topic} to {EXEMPT_TOPICS} with kafka-configs.sh.",
-        format_first_names(deleting.into_iter())
+         the restore. To keep them, first set '{EXEMPT_TOPICS}=[{}]' with kafka-configs.sh. That replaces the list, so check \
+         that it names each topic that is exempt now.",
+        format_first_names(deleting.into_iter()),
+        Vec::from_iter(to_exempt).join(",")
     ))
 }

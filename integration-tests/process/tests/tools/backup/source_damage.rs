@@ -219,8 +219,13 @@ fn backup_gets_the_records_of_a_larger_disk_and_the_plan_warns_of_the_limit() {
     assert_lines(&plan, &["produce 400 record(s)", "log.dir.limit of broker 1 may delete them"]);
 
     let exempt =
-        "--alter --entity-type brokers --entity-default --add-config log.dir.limit.exempt.topics=r";
-    site.tool(&format!("configs {exempt}")).success();
+        "--alter --entity-type brokers --entity-default --add-config log.dir.limit.exempt.topics";
+    site.tool(&format!("configs {exempt}=other")).success();
+    wait_until("advice that keeps the other exemption", || {
+        site.tool("backup --from backup --restore t --as r").success().contains("=[other,r]")
+    });
+
+    site.tool(&format!("configs {exempt}=[other,r]")).success();
     wait_until("a plan without the warning", || {
         !site.tool("backup --from backup --restore t --as r").success().contains("log.dir.limit")
     });

@@ -114,7 +114,8 @@ pub(super) fn check_open_files(facts: &Facts) -> Vec<Finding> {
     findings_per_item(facts, brokers, |_, server| {
         let limit = server.open_file_limit;
         (server.name == "broker" && limit < needed).then(|| {
-            let sentence = format!("the broker may open {limit} files, and needs up to {needed}");
+            let sentence =
+                format!("the broker may open {limit} files, and can need {needed} or more");
             Rule::OpenFiles.warning(sentence, open_files_command(&server))
         })
     })

@@ -55,7 +55,9 @@ pub(super) fn unanswered_finding(facts: &Facts, why: &Unanswered) -> Finding {
             } else {
                 start_command(facts, Kind::Broker)
             };
-            Rule::BrokerDown.error(format!("no broker answers: {why}"), command)
+            let sentence =
+                format!("no broker answers: {why}; brokers at other addresses may still serve");
+            Rule::BrokerDown.error(sentence, command)
         }
     }
 }

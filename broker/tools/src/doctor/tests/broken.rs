@@ -200,7 +200,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "files",
         |f| f.machines[0].servers[1].open_file_limit = 1024,
-        "may open 1024 files, and needs up to 4276",
+        "may open 1024 files, and can need 4276 or more",
     ),
     ("swap", |f| f.machines[0].servers[1].swapped_kb = 80 << 10, "80 MiB of broker"),
     ("notify", |f| f.machines[0].failed_post = Some("HTTP status 404".into()), "do not reach you"),
@@ -279,7 +279,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     (
         "brokers",
         |f| f.kafka = Some(Err(Unanswered::Silent("refused".into()))),
-        "no broker answers: refused",
+        "no broker answers: refused; brokers at other addresses may still serve",
     ),
     (
         "brokers",

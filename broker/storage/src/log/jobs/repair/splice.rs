@@ -78,6 +78,7 @@ fn known_txns_of(log: &mut Log, index: usize, end_offset: i64) -> io::Result<Kno
     let read = log.read_aborts(index)?;
     let damage = log.state().segments[index].damage();
     let is_complete = matches!(read, Aborts::Verified(_))
+        && !damage.has_wrong_txn_index()
         && !damage.holes().iter().any(|hole| damage.is_unindexed(&hole.range, end_offset));
 
     let entries = match read {

@@ -72,6 +72,8 @@ impl Writer {
         let derived = self.txns.open.pass(&header, marker);
         if marker.is_some_and(|marker| !marker.commit) {
             let former = self.txns.former.get(&header.offset).copied();
+            // A hole may hide a commit. The abort of a later, empty transaction would then cover committed records.
+            let derived = derived.filter(|_| !self.txns.is_complete);
             self.output.aborted.extend(former.or(derived));
             self.may_have_aborts = true;
         }

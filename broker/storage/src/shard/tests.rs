@@ -353,8 +353,9 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
         let (path, to) = entry.map(|e| (e.path(), to.join(e.file_name()))).unwrap();
         if path.is_dir() {
             copy(&path, &to);
-        } else {
-            std::fs::copy(&path, &to).unwrap();
+        } else if let Err(error) = std::fs::copy(&path, &to) {
+            // A running broker may have renamed a temporary file since it was listed.
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{}", path.display());
         }
     }
 }

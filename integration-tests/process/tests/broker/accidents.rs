@@ -199,6 +199,12 @@ impl Machines {
         line
     }
 
+    /// Waits until the last member of the ISR has reported its log. That raises the leader epoch, and a broker refuses a
+    /// plan of `kafka-recover` that has the former one.
+    fn await_empty_isr(&self) {
+        wait_until("the ISR to be empty", || self.state() == Some((-1, Vec::new())));
+    }
+
     /// Writes records of equal size with acks=all, one in each batch.
     fn write(&mut self, count: usize) {
         for _ in 0..count {
@@ -496,6 +502,7 @@ fn most_complete_log_leads_under_apaches_controller() {
         replace(&machines.disk(1), &machines.aside());
         [1, 2].into_iter().for_each(|id| machines.start(id, &[]));
         machines.await_wait(2, 1);
+        machines.await_empty_isr();
         machines.recover("--topic orders --accept-loss --execute");
         machines.assert_records(&[1, 2], 25);
         let known = machines.client(1).call(5, &metadata(TOPIC, false)).unwrap();
@@ -682,6 +689,7 @@ fn partition_that_was_moved_after_the_backup_of_zookeeper_keeps_its_records() {
     machines.await_listed("first add that broker to the replicas");
     reassign(&machines, &[1, 2]);
     machines.await_listed("With --accept-loss, broker 2 leads with offsets 0 to 9.");
+    machines.await_empty_isr();
     machines.recover("--topic orders --accept-loss --execute");
     machines.assert_records(&[1, 2], 10);
 }

@@ -82,6 +82,10 @@ impl Machines {
         wait_until("the missing logs to be listed", || {
             self.recover("").matches("Restart it with its").count() == ids.len()
         });
+        // The only replica of a partition stays in its ISR.
+        if ids.len() > 1 {
+            self.await_empty_isr();
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use broker_common::names::TopicPartition;
 use broker_common::zk::json::{BrokerInfo, LeaderAndIsr, LeaseMark};
 use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::paths;
+use broker_storage::log::Offsets;
 use broker_storage::shard::Role;
 use proto::records::{Batches, EndTxnMarker};
 
@@ -453,9 +454,32 @@ impl World {
         self.schedule(now + HEALS_WITHIN + longer, Event::Healed);
     }
 
+    fn judge_stable_offsets(&mut self) {
+        for (partition, state) in self.facts.states.clone() {
+            // The rule `Heals` reports a partition that no broker leads.
+            if let Some(offsets) = self.offsets_of_leader(&partition, state.leader) {
+                let (last_stable, now) = (offsets.last_stable, self.now);
+                self.see(&Seen::Stable { partition: &partition, last_stable, now });
+            }
+        }
+    }
+
+    /// Returns `None` unless that broker runs, and knows that it leads.
+    fn offsets_of_leader(&mut self, partition: &TopicPartition, leader: i32) -> Option<Offsets> {
+        let process = self.at(usize::try_from(leader - 1).ok()?)?;
+        if !process.fence.get(partition)?.leads {
+            return None;
+        }
+        process.shard.offsets().get(partition).copied()
+    }
+
     /// The cluster has to be whole by now: all replicas in sync, equal, and everything committed.
     pub(super) fn healed(&mut self) {
         self.look();
+        // An open transaction also breaks the views, whose rule would not name the cause.
+        if self.plan.transactional > 0 {
+            self.judge_stable_offsets();
+        }
         self.judge_views(true);
         self.judge_healed();
         self.coverage.check("Heals");
@@ -463,14 +487,9 @@ impl World {
             if state.leader < 0 || state.isr.len() < self.replicas_of(&partition) {
                 return self.fail("Heals", format!("{partition} is left with {state:?}"));
             }
-            let node = state.leader as usize - 1;
-            let leads = self.at(node).and_then(|process| {
-                let leads = process.fence.get(&partition).is_some_and(|one| one.leads);
-                process.shard.offsets().get(&partition).copied().filter(|_| leads)
-            });
-            let Some(offsets) = leads else {
+            let Some(offsets) = self.offsets_of_leader(&partition, state.leader) else {
                 return self
-                    .fail("Heals", format!("broker {} does not lead {partition}", node + 1));
+                    .fail("Heals", format!("broker {} does not lead {partition}", state.leader));
             };
             let committed = self.facts.committed.get(&partition).map_or(0, Vec::len) as i64;
             // producers go on, and their last records are on their way
@@ -482,13 +501,6 @@ impl World {
                     offsets.log_end
                 );
                 return self.fail("Heals", what);
-            }
-            if self.plan.transactional > 0 {
-                self.see(&Seen::Stable {
-                    partition: &partition,
-                    last_stable: offsets.last_stable,
-                    now: self.now,
-                });
             }
         }
         // those of the last moments have no markers yet

@@ -87,9 +87,14 @@ fn a_log_that_is_cut_to_the_high_watermark() {
 #[test]
 #[ignore = "further seeds"]
 fn a_follower_that_is_about_to_cut_its_log_and_counts() {
-    is_found(
-        Mutant::CountDiverging,
+    // The new leader must pass the follower's end before the first fetch arrives.
+    is_found_with(
+        Some(Mutant::CountDiverging),
         "KAFKA-13141",
+        |plan| {
+            (plan.asks_epochs, plan.transactional) = (false, 0);
+            (plan.delay, plan.pause) = (20_000, 20_000);
+        },
         &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
     );
 }
@@ -231,7 +236,7 @@ fn leader_without_peers_is_replaced() {
     is_found_with(
         Some(Mutant::ReplaceWithoutChallenge),
         "cut-from-peers",
-        |plan| (plan.lease_ms, plan.members) = (3000, 0),
+        |plan| (plan.lease_ms, plan.members) = (1000, 0),
         &["LiveLeaderLosesNothing"],
     );
 }

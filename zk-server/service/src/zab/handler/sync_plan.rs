@@ -1,7 +1,7 @@
 //! Plan for bringing a learner to the leader's history: the decisions of Java's
 //! `LearnerHandler.syncFollower` and `queueCommittedProposals`.
 //!
-//! Stricter than Java in one point: where a history that would be sent has a hole, the learner gets
+//! Stricter than Java in one point: where a history that would be sent has a hole, or may hide one, the learner gets
 //! a snapshot (ZOOKEEPER-4925, 2846).
 //!
 //! The history that is sent never begins before a snapshot that this server has received, because the log before that may belong
@@ -70,6 +70,11 @@ pub(super) fn plan_with_log(
     settings: &Settings,
 ) -> Plan {
     if log.first().is_none_or(|&(first, _)| first > learner) {
+        return Plan::Snap;
+    }
+
+    // No zxid shows that the end of an epoch is missing, and no start has compared the digests of these older logs.
+    if learner.epoch() < db.committed().after().epoch() {
         return Plan::Snap;
     }
 
@@ -218,6 +223,15 @@ mod tests {
             let of_log = plan_after_reading(z(9, 5), &db, &[z(9, 4), z(9, 5)]);
             assert_eq!(of_log, Plan::Snap);
         }
+    }
+
+    #[test]
+    fn old_logs_are_not_sent_across_a_change_of_epoch() {
+        let db = leader(&[z(1, 1), z(2, 1), z(3, 1), z(3, 2), z(4, 1)], 1);
+        // Someone has removed the log of epoch 2.
+        let log = [z(1, 1), z(3, 1), z(3, 2), z(4, 1)];
+        assert_eq!(plan_after_reading(z(1, 1), &db, &log), Plan::Snap);
+        assert_eq!(plan_after_reading(z(3, 1), &db, &log), diff(z(4, 1), &log[2..]));
     }
 
     /// Java: `testNewEpochZxid`.

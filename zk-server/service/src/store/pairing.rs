@@ -20,7 +20,8 @@ use super::names::{self, DAMAGED, LOG, REFILLING, REPLACING, SNAPSHOT};
 use crate::ids::Zxid;
 use crate::mutants::{self, Mutant};
 
-pub(super) const PAIRING: &str = "pairing";
+/// The name of the file in both folders.
+pub const PAIRING: &str = "pairing";
 const HEADER: &str = "version 1";
 
 /// Content of the file. A zxid is -1 where there is no such file.

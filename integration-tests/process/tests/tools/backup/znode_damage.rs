@@ -191,6 +191,27 @@ fn run_that_ended_before_its_manifest_is_continued() {
 }
 
 #[test]
+fn server_without_its_log_disk_is_not_backed_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, logs, backup] = ["data", "logs", "backup"].map(|name| dir.path().join(name));
+    fs::create_dir_all(data.join("version-2")).unwrap();
+    fs::create_dir(&logs).unwrap();
+    write_snapshot(&data.join("version-2"), EPOCH);
+    let run = || back_up(&Folders::new(&data, &logs), &backup, None);
+    assert_lines(&run().unwrap_err().to_string(), &["Mount the disk of dataLogDir"]);
+
+    // A refused start has created the folder on the mount point.
+    fs::create_dir(logs.join("version-2")).unwrap();
+    fs::write(data.join("version-2/pairing"), "").unwrap();
+    assert_lines(&run().unwrap_err().to_string(), &["Mount the disk of dataLogDir"]);
+    assert!(!backup.exists());
+
+    // The disk of a new member has no log yet.
+    fs::write(logs.join("version-2/pairing"), "").unwrap();
+    assert_eq!(run().unwrap().snapshots, 1);
+}
+
+#[test]
 fn data_dir_restore_overwrites_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let (_, backup) = make_backup(dir.path());

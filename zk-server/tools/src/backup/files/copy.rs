@@ -21,7 +21,7 @@ use zk_service::store::names::{self, Named};
 use zk_service::store::purge::files_to_purge;
 use zk_service::store::reader::Entry;
 use zk_service::store::real::RealDisk;
-use zk_service::store::{cut, snapshot, txnlog};
+use zk_service::store::{PAIRING, cut, snapshot, txnlog};
 
 use super::manifest::{LOG_MARK, Manifest};
 use super::transactions::{Transactions, find_boundary};
@@ -58,6 +58,10 @@ struct StagedSnapshot {
 
 /// Brings the backup in `dir` up to date with `source`. With `keep`, only that number of snapshots remains.
 pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copied, BackupError> {
+    if lacks_log_disk(source)? {
+        return Err(BackupError::NoLogDisk(source.log_dir.clone()));
+    }
+
     let (backup, mut manifest, _lock) = open(source, dir)?;
     // Listed before the logs are read: a fuzzy snapshot needs the transactions that were applied while it was written.
     let mut snapshots = source.snapshots()?;
@@ -85,6 +89,16 @@ pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copi
         copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
     }
     Ok(copied)
+}
+
+/// Whether `dataLogDir` has no logs, and lacks something that a server creates in both of its folders.
+///
+/// Missing logs alone prove nothing: a new member has only its leader's snapshot.
+fn lacks_log_disk(source: &Folders) -> Result<bool, StoreError> {
+    let Folders { snapshot_dir, log_dir } = source;
+    let lacks_folder = snapshot_dir.ends_with(VERSION_DIR) && !log_dir.ends_with(VERSION_DIR);
+    let lacks_pairing = snapshot_dir.join(PAIRING).exists() && !log_dir.join(PAIRING).exists();
+    Ok((lacks_folder || lacks_pairing) && source.logs()?.is_empty())
 }
 
 /// Returns the zxid after which this run copies transactions. If the logs of `source` do not continue the backup, the run

@@ -35,6 +35,11 @@ pub enum BackupError {
 
     // A run of the backup.
     #[error(
+        "{} has no logs, so the backup could lack the newest znodes. Mount the disk of dataLogDir, or back up another member",
+        .0.display()
+    )]
+    NoLogDisk(PathBuf),
+    #[error(
         "The transactions between {:#x} and {:#x} are missing in {}. Back up another member",
         .last.0, .next.0, .dir.display()
     )]

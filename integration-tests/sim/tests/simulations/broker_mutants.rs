@@ -91,10 +91,7 @@ fn a_follower_that_is_about_to_cut_its_log_and_counts() {
     is_found_with(
         Some(Mutant::CountDiverging),
         "KAFKA-13141",
-        |plan| {
-            (plan.asks_epochs, plan.transactional) = (false, 0);
-            (plan.delay, plan.pause) = (20_000, 20_000);
-        },
+        |plan| (plan.asks_epochs, plan.delay, plan.transactional) = (false, 20_000, 0),
         &["InSyncHasAll", "OneHistory", "LeaderHasAll"],
     );
 }

@@ -80,7 +80,8 @@ pub(super) fn plan_with_log(
 
     let last = db.last_zxid();
     let read = log.iter().cloned();
-    let read: History = read.take_while(|&(zxid, _)| zxid <= last).collect();
+    // The memory has the rest without a gap, even if someone has removed a log since the start.
+    let read: History = read.take_while(|&(zxid, _)| zxid <= db.committed().after()).collect();
     let read_to = read.last().map_or(learner, |&(zxid, _)| zxid);
 
     // A snapshot was received since, or more has been committed than memory keeps. (That an epoch begins
@@ -89,7 +90,6 @@ pub(super) fn plan_with_log(
         return Plan::Snap;
     }
 
-    // Commits went on while the log was read.
     let rest = db.committed().iter().filter(|&(zxid, _)| zxid > read_to);
     let rest: History = rest.map(|(zxid, record)| (zxid, record.clone())).collect();
     let end = rest.last().map_or(read_to, |&(zxid, _)| zxid);
@@ -232,6 +232,10 @@ mod tests {
         let log = [z(1, 1), z(3, 1), z(3, 2), z(4, 1)];
         assert_eq!(plan_after_reading(z(1, 1), &db, &log), Plan::Snap);
         assert_eq!(plan_after_reading(z(3, 1), &db, &log), diff(z(4, 1), &log[2..]));
+
+        // The removed log had the end of epoch 1, of which the memory has only a part.
+        let db = leader(&[z(1, 1), z(1, 2), z(1, 3), z(2, 1)], 2);
+        assert_eq!(plan_after_reading(z(1, 1), &db, &[z(1, 1), z(2, 1)]), Plan::Snap);
     }
 
     /// Java: `testNewEpochZxid`.

@@ -142,11 +142,11 @@ async fn plan_offsets(
         return offsets_at_time(cluster, &scope, now.saturating_sub(duration_ms(text)?)).await;
     }
 
-    let committed = cluster.committed_offsets(group).await?;
+    let committed = cluster.stored_offsets(group).await?;
     if let Some(by) = options.shift_by {
         let mut wanted = Offsets::new();
         for partition in scope {
-            let Some(current) = committed.get(&partition) else {
+            let Some(current) = committed.get(&partition).filter(|offset| **offset >= 0) else {
                 return Err(Failure::new(format!(
                     "Cannot shift offset for partition {}-{} since there is no current committed \
                      offset",
@@ -156,6 +156,16 @@ async fn plan_offsets(
             wanted.insert(partition, current.saturating_add(by));
         }
         return clamp_to_log(cluster, wanted).await;
+    }
+
+    // KafkaJS commits a negative offset for a reset. The log's end in its place could skip records.
+    for partition in &scope {
+        if committed.get(partition).is_some_and(|offset| *offset < 0) {
+            let (topic, index) = partition;
+            return Err(Failure::new(format!(
+                "Expected a valid current offset for topic partition: {topic}-{index}"
+            )));
+        }
     }
     current_offsets(cluster, scope, &committed).await
 }

@@ -319,6 +319,10 @@ fn partition_with_a_negative_offset_is_described_and_reset() {
     assert_eq!(scene.committed("g"), 0);
     assert_eq!(scene.describe("g", "--offsets", 4), [RECORDS]);
 
+    let kept = run(scene.command(&format!("{reset} --all-topics --to-current")), b"");
+    assert!(format!("{kept:?}").contains("Expected a valid current offset"), "{kept:?}");
+    assert_eq!(scene.committed("g"), 0);
+
     scene.ask(&format!("{reset} --all-topics --to-offset 5"));
     assert_eq!(scene.committed("g"), 5);
 }

@@ -207,7 +207,10 @@ async fn describe(
             fetch_committed(&connection, &group.described.group_id, None, false).await.ok()?;
         is_whole &= fetched.is_ok();
         for ((topic, index), offset) in fetched.unwrap_or_default() {
-            group.committed.insert(TopicPartition::new(&topic, index), offset);
+            // KafkaJS commits a negative offset for a reset. It is no position, so it has no lag.
+            if offset >= 0 {
+                group.committed.insert(TopicPartition::new(&topic, index), offset);
+            }
         }
         count += group.committed.len();
     }

@@ -265,7 +265,7 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     assert_eq!(consumer.read_to_end("orders", 0).len(), 100);
     let brokers =
         [(1, &one), (2, &two), (3, &three)].map(|(id, broker)| (id, broker.config.addr()));
-    commit(&mut Client::new(&brokers.into()), "orders");
+    commit(&mut Client::new(&brokers.into()), "orders", 1);
     for query in ["curves", "curves&topic=orders"] {
         // A step of a busy machine is longer, so its rate counts for less than it should.
         wait_until("the traffic of both leaders", || {

@@ -237,9 +237,9 @@ fn page_of_zk_server_guards_access_and_znodes() {
     assert_eq!(http_get(addr, "/status.json", &[]).status, 404);
 }
 
-/// Commits offset 1 of partition 0 for the group [`MARKUP`].
-fn commit(client: &mut Client, topic: &str) {
-    let partition = OffsetCommitRequestPartition { committed_offset: 1, ..Default::default() };
+/// Commits an offset of partition 0 for the group [`MARKUP`].
+fn commit(client: &mut Client, topic: &str, committed_offset: i64) {
+    let partition = OffsetCommitRequestPartition { committed_offset, ..Default::default() };
     let request = OffsetCommitRequest {
         group_id: MARKUP.into(),
         topics: vec![OffsetCommitRequestTopic {
@@ -309,7 +309,7 @@ fn browser_shows_killed_leaders() {
             producer.append("orders", batch.clone()).error_code == ErrorCode::NONE
         });
     }
-    commit(&mut client, "orders");
+    commit(&mut client, "orders", 1);
     let follower = zookeeper.ids().find(|id| *id != leader).unwrap();
     let (zk_page, broker_page) = (admin[follower - 1].addr(), web.addr());
     wait_until("a sound cluster", || {

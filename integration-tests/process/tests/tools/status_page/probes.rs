@@ -150,7 +150,7 @@ fn commits_count_as_messages_of_the_offsets_topic() {
     let broker = Broker::start(dir.path(), 1, &zookeeper.connect_string(), &[]);
     broker.create("orders", &[&[1]]);
     let mut client = harness::broker::Client::new(&[(1, broker.config.addr())].into());
-    commit(&mut client, "orders");
+    commit(&mut client, "orders", 1);
 
     let metrics = String::from_utf8(http_get(broker.page(), "/metrics", &[]).body).unwrap();
     for meter in ["messagesin", "bytesin"] {
@@ -160,4 +160,19 @@ fn commits_count_as_messages_of_the_offsets_topic() {
         let value = metrics.lines().find_map(|line| line.strip_prefix(&name));
         assert!(value.unwrap().parse::<f64>().unwrap() >= 1.0, "{meter}");
     }
+}
+
+/// KafkaJS commits -2 to reset a group.
+#[test]
+fn negative_offset_adds_no_lag() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let broker = Broker::start(dir.path(), 1, &zookeeper.connect_string(), &[]);
+    let mut client = harness::broker::Client::new(&[(1, broker.config.addr())].into());
+    for (topic, offset) in [("reset", -2), ("orders", 0)] {
+        broker.create(topic, &[&[1]]);
+        commit(&mut client, topic, offset);
+    }
+
+    wait_until("a lag of 0", || column(&status(broker.page(), ""), "groups", "lag") == [0]);
 }

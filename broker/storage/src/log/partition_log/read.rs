@@ -312,16 +312,16 @@ impl Log {
         let ReadLimits { offset, max_bytes, isolation, disk, .. } = *limits;
         let Span { segment: at, first, .. } = span;
         let bound = self.visible_end(isolation);
+        let wanted = if min_one_batch { max_bytes.max(first.size) } else { max_bytes };
 
         // The end is looked up only if the checked batches may reach it. Damage after them is then no obstacle.
         let end = match span.checked {
             Some(checked) if checked.next_offset <= bound => checked.position,
             _ => self
-                .end_position(at, bound, disk)
+                .find_end_of_read(span, bound, wanted, disk)
                 .map_err(|error| self.classify_error(at, offset, error))?,
         };
         let available = end.saturating_sub(first.position);
-        let wanted = if min_one_batch { max_bytes.max(first.size) } else { max_bytes };
 
         let mut plan = self.empty_plan(isolation);
         plan.position = first.position;
@@ -362,6 +362,34 @@ impl Log {
         Ok(plan)
     }
 
+    /// Returns the position at which a span's batches below `bound` end, or an earlier one after the `wanted` bytes.
+    fn find_end_of_read(
+        &mut self,
+        span: Span,
+        bound: i64,
+        wanted: usize,
+        disk: Disk,
+    ) -> Result<u64, ScanError> {
+        let segment_end = self.state.end_of_segment(span.segment);
+        let segment = &mut self.state.segments[span.segment];
+        if segment_end <= bound {
+            return Ok(segment.size());
+        }
+        if let Some(batch) = segment.locate(bound, disk)?.filter(|one| one.first_offset <= bound) {
+            return Ok(batch.position);
+        }
+
+        // The bound lies in a gap, or a wrong index entry has led past it. Only the headers show which.
+        let start = span.first.position;
+        let mut scanner = segment.scan_with(start, disk);
+        while let Some((position, header)) = scanner.next_header()? {
+            if header.last_offset() >= bound || position - start > wanted as u64 {
+                return Ok(position);
+            }
+        }
+        Ok(scanner.position())
+    }
+
     /// Returns an offset that no whole batch in these bytes reaches.
     fn offset_after(
         &mut self,
@@ -379,12 +407,18 @@ impl Log {
 
         // An index entry has no checksum. If it were too low, the reader would take aborted records for committed ones.
         let later_position = bytes.end + (bytes.end - bytes.start).max(span.first.size as u64);
-        let confirmed = if checked.position <= later_position {
-            checked.next_offset
-        } else {
-            segment.offset_at_or_after(later_position, disk)?.unwrap_or(segment_end)
-        };
-        Ok(indexed.max(confirmed))
+        if checked.position <= later_position || indexed >= checked.next_offset {
+            return Ok(indexed.max(checked.next_offset));
+        }
+
+        // The checked batches reach so far that the list would be long. So the entry counts if its batch confirms it.
+        match segment.locate(indexed, disk) {
+            Ok(Some(batch)) if batch.first_offset <= indexed && batch.position >= bytes.end => {
+                Ok(indexed)
+            }
+            Ok(_) | Err(ScanError::Records(_)) => Ok(checked.next_offset),
+            Err(ScanError::Io(error)) => Err(error),
+        }
     }
 
     /// Where in a segment the batches below `bound` end.

@@ -86,6 +86,36 @@ fn wrong_index_of_aborts_misleads_neither_a_reader_nor_the_cleaner() {
 }
 
 #[test]
+fn reader_gets_only_committed_records_whichever_bit_of_the_offset_index_flips() {
+    let mut history = History::default();
+    for _ in 0..5 {
+        history.add_records(None);
+        history.add_records(Some(7));
+        history.add_marker(7, false);
+    }
+    // A transaction begins after the last entry of the first segment, and stays open.
+    for producer in [None, Some(7), None] {
+        history.add_records(producer);
+    }
+    let config = LogConfig { segment_bytes: 4000, index_interval_bytes: 600, ..config() };
+
+    // The index has five entries.
+    for byte in 0..5 * 8 {
+        for bit in 0..8 {
+            let mut replica = Replica::new(&history, config.clone());
+            let expected = replica.rows();
+            // After this read, the checked batches reach beyond each fetch.
+            replica.log.read(0, 1 << 20, Isolation::LogEnd, true, Disk::Wait).unwrap();
+            flip_bit(&replica.path(0, ".index"), byte, bit);
+
+            let (rows, error) = replica.consume(0);
+            assert!(expected.starts_with(&rows), "byte {byte}, bit {bit}");
+            assert!(error.is_some() || rows == expected, "byte {byte}, bit {bit}");
+        }
+    }
+}
+
+#[test]
 fn reader_waits_for_the_index_if_an_unverified_marker_is_far() {
     let mut history = History::default();
     history.put(Some(7), "aborted", Some("value"));

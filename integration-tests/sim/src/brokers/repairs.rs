@@ -44,6 +44,8 @@ pub(super) struct Healer {
     scrubbed: BTreeMap<TopicPartition, i64>,
     /// For each partition, the number of passes that have ended after the faults.
     passes: BTreeMap<TopicPartition, u32>,
+    /// For each partition, the base offset of the segment that was active after the first of those passes.
+    last_active: BTreeMap<TopicPartition, i64>,
 }
 
 impl Healer {
@@ -104,6 +106,7 @@ impl World {
             let Some(process) = self.at(node) else { return };
             let passes = process.healer.passes.entry(partition.clone()).or_default();
             if *passes == PASSES_AFTER_FAULTS {
+                self.scrub_last_active(node, &partition);
                 continue;
             }
 
@@ -114,11 +117,29 @@ impl World {
                 self.inspect_segment(node, &partition, inspection);
             } else {
                 *passes += u32::from(is_healing);
+                if *passes == 1 {
+                    process.healer.last_active.insert(partition.clone(), offset - 1);
+                }
                 let _ = process.shard.run_on(&partition, |hosted| {
                     hosted.log.on_scrubbed();
                     Ok(())
                 });
             }
+        }
+    }
+
+    /// Inspects that segment once it is closed, as a real broker's next pass would. A pass does not judge growing indexes.
+    fn scrub_last_active(&mut self, node: usize, partition: &TopicPartition) {
+        let Some(process) = self.at(node) else { return };
+        let Some(&base_offset) = process.healer.last_active.get(partition) else { return };
+        let Some(log) = process.shard.log_mut(partition) else { return };
+        if inspection_from(log, base_offset + 1).is_none() {
+            return;
+        }
+
+        process.healer.last_active.remove(partition);
+        if let Some(inspection) = inspection_from(log, base_offset) {
+            self.inspect_segment(node, partition, inspection);
         }
     }
 

@@ -142,8 +142,8 @@ pub fn open_log_observed(
         }
     }
 
-    // Recovery removes snapshots, so only the folder as it was shows that the log has no producers.
-    let has_no_producers = clean && !loader.state.producers.has_snapshot();
+    // Recovery removes snapshots, so only the folder as it was shows that the last stop has left none.
+    let has_stopped_without_snapshot = clean && !loader.state.producers.has_snapshot();
 
     let recovery = Recovery {
         stored_epochs: stored_epochs.entries(),
@@ -177,6 +177,8 @@ pub fn open_log_observed(
 
     loader.restore_epochs(log_start, &stored_epochs, epochs_damaged.as_deref())?;
     loader.restore_resume_point(resume_point);
+    // Leader epochs and producers came with the same format. A log with epochs has lost its snapshots, or had no room for one.
+    let has_no_producers = has_stopped_without_snapshot && loader.state.epochs.latest().is_none();
     loader.restore_producers(clean, has_no_producers, now_ms)?;
     loader.state.cut_unread(log_end);
 

@@ -33,7 +33,7 @@ impl LogState {
     ) -> Result<(), LogError> {
         let bases: Vec<i64> = self.segments.iter().rev().take(2).map(|s| s.base_offset).collect();
         if !self.producers.has_snapshot() && clean {
-            // A clean log without snapshots has no idempotent producers.
+            // A clean log without snapshots and leader epochs has no idempotent producers.
             for offset in bases.into_iter().rev().chain([end]) {
                 self.producers.set_map_end_offset(offset);
                 self.producers.take_snapshot()?;

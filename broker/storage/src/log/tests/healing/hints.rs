@@ -116,6 +116,22 @@ fn reader_gets_only_committed_records_whichever_bit_of_the_offset_index_flips() 
 }
 
 #[test]
+fn transaction_stays_open_if_a_clean_stop_has_left_no_snapshot() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    let mut replica = Replica::new(&history, config());
+    replica.restart(|replica| {
+        let name = segment::file_name(history.end, ".snapshot");
+        std::fs::remove_file(replica.dir.path().join(name)).unwrap();
+    });
+    assert_eq!(replica.log.offsets().last_stable, 0);
+
+    history.add_marker(7, false);
+    replica.catch_up(&history);
+    assert!(replica.rows().is_empty());
+}
+
+#[test]
 fn reader_waits_for_the_index_if_an_unverified_marker_is_far() {
     let mut history = History::default();
     history.put(Some(7), "aborted", Some("value"));

@@ -305,6 +305,8 @@ fn apaches_brokers_and_ours_compact_what_the_other_has_left() {
     let place = format!("log.dirs={}", logs.display());
     let mut lines = LINES.to_vec();
     lines.push(&place);
+    // Without a delay, Apache's broker closes a compacted segment that it is still sending, and drops the connection.
+    lines.retain(|line| !line.starts_with("log.segment.delete.delay.ms"));
     let mut values = Values::new();
     let mut end = 0;
     // writes, waits until that is compacted, and reads

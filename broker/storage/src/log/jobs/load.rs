@@ -110,7 +110,6 @@ pub fn open_log_observed(
         epochs,
         epoch_file,
         log_end: 0,
-        has_rebuilt_epochs: false,
         cleaned_to,
         purged: Purged::new(&markers, dir),
         start: LogStart::new(log_start, &markers),
@@ -335,7 +334,6 @@ impl Loader {
 
     fn rebuild_epochs(&mut self) -> Result<(), LogError> {
         self.state.epochs.clear();
-        self.state.has_rebuilt_epochs = true;
 
         // No checksum covers an epoch, so each batch waits for the next one to confirm it.
         let mut unconfirmed = None;

@@ -36,8 +36,6 @@ pub(crate) struct LogState {
     pub(super) epochs: LeaderEpochs,
     pub(super) epoch_file: EpochFile,
     pub(super) log_end: i64,
-    /// The start has rebuilt the leader epochs from the batches, so they have none that lies in a hole.
-    pub(super) has_rebuilt_epochs: bool,
     /// everything below was compacted once
     pub(super) cleaned_to: Option<i64>,
     pub(super) purged: Purged,

@@ -30,6 +30,27 @@ struct Successor {
     leader_epoch: i32,
 }
 
+impl Successor {
+    /// Returns whether another replica's answer has a batch of the same epoch at this offset.
+    fn is_in(self, answer: &PeerAnswer) -> bool {
+        let PeerAnswer::Records(records) = answer else {
+            return false;
+        };
+        let mut headers = Batches::new(&records.bytes).map_while(Result::ok).map(|one| one.header);
+        let found = headers.find(|header| header.last_offset() >= self.offset);
+        found.is_some_and(|one| one.offset <= self.offset && one.leader_epoch == self.leader_epoch)
+    }
+}
+
+/// Whether another replica's batch is the one that this log had at its offset.
+#[derive(Debug, Clone, Copy)]
+enum History {
+    Own,
+    Foreign,
+    /// The batch is ours if that replica also has this later batch.
+    DependsOn(Successor),
+}
+
 /// The reason why a splice has ended early.
 #[derive(Debug)]
 enum Stop {
@@ -44,7 +65,10 @@ pub(super) struct Splice {
     search: Search,
     rebuild: Rebuild,
     successors: Vec<Successor>,
-    has_rebuilt_epochs: bool,
+    /// The batch that the current replica has to show before the search continues.
+    wanted_proof: Option<Successor>,
+    /// The last replica that has shown such a batch, and its offset. Both logs have one history up to there.
+    proof: Option<(BrokerId, i64)>,
     earlier_epochs: Vec<EpochEntry>,
     /// The segment has to be written even if no replica supplies a batch.
     needs_rewrite: bool,
@@ -165,7 +189,8 @@ impl Splice {
             search: Search::new(wanted, peers.unwrap_or_default()),
             rebuild: Rebuild::new(blueprint),
             successors,
-            has_rebuilt_epochs: log.state().has_rebuilt_epochs,
+            wanted_proof: None,
+            proof: None,
             earlier_epochs: Vec::new(),
             needs_rewrite: has_wrong_epoch
                 || holes.iter().any(|hole| is_settled(hole, first_offset)),
@@ -185,13 +210,24 @@ impl Splice {
     }
 
     pub(super) fn question(&self) -> Option<(BrokerId, Range<i64>)> {
-        self.search.question()
+        let (peer, wanted) = self.search.question()?;
+        let proof = self.wanted_proof.map(|batch| batch.offset..batch.offset + 1);
+        Some((peer, proof.unwrap_or(wanted)))
     }
 
     pub(super) fn on_answer(&mut self, answer: PeerAnswer) {
-        let Some((_, wanted)) = self.question() else {
+        let Some((peer, wanted)) = self.search.question() else {
             return;
         };
+        if let Some(successor) = self.wanted_proof.take() {
+            if successor.is_in(&answer) {
+                self.proof = Some((peer, successor.offset));
+            } else {
+                self.search.on_unavailable();
+            }
+            return;
+        }
+
         let records = match answer {
             PeerAnswer::Records(records) => records,
             PeerAnswer::Lacks { until } => return self.search.on_lacks(until),
@@ -202,9 +238,13 @@ impl Splice {
         };
 
         let mut batches = Vec::new();
-        let rest = self.verify(&records.bytes, &wanted, &mut batches);
+        let rest = self.verify(peer, &records.bytes, &wanted, &mut batches);
         if batches.is_empty() {
-            return self.on_answer(rest);
+            match rest {
+                Ok(meaning) => self.on_answer(meaning),
+                Err(successor) => self.wanted_proof = Some(successor),
+            }
+            return;
         }
         if let Err(stop) = self.take(&batches, wanted.start) {
             self.search.stop();
@@ -212,13 +252,15 @@ impl Splice {
         }
     }
 
-    /// Collects the intact batches of an answer that lie in the wanted range. Returns the meaning of the bytes after them.
+    /// Collects the intact batches of an answer that lie in the wanted range. Returns the meaning of the bytes after them,
+    /// or the batch that the replica has to show first.
     fn verify<'a>(
         &self,
+        peer: BrokerId,
         bytes: &'a [u8],
         wanted: &Range<i64>,
         verified: &mut Vec<Batch<'a>>,
-    ) -> PeerAnswer {
+    ) -> Result<PeerAnswer, Successor> {
         let mut next_offset = wanted.start;
         let mut continuity = Continuity::new(0, i64::MAX);
         let mut batches = Batches::new(bytes);
@@ -237,9 +279,9 @@ impl Splice {
             if first > next_offset && !is_old_wrapper {
                 // Only the next batch can confirm this offset.
                 return if following.is_some() {
-                    PeerAnswer::Lacks { until: first }
+                    Ok(PeerAnswer::Lacks { until: first })
                 } else {
-                    PeerAnswer::Damaged
+                    Ok(PeerAnswer::Damaged)
                 };
             }
 
@@ -247,42 +289,51 @@ impl Splice {
             let written_end = self.rebuild.written_end().unwrap_or(self.target.offsets.start);
             let fits = written_end <= first && header.last_offset() < wanted.end;
             if !fits && is_filler(&header) {
-                return PeerAnswer::Lacks { until: header.next_offset() };
+                return Ok(PeerAnswer::Lacks { until: header.next_offset() });
             }
-            if !fits || !self.is_own_history(&header, following.as_ref()) {
-                return PeerAnswer::Unavailable;
+            if !fits {
+                return Ok(PeerAnswer::Unavailable);
+            }
+            match self.judge_history(&header, following.as_ref()) {
+                History::Own => {}
+                History::DependsOn(later) if self.proof == Some((peer, later.offset)) => {}
+                History::DependsOn(later) => return Err(later),
+                History::Foreign => return Ok(PeerAnswer::Unavailable),
             }
 
             next_offset = header.next_offset();
             verified.push(batch);
         }
-        PeerAnswer::Damaged
+        Ok(PeerAnswer::Damaged)
     }
 
-    /// Returns whether another replica's batch is the one that this log had at its offset.
-    fn is_own_history(&self, header: &BatchHeader, following: Option<&BatchHeader>) -> bool {
-        // Two logs with the same epoch at an offset have the same records there.
+    fn judge_history(&self, header: &BatchHeader, following: Option<&BatchHeader>) -> History {
+        // Two logs with the same epoch at an offset have the same records up to there.
         let epoch = header.leader_epoch;
         let recorded = self.rebuild.epoch_at(header.offset);
         if epoch == recorded || epoch == NO_LEADER_EPOCH || recorded == NO_LEADER_EPOCH {
-            return true;
+            return History::Own;
         }
 
         // The other replica's epoch may have a flipped bit.
         if following.is_some_and(|following| following.leader_epoch < epoch) {
-            return false;
-        }
-
-        // Rebuilt epochs only show between which two the batches of a hole must lie.
-        let mut later = self.successors.iter().filter(|later| later.offset > header.offset);
-        if self.has_rebuilt_epochs {
-            return later
-                .next()
-                .is_some_and(|next| (recorded..=next.leader_epoch).contains(&epoch));
+            return History::Foreign;
         }
 
         // The file of epochs may be wrong. A later batch of the same leader also shows that this log had the earlier one.
-        later.any(|later| later.leader_epoch == epoch)
+        let mut later = self.successors.iter().filter(|later| later.offset > header.offset);
+        if later.clone().any(|later| later.leader_epoch == epoch) {
+            return History::Own;
+        }
+
+        // Epochs that were rebuilt from the batches lack those of a hole. But a replica that an unclean election has left
+        // behind has such epochs too.
+        match later.next() {
+            Some(next) if (recorded..next.leader_epoch).contains(&epoch) => {
+                History::DependsOn(*next)
+            }
+            _ => History::Foreign,
+        }
     }
 
     fn take(&mut self, batches: &[Batch<'_>], wanted_offset: i64) -> Result<(), Stop> {

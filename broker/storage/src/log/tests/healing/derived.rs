@@ -245,6 +245,40 @@ fn recovery_keeps_the_epochs_of_missing_records() {
     }
 }
 
+/// Returns a replica that has lost its second segment together with its file of epochs.
+fn without_epochs_of_a_hole(history: &History) -> Replica {
+    let mut replica = Replica::new(history, config());
+    replica.restart(|replica| {
+        replica.remove_segment(1);
+        std::fs::remove_file(replica.dir.path().join(epoch::FILE)).unwrap();
+    });
+    replica
+}
+
+#[test]
+fn hole_with_forgotten_epochs_is_repaired_after_a_second_start() {
+    let history = one_epoch_per_batch();
+    let mut peer = Replica::new(&history, config());
+    let mut replica = without_epochs_of_a_hole(&history);
+    replica.restart(|_| {});
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+    assert_eq!(replica.log.leader_epochs(), peer.log.leader_epochs());
+}
+
+#[test]
+fn hole_with_forgotten_epochs_takes_nothing_from_another_history() {
+    let history = one_epoch_per_batch();
+    let mut replica = without_epochs_of_a_hole(&history);
+    let mut other = history.before(14);
+    other.epoch = replica.log.epoch_for(13).unwrap().get() + 1;
+    (0..13).for_each(|_| other.add_records(None));
+
+    replica.heal(&mut [&mut Replica::new(&other, config())]);
+    assert_eq!(replica.damaged(), [(14..28, RepairState::WaitsForReplica)]);
+}
+
 #[test]
 fn recovery_takes_no_flipped_epoch_from_a_closed_segment() {
     let history = one_epoch_per_batch();

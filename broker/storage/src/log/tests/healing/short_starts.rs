@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 
 use super::*;
 use crate::log::state::producer;
@@ -157,8 +158,9 @@ fn log_whose_records_are_all_deleted_gets_a_resume_point() {
     replica.restart(|_| {});
 
     add_resume_point(&mut replica.log);
+    let epochs = std::fs::File::open(replica.dir.path().join(epoch::FILE)).unwrap();
     assert_eq!(recover(&mut replica), 0);
-    assert!(!replica.log.state().has_rebuilt_epochs);
+    assert_eq!(epochs.metadata().unwrap().nlink(), 1, "rebuilt epochs would replace the file");
 }
 
 #[test]

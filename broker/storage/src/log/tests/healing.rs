@@ -577,3 +577,16 @@ fn gap_of_the_leader_does_not_count_against_the_followers_disk() {
     let (repaired, _) = follower.fetch_repair(0, &mut [&mut peer]).unwrap();
     assert!(!fills_inherited_gap(&follower.log, &repaired));
 }
+
+#[test]
+fn repaired_segment_takes_no_time_from_a_missing_file() {
+    let [mut replica, mut peer] = pair(&History::plain(30));
+    replica.remove_segment(0);
+    replica.remove_segment(1);
+    replica.scrub();
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+    let segments = &replica.log.state().segments;
+    assert_eq!(segments[0].modified_ms(), segments[2].modified_ms());
+}

@@ -296,14 +296,14 @@ fn plan_splice(
         log.state().start.lost().filter(|lost| lost.offsets.end > offset && can_end(lost))
     {
         let gaps = vec![lost.clone()];
-        return Ok(Some(Splice::new(log, gaps, 0..0, peers, room)?));
+        return Ok(Some(Splice::new(log, gaps, 0..0, peers, room, now_ms)?));
     }
 
     let is_due = |damage: &SegmentDamage| {
         damage.needs_rewrite() || damage.holes().iter().any(|hole| can_end(&hole.range))
     };
     let index = close_first_due(log, offset, now_ms, is_due)?;
-    Ok(index.map(|index| Splice::of_segment(log, index, peers, room)).transpose()?)
+    Ok(index.map(|index| Splice::of_segment(log, index, peers, room, now_ms)).transpose()?)
 }
 
 /// Returns the index of the first inspected segment from `offset` on that is due. Only a closed one can be repaired.

@@ -124,6 +124,7 @@ impl Splice {
         index: usize,
         peers: Option<&[BrokerId]>,
         room: Room,
+        now_ms: i64,
     ) -> io::Result<Self> {
         debug_assert!(
             index + 1 < log.state().segments.len(),
@@ -135,11 +136,11 @@ impl Splice {
             && log.state().segments[index].size() > 0
             && damage.holes().iter().all(|hole| hole.bytes.is_empty());
         if !is_only_a_gap {
-            return Self::new(log, Vec::new(), index..index + 1, peers, room);
+            return Self::new(log, Vec::new(), index..index + 1, peers, room, now_ms);
         }
 
         let gaps = damage.holes().iter().map(|hole| hole.range.clone()).collect();
-        Self::new(log, gaps, index + 1..index + 1, peers, room)
+        Self::new(log, gaps, index + 1..index + 1, peers, room, now_ms)
     }
 
     /// Plans to fill the `gaps` before a segment, or to replace the segment with the index in `replaced`.
@@ -149,6 +150,7 @@ impl Splice {
         replaced: Range<usize>,
         peers: Option<&[BrokerId]>,
         room: Room,
+        now_ms: i64,
     ) -> io::Result<Self> {
         let first_offset = log.first_offset();
         let pieces = Pieces::new(log, gaps, replaced.clone());
@@ -165,8 +167,11 @@ impl Splice {
         let txns = replaced.clone().next().map(|index| known_txns_of(log, index, end_offset));
         let successors = successors_of(log, &holes);
         let old = log.state().segments.range(replaced.clone()).next();
-        let modified_ms = old.map(Segment::modified_ms).filter(|ms| *ms > 0);
         let has_wrong_epoch = old.is_some_and(|old| old.damage().needs_rewrite());
+
+        // Retention judges records without timestamps by the time of their file. A missing file has none.
+        let mut times = log.state().segments.range(replaced.start..).map(Segment::modified_ms);
+        let modified_ms = times.find(|ms| *ms > 0).unwrap_or(now_ms);
 
         let blueprint = Blueprint {
             dir: log.dir().to_owned(),
@@ -198,8 +203,7 @@ impl Splice {
             max_segment_bytes: log.config().segment_bytes,
             room_bytes: room.measure(log.dir())?,
             local_bytes: old.map_or(0, Segment::size),
-            modified_ms: modified_ms
-                .unwrap_or_else(|| log.state().segments[replaced.end].modified_ms()),
+            modified_ms,
             stop: None,
         })
     }

@@ -333,11 +333,14 @@ impl ClusterMembership {
             return obstacle;
         }
 
+        // ZooKeeper may complete the registration after a kill. The next run must be able to close its session then.
+        let stored = session::store(&self.log_dir, &self.client.session());
+
         self.info.timestamp_ms = now_ms();
         match self.try_register(&self.client).await {
             Ok(Seen::Registered) => {
                 self.ids = None;
-                if let Err(e) = session::store(&self.log_dir, &self.client.session()) {
+                if let Err(e) = stored {
                     warn!("the session cannot be kept in {}: {e}", self.log_dir.display());
                 }
                 self.broker.zk.set(Some(self.client.clone()));

@@ -13,7 +13,7 @@ use harness::broker::{BrokerConfig, RawKafka};
 use harness::netns;
 use harness::peers::broker_count;
 use harness::proc::{Port, Process, binary, repo_root, run, skipped, wait_until};
-use harness::zk::ZkConfig;
+use harness::zk::{ZkClient, ZkConfig};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
 use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
@@ -163,6 +163,29 @@ fn a_start_without_zookeeper_waits_once() {
     let process = broker.start();
     let log = process.log();
     assert!(log.contains("of this broker's former run"), "{log}");
+}
+
+#[test]
+fn start_closes_the_session_of_a_run_that_was_killed_while_it_registered() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let broker = BrokerConfig::new(&dir.path().join("kafka"), 7, &server.connect_string(), &[]);
+
+    // A new broker writes its id as the last step of its registration. A pipe without a reader holds it there.
+    std::fs::create_dir_all(broker.log_dir()).unwrap();
+    let pipe = broker.log_dir().join("meta.properties.tmp");
+    let mut mkfifo = Command::new("mkfifo");
+    mkfifo.arg(&pipe);
+    run(mkfifo, b"").success();
+
+    let mut process = broker.spawn();
+    let mut client = ZkClient::connect(server.addr(), 30_000).unwrap();
+    wait_until("the registration", || client.synced("/brokers/ids/7").unwrap().is_some());
+    process.kill();
+    std::fs::remove_file(pipe).unwrap();
+
+    let log = broker.start().log();
+    assert!(log.contains("Closing session") && !log.contains("is taken"), "{log}");
 }
 
 /// `kafka-server-stop.sh; kafka-server-start.sh`: the first does not wait for the end.

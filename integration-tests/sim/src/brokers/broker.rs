@@ -60,6 +60,8 @@ pub(super) struct Node {
     pub(super) accidents: NodeAccidents,
     /// the session of its last registration
     pub(super) former: Option<Credentials>,
+    /// the session of its last attempt to register
+    pub(super) stored_session: Option<Credentials>,
     pub(super) paused_until: u64,
     pub(super) deferred: Vec<Event>,
     pub(super) space: Space,
@@ -195,7 +197,7 @@ impl World {
             lease_ms: self.plan.lease_ms,
             lease: lease.clone(),
             epoch: BrokerEpoch::NONE.into(),
-            former: node.former.clone().filter(|_| node.volume.has_session),
+            former: node.stored_session.clone().filter(|_| node.volume.has_session),
             dirs,
             ids: OnceCell::new(),
             recovery_timeout_ms: self.plan.recovery_timeout_ms,
@@ -423,6 +425,10 @@ impl World {
             }
             Output::Settings(stored) => process.settings.adopt(stored),
             Output::Left => self.stop(node),
+            Output::Registers(credentials) => {
+                self.nodes[node].stored_session = Some(credentials);
+                self.nodes[node].volume.has_session = true;
+            }
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;
                 let early = std::mem::take(&mut process.early);
@@ -432,7 +438,6 @@ impl World {
                     self.see(&Seen::Stops { broker: node });
                 }
                 self.nodes[node].former = Some(credentials);
-                self.nodes[node].volume.has_session = true;
                 self.log(|| format!("broker {} registered, epoch {epoch}", node + 1));
                 for (asker, ask) in early {
                     self.serve(node, asker, ask);

@@ -90,6 +90,8 @@ pub(super) enum Output {
     },
     /// of the clients' topic
     Settings(Stored),
+    /// The broker stores this session for its next run.
+    Registers(Credentials),
     Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
     RegisteredAgain(BrokerEpoch),
@@ -423,6 +425,7 @@ impl Member {
             Err(e) if client.state().is_alive() => return Seen::Refused(e.to_string()),
             Err(_) => return Seen::Ended,
         }
+        self.shared.out(Output::Registers(client.session()));
         let sent_ms = self.shared.uptime_ms();
         match register(client, self.id.get(), &self.info()).await {
             Ok(Registration::Done(epoch)) => {

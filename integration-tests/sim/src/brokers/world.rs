@@ -320,6 +320,7 @@ impl World {
             volume: Volume::new(place.join(index.to_string())),
             accidents: NodeAccidents::default(),
             former: None,
+            stored_session: None,
             paused_until: 0,
             deferred: Vec::new(),
             space: Space::default(),

@@ -337,8 +337,10 @@ impl Loader {
 
         // No checksum covers an epoch, so each batch waits for the next one to confirm it.
         let mut unconfirmed = None;
-        for segment in self.state.segments.range_mut(..) {
-            let mut continuity = Continuity::new(segment.base_offset, i64::MAX);
+        for index in 0..self.state.segments.len() {
+            let end_offset = self.state.end_of_segment(index);
+            let segment = &mut self.state.segments[index];
+            let mut continuity = Continuity::new(segment.base_offset, end_offset);
             let mut scanner = segment.scan(0);
             while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
                 let header = judged.header;

@@ -404,13 +404,17 @@ impl<'a> Scanner<'a> {
         Ok(bytes.map(|bytes| Batch { header, bytes }))
     }
 
-    /// Returns the next batch whose header is intact, and passes over damage. Only the markers of transactions are read whole.
+    /// Returns the next batch whose header is intact, and passes over damage. It reads only the markers of transactions whole,
+    /// and a batch that overlaps the next one: a raised last offset would hide the intact batches after it.
     pub(in crate::log) fn next_past_damage(
         &mut self,
         continuity: &mut Continuity<'_>,
     ) -> io::Result<Option<Judged>> {
+        let needs_checksum = |header: &BatchHeader, following: Option<&BatchHeader>| {
+            header.is_control() || following.is_some_and(|next| next.offset <= header.last_offset())
+        };
         loop {
-            match self.judge_next(continuity, |header, _| header.is_control())? {
+            match self.judge_next(continuity, needs_checksum)? {
                 Step::Intact(judged) => return Ok(Some(judged)),
                 Step::End => return Ok(None),
                 Step::Flawed(_) => {}

@@ -280,6 +280,36 @@ fn hole_with_forgotten_epochs_takes_nothing_from_another_history() {
 }
 
 #[test]
+fn damaged_header_hides_no_other_batch_from_the_rebuilt_epochs() {
+    let mut history = History::default();
+    for _ in 0..10 {
+        history.begin_epoch();
+        (0..2).for_each(|_| history.add_records(None));
+    }
+    let mut peer = Replica::new(&history, config());
+    let mut wrong = Vec::new();
+
+    // The offsets are those of a segment's last batch, of a first one, and of one in between.
+    for offset in [12, 14, 16] {
+        // These bytes belong to the offset, the size, the format, the checksum, the attributes and the last offset.
+        for byte in [6, 7, 10, 16, 17, 22, 25, 26] {
+            let mut replica = Replica::new(&history, config());
+            replica.flip(offset, byte);
+            replica.restart(|replica| {
+                std::fs::remove_file(replica.dir.path().join(epoch::FILE)).unwrap();
+            });
+
+            replica.scrub();
+            replica.heal(&mut [&mut peer]);
+            if replica.log.has_damage() || replica.log.leader_epochs() != peer.log.leader_epochs() {
+                wrong.push((offset, byte));
+            }
+        }
+    }
+    assert_eq!(wrong, []);
+}
+
+#[test]
 fn recovery_takes_no_flipped_epoch_from_a_closed_segment() {
     let history = one_epoch_per_batch();
     let epochs = Replica::new(&history, config()).log.leader_epochs().to_vec();

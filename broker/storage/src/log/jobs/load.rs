@@ -11,6 +11,7 @@ use std::path::Path;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::{Continuity, EpochEntry};
+use proto::records::BatchHeader;
 
 use super::recover::{Recovery, Written};
 use super::set_aside::remove_unfinished_cut;
@@ -190,6 +191,38 @@ pub fn open_log_observed(
     Ok(log)
 }
 
+/// Visits each header that has a leader epoch and a credible first offset.
+///
+/// A damaged batch counts if it continues its predecessor. Without it an epoch would begin too late, and a former leader would
+/// keep records that were never committed.
+fn visit_placed_headers(
+    segment: &mut Segment,
+    end_offset: i64,
+    mut visit: impl FnMut(BatchHeader),
+) -> Result<(), LogError> {
+    let mut continuity = Continuity::new(segment.base_offset, end_offset);
+    let mut scanner = segment.scan(0);
+    loop {
+        let position = scanner.position();
+        let next = scanner.peek_header(position)?;
+        let continuing = next.filter(|header| header.offset == continuity.next_offset());
+
+        let intact = scanner.next_past_damage(&mut continuity)?;
+        let is_skipped = intact.as_ref().is_none_or(|judged| judged.position > position);
+        if let Some(damaged) = continuing.filter(|header| is_skipped && header.magic >= 2) {
+            visit(damaged);
+        }
+
+        let Some(judged) = intact else { break };
+        if judged.header.magic >= 2 {
+            visit(judged.header);
+        }
+    }
+
+    segment.close_handles();
+    Ok(())
+}
+
 impl Loader {
     /// Trims the leader epochs to the recovered log. `parse_error` is set if their file is damaged, which is then rebuilt.
     fn restore_epochs(
@@ -339,21 +372,13 @@ impl Loader {
         let mut unconfirmed = None;
         for index in 0..self.state.segments.len() {
             let end_offset = self.state.end_of_segment(index);
-            let segment = &mut self.state.segments[index];
-            let mut continuity = Continuity::new(segment.base_offset, end_offset);
-            let mut scanner = segment.scan(0);
-            while let Some(judged) = scanner.next_past_damage(&mut continuity)? {
-                let header = judged.header;
-                if header.magic < 2 {
-                    continue;
-                }
+            let epochs = &mut self.state.epochs;
+            visit_placed_headers(&mut self.state.segments[index], end_offset, |header| {
                 if let Some(previous) = unconfirmed.replace(header) {
-                    let epoch =
-                        self.state.epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
-                    self.state.epochs.recover(epoch, previous.offset);
+                    let epoch = epochs.confirm(previous.leader_epoch, Some(header.leader_epoch));
+                    epochs.recover(epoch, previous.offset);
                 }
-            }
-            segment.close_handles();
+            })?;
         }
 
         if let Some(last) = unconfirmed {

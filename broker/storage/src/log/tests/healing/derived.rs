@@ -298,6 +298,14 @@ fn damaged_header_hides_no_other_batch_from_the_rebuilt_epochs() {
             replica.restart(|replica| {
                 std::fs::remove_file(replica.dir.path().join(epoch::FILE)).unwrap();
             });
+            // Followers cut their logs by these epochs before the repair.
+            if byte > 16 {
+                assert_eq!(
+                    replica.log.leader_epochs(),
+                    peer.log.leader_epochs(),
+                    "{offset} {byte}"
+                );
+            }
 
             replica.scrub();
             replica.heal(&mut [&mut peer]);

@@ -193,7 +193,9 @@ impl Log {
     }
 
     fn close_files(&mut self) -> io::Result<()> {
-        if let Some(path) = self.state.producers.take_snapshot()? {
+        if let Some(path) =
+            self.state.producers.take_snapshot_with(self.batches_for_next_start())?
+        {
             file::sync_path(&path)?;
         }
         self.state.segments.active_mut().seal()?;

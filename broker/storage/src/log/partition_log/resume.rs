@@ -12,6 +12,11 @@ use crate::log::state::producer::{StoredBatches, snapshot_path};
 use crate::log::state::resume::PendingPoint;
 
 impl Log {
+    /// Most logs find the original of a retry among their records, but compaction may remove it.
+    pub(super) fn batches_for_next_start(&self) -> StoredBatches {
+        if self.state.config.compact { StoredBatches::All } else { StoredBatches::Last }
+    }
+
     /// Returns the bytes that a new resume point would spare the next recovery.
     pub(crate) fn bytes_to_recover(&self) -> u64 {
         let active_bytes = self.state.segments.active().size();
@@ -50,10 +55,7 @@ impl Log {
             return Ok(());
         };
 
-        // Other logs find the original of a retry among their records, but compaction may remove it.
-        let stored =
-            if self.state.config.compact { StoredBatches::All } else { StoredBatches::Last };
-        self.state.producers.ensure_snapshot(stored)?;
+        self.state.producers.ensure_snapshot(self.batches_for_next_start())?;
         if !self.state.producers.has_snapshot_at(end) {
             return Ok(());
         }

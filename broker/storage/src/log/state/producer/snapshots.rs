@@ -70,7 +70,10 @@ impl ProducerState {
         self.take_snapshot_with(StoredBatches::Last)
     }
 
-    fn take_snapshot_with(&mut self, stored: StoredBatches) -> io::Result<Option<PathBuf>> {
+    pub(in crate::log) fn take_snapshot_with(
+        &mut self,
+        stored: StoredBatches,
+    ) -> io::Result<Option<PathBuf>> {
         if self.map_end_offset <= self.last_snapshot_offset {
             return Ok(None);
         }

@@ -96,7 +96,7 @@ fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
 
     let of_machine = |line: String| ProblemKind::Setting.on_machine(line);
     let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
-    others.extend(ignored.into_iter().map(of_machine));
+    others.extend(ignored.into_iter().chain(monitor::exporter::check_files()).map(of_machine));
     let volatile = config.log_dirs.iter().filter_map(|dir| volatile_warning(dir, config));
     let volatile = volatile.chain(volatile_quorum_warning(config));
     [others, volatile.chain(old_log_dir_warnings(config).into_iter().map(of_machine)).collect()]

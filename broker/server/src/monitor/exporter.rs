@@ -15,6 +15,11 @@ pub(crate) fn start(broker: &Arc<Broker>) {
     }
 }
 
+pub(crate) fn check_files() -> Vec<String> {
+    let agents = Agent::find_all(kafka_options().split_whitespace());
+    agents.iter().flat_map(exporter::check_file).collect()
+}
+
 struct Beans(Arc<Broker>);
 
 impl exporter::Server for Beans {

@@ -38,6 +38,12 @@ use file::Node;
 /// Sections of the exporter's file that have no effect.
 const IGNORED_SECTIONS: [&str; 2] = ["metricCustomizers", "openTelemetry"];
 
+/// The other sections that the agents know.
+const KNOWN_SECTIONS: &str = "httpServer rules startDelaySeconds hostPort jmxUrl username password ssl lowercaseOutputName \
+    lowercaseOutputLabelNames inferCounterTypeFromName excludeJvmMetrics includeObjectNames whitelistObjectNames \
+    excludeObjectNames blacklistObjectNames includeObjectNameAttributes excludeObjectNameAttributes \
+    autoExcludeObjectNameAttributes";
+
 /// The work of [`Server::collect`].
 pub type Collecting<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
@@ -81,6 +87,30 @@ pub fn start(agent: &Agent, limits: Limits, server: Arc<dyn Server>) {
     if let Err(error) = thread {
         report_closed(agent, &error.into());
     }
+}
+
+/// Returns the warnings about an agent's file, for a start and for `--check`.
+pub fn check_file(agent: &Agent) -> Vec<String> {
+    let file = &agent.file;
+    let content = read_file(file).map_err(FileError::Unreadable);
+    match content.and_then(|content| list_unknown_sections(&content)) {
+        Ok(names) => Vec::from_iter(names.iter().map(|name| {
+            format!("{file}: the JMX exporter has no section {name}, and ignores it. A password and TLS belong in httpServer")
+        })),
+        Err(why) => vec![format!("The JMX exporter cannot use {file}: {why}")],
+    }
+}
+
+fn list_unknown_sections(content: &[u8]) -> Result<Vec<String>, FileError> {
+    // An empty file has no map.
+    let mut sections = Node::parse(content)?.entries().unwrap_or_default();
+    sections.retain(|(key, _)| {
+        KNOWN_SECTIONS.split(' ').chain(IGNORED_SECTIONS).all(|known| known != key)
+    });
+
+    // A key with a missing blank contains its value, which may be a password.
+    let names = sections.iter().map(|(key, _)| key.split([':', '=', '\n']).take(1).collect());
+    Ok(names.collect())
 }
 
 fn report_closed(Agent { host, port, file, .. }: &Agent, why: &PortError) {

@@ -221,6 +221,11 @@ impl Settings {
             }
         }
 
+        for agent in self.flags.exporters() {
+            self.warnings
+                .extend(proto_status::exporter::check_file(&agent).into_iter().map(Problem::from));
+        }
+
         let ignored = self.flags.ignored();
         if !ignored.is_empty() {
             self.notes.push(format!(

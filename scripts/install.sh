@@ -180,5 +180,7 @@ if [ -n "$units" ]; then
   done
   echo "Units are in $units; with conf/zoo.cfg in place start them with: systemctl daemon-reload && systemctl enable --now zookeeper kafka"
 fi
-echo "ZooKeeper is in $zookeeper (copy conf/zoo_sample.cfg to conf/zoo.cfg, then bin/zkServer.sh start)."
+first_step=
+[ -e "$zookeeper/conf/zoo.cfg" ] || first_step='copy conf/zoo_sample.cfg to conf/zoo.cfg, then '
+echo "ZooKeeper is in $zookeeper (${first_step}bin/zkServer.sh start)."
 echo "Kafka is in $kafka (bin/kafka-server-start.sh -daemon config/server.properties)."

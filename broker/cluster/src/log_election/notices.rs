@@ -54,7 +54,8 @@ impl Notices {
 
                     let advice = match timeout_ms {
                         Some(ms) if *is_limited => format!(
-                            "The most complete log leads without it after {} s at most (unclean.recovery.timeout.ms).",
+                            "Start the other brokers. The most complete log leads without them after {} s at most \
+                             (unclean.recovery.timeout.ms).",
                             ms / 1000
                         ),
                         _ if !non_reporting.is_empty() => format!(
@@ -62,10 +63,10 @@ impl Notices {
                              logs ({}): start this version on their log.dirs.",
                             name_brokers(non_reporting)
                         ),
-                        _ => "Start each broker with its own disk.".to_owned(),
+                        _ => "Start the other brokers, each with its own disk.".to_owned(),
                     };
                     warn!(
-                        "{sentence} {advice} {COMMAND} shows the other choices, and the records that each gives up"
+                        "{sentence} {advice} If one cannot return, {COMMAND} shows the other choices, and the records that each gives up"
                     );
                     history::record(Event::new(Kind::Leader, &sentence).with_partitions(names));
                 }

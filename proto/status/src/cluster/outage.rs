@@ -81,7 +81,8 @@ pub fn explain(
     let since = match since_ms.or_else(|| outage.first_change_ms()) {
         Some(ms) if !outage.brokers.is_empty() => {
             let clock = format_clock(ms, now_ms);
-            format!(" since {}", clock.rsplit_once(':').unwrap_or_default().0)
+            // Each later change of the partitions replaces their time.
+            format!(" since {} or earlier", clock.rsplit_once(':').unwrap_or_default().0)
         }
         _ => String::new(),
     };
@@ -116,8 +117,8 @@ fn may_have_quorum(servers: &[Server]) -> bool {
     servers.is_empty() || servers.iter().any(may_serve)
 }
 
-/// A broker advertises its full name, and `zoo.cfg` often has the short one.
-fn is_same_host(one: &str, other: &str) -> bool {
+/// Compares two names. A broker advertises its full name, and `zoo.cfg` often has the short one.
+pub fn is_same_host(one: &str, other: &str) -> bool {
     let is_short_for = |short: &str, full: &str| {
         full.parse::<IpAddr>().is_err()
             && full.split_once('.').is_some_and(|(first, _)| first.eq_ignore_ascii_case(short))

@@ -88,7 +88,7 @@ pub enum Cause {
     PolicyQualifier,
     #[error("maps anyPolicy in its policyMappings, which RFC 5280 forbids")]
     AnyPolicyMapped,
-    #[error("was revoked on {}, according to {place}", format_date(*.since))]
+    #[error("was revoked{}, according to {place}", format_revocation_date(*.since))]
     Revoked { since: i64, place: String },
     #[error("cannot be checked for revocation: {}", join(.0))]
     RevocationUnknown(Vec<Obstacle>),
@@ -213,4 +213,9 @@ fn format_time(seconds: i64) -> String {
         |_| format_date(seconds),
         |time| time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
     )
+}
+
+/// A list has the time 0 for a revocation that must hold with any clock.
+fn format_revocation_date(since: i64) -> String {
+    if since == 0 { String::new() } else { format!(" on {}", format_date(since)) }
 }

@@ -80,6 +80,39 @@ await_addresses() {
   fi
 }
 
+# Runs --check. On a machine of deploy.sh, the server's own file takes the place of an unused sample.
+exec_check() { # program, --check, argument...
+  if [ -d /var/lib/zookeeper-kafka ] && [ -f "${3:-}" ] && ! "$1" --control check-file "$kafka_home" "$3" 2> /dev/null; then
+    set -- "$1" "$2" "$("$1" --control print-file "$kafka_home")" "${@:4}"
+    echo "That file is an unused sample, so this checks $3" >&2
+  fi
+  exec "$@"
+}
+
+# Ends the script if a unit of deploy.sh has taken the start, or if the file is a sample that this machine does not use.
+pass_to_unit() { # program, unit, the server's arguments...
+  local pid
+  [ -d /var/lib/zookeeper-kafka ] && [ -f "${3:-}" ] || return 0
+  "$1" --control check-file "$kafka_home" "$3" || exit
+  [ $# = 3 ] && [ "$3" -ef "$("$1" --control print-file "$kafka_home")" ] || return 0
+
+  if systemctl is-active --quiet "$2"; then
+    echo "This server runs already: see systemctl status $2" >&2
+    [ "${daemon_mode:-}" = yes ]
+    exit
+  fi
+  "$1" --control start-unit "$kafka_home" "$3" || return 0
+  [ "${daemon_mode:-}" != yes ] || exit 0
+
+  # In the foreground the script lasts as long as the server, and its own end stops the server.
+  echo "The server runs in its unit, and Ctrl-C stops it. Its log is in /opt/$2/logs, and in: journalctl -fu $2"
+  pid=$(systemctl show --property=MainPID --value "$2")
+  trap '"$1" --control stop-servers "$kafka_home" "$3"' INT TERM
+  while [ -e "/proc/$pid" ]; do sleep 1; done
+  [ "$(systemctl show --property=Result --value "$2")" = success ]
+  exit
+}
+
 # Runs "$2 ..." as a server: in the foreground, or detached with its output in LOG_DIR/$1.out.
 # daemon_mode says which.
 run_server() {

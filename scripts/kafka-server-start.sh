@@ -12,13 +12,12 @@ fi
 
 program=$(kafka_binary broker) || exit 1
 read_extra_args
-first=$1
-if [ "$first" = -daemon ]; then
+if [ "$1" = -daemon ]; then
   daemon_mode=yes
   shift
 fi
 await_addresses "$program" "$@"
-# On a machine of deploy.sh a unit runs the broker.
-if [ "$first $#" = "-daemon 1" ] && "$program" --control start-unit "$kafka_home" "$1"; then exit 0; fi
-case " $* " in " --check "* | *" --temporary "*) exec "$program" "$@" ;; esac
+[ "$1" != --check ] || exec_check "$program" "$@"
+case " $* " in *" --temporary "*) exec "$program" "$@" ;; esac
+pass_to_unit "$program" kafka "$@"
 run_server "${output_name:-kafkaServer}" "$program" --as-java "$kafka_class" "$@"

@@ -79,3 +79,10 @@ zoo_value() {
   server=$(zoo_binary zk-server) || return
   "$server" --value "$1" "${2:-$ZOOCFG}" 2> /dev/null
 }
+
+# On a machine of deploy.sh the default file may be an unused sample. Then the machine's own takes its place.
+if [ "$ZOOCFG" -ef /opt/zookeeper/conf/zoo.cfg ] && [ -d /var/lib/zookeeper-kafka ]; then
+  own_file=$("$(zoo_binary zk-server)" --control print-file "$ZOOKEEPER_PREFIX") || own_file=$ZOOCFG
+  [ "$own_file" -ef "$ZOOCFG" ] || ZOOCFG=$own_file
+  unset own_file
+fi

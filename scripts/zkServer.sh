@@ -78,6 +78,7 @@ if [ ! -r "$ZOOCFG" ]; then
   echo "Error: the configuration file $ZOOCFG cannot be read; $what_to_do" >&2
   exit 1
 fi
+[[ $command != start* ]] || "$program" --control check-file "$ZOOKEEPER_PREFIX" "$ZOOCFG" || exit
 data_dir=$(zoo_value dataDir)
 log_data_dir=$(zoo_value dataLogDir)
 options=()

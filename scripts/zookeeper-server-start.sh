@@ -14,9 +14,10 @@ if [ "$1" = -daemon ]; then
   shift
 fi
 program=$(kafka_binary zk-server) || exit 1
-[ "$1" != --check ] || exec "$program" "$@"
+[ "$1" != --check ] || exec_check "$program" "$@"
 export ZOO_LOG_DIR=${ZOO_LOG_DIR:-$LOG_DIR}
 # As zkServer.sh does.
 export MALLOC_TRIM_THRESHOLD_=${MALLOC_TRIM_THRESHOLD_:-1048576}
 await_addresses "$program" "$@"
+pass_to_unit "$program" zookeeper "$@"
 run_server "${output_name:-zookeeper}" "$program" --as-java "$zookeeper_class" "$@"

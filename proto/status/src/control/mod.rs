@@ -23,6 +23,8 @@ use std::process::ExitCode;
 
 use proto_runtime::process::runner::Service;
 
+use crate::tool::deployment;
+
 pub use process::{RunningServer, is_same_file, owner_of};
 pub use unit::{DeployedUnit, unit_of_main_process};
 
@@ -34,6 +36,13 @@ pub const AWAIT_ADDRESSES: &str = "await-addresses";
 /// Runs an action of Kafka's scripts. The arguments are the action, the folder of the installation, and the script's own.
 pub fn run(service: Service, arguments: &[String]) -> ExitCode {
     let is_done = match arguments {
+        [action, home] if action == "print-file" => {
+            let unit = DeployedUnit::find(service, Path::new(home));
+            unit.inspect(|unit| println!("{}", unit.config.display())).is_some()
+        }
+        [action, home, file] if action == "check-file" => {
+            check_file(service, Path::new(home), Path::new(file))
+        }
         [action, home, words @ ..] if action == "stop-servers" => {
             stop::stop_servers(service, Path::new(home), words)
         }
@@ -48,4 +57,21 @@ pub fn run(service: Service, arguments: &[String]) -> ExitCode {
     };
 
     if is_done { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Refuses a sample that the machine's server does not use. It would start an empty server on that server's ports.
+fn check_file(service: Service, home: &Path, file: &Path) -> bool {
+    let Some(unit) = DeployedUnit::find(service, home) else { return true };
+    let mut samples = deployment::samples(service).iter();
+    let is_sample = samples.any(|sample| is_same_file(file, Path::new(sample)));
+    if !is_sample || is_same_file(file, &unit.config) {
+        return true;
+    }
+
+    eprintln!(
+        "Not started: {} is an unused sample. The server of this machine has the file {}",
+        file.display(),
+        unit.config.display()
+    );
+    false
 }

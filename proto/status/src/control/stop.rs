@@ -25,7 +25,11 @@ pub(super) fn stop_servers(service: Service, home: &Path, words: &[String]) -> b
     };
 
     let mut servers = RunningServer::all(service);
-    servers.retain(|server| server.belongs_to(home, &program));
+    let unit = DeployedUnit::find(service, home);
+
+    // The unit of ZooKeeper runs the program of the package's other folder.
+    let unit_pid = unit.as_ref().and_then(DeployedUnit::main_pid);
+    servers.retain(|server| server.belongs_to(home, &program) || Some(server.pid) == unit_pid);
     let running = servers.len();
     let selection = Selection::parse(words, running, |word| Path::new(word).is_file());
     servers.retain(|server| is_selected(server, &selection));
@@ -33,7 +37,6 @@ pub(super) fn stop_servers(service: Service, home: &Path, words: &[String]) -> b
 
     // systemd has its own signal.
     if signal_name.is_none() {
-        let unit = DeployedUnit::find(service, home);
         // The unit of deploy.sh runs a server without process.roles.
         let names_all = selection == Selection::All && fits_roles(words, None);
         let is_stopped = unit.is_some_and(|unit| stop_unit(&unit, names_all, &mut servers));

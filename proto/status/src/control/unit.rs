@@ -1,43 +1,35 @@
 //! The units of systemd. On a machine of `deploy.sh` a unit runs each server as a user of its own, so the scripts pass a
 //! start or a stop on to that unit.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use proto_runtime::eprintln;
 use proto_runtime::process::runner::Service;
 
 use super::process::is_same_file;
+use crate::tool::deployment;
 use crate::tool::process::read_file;
-
-/// The folder in which `deploy.sh` records the units that it has started.
-const RECORDS: &str = "/var/lib/zookeeper-kafka";
 
 /// A unit that `deploy.sh` has started.
 #[derive(Debug)]
 pub struct DeployedUnit {
     name: &'static str,
+    pub(super) config: PathBuf,
 }
 
 impl DeployedUnit {
     /// Returns `None` on other machines, for another installation, and inside the unit itself.
     pub(super) fn find(service: Service, home: &Path) -> Option<Self> {
         let name = service.unit();
-        let is_deployed = is_same_file(home, &Path::new("/opt").join(name))
-            && Path::new(&format!("{RECORDS}/{name}.started")).exists();
+        let config = deployment::find_config(service, home)?;
         let is_inside = enclosing_unit(std::process::id()).as_deref() == Some(name);
-        (is_deployed && !is_inside).then_some(Self { name })
+        (!is_inside).then_some(Self { name, config })
     }
 
     /// Returns the unit if it runs its server with this configuration file.
     pub fn with_file(service: Service, home: &Path, file: &Path) -> Option<Self> {
-        let unit = Self::find(service, home)?;
-        let own = match fs::read_to_string(format!("{RECORDS}/{}.config", unit.name)) {
-            Ok(recorded) => PathBuf::from(recorded.trim_end_matches('\n')),
-            Err(_) if service == Service::Kafka => home.join("config/server.properties"),
-            Err(_) => home.join("conf/zoo.cfg"),
-        };
-        is_same_file(file, &own).then_some(unit)
+        Self::find(service, home).filter(|unit| is_same_file(file, &unit.config))
     }
 
     pub(super) fn main_pid(&self) -> Option<u32> {
@@ -46,7 +38,18 @@ impl DeployedUnit {
 
     /// Starts an enabled unit. Returns whether systemd has done that.
     pub fn start(&self) -> bool {
-        query(&["is-enabled", self.name]).as_deref() == Some("enabled") && self.request("start")
+        let name = self.name;
+        if query(&["is-enabled", name]).as_deref() != Some("enabled") {
+            return false;
+        }
+
+        let is_started = self.request("start");
+        if !is_started {
+            eprintln!(
+                "The unit was not started, so systemd will not manage this server. Prefer: sudo systemctl start {name}"
+            );
+        }
+        is_started
     }
 
     /// Stops a unit that runs or starts. Returns whether systemd has done that.
@@ -55,7 +58,7 @@ impl DeployedUnit {
         matches!(state.as_deref(), Some("active" | "activating")) && self.request("stop")
     }
 
-    /// Fails for a user who cannot use sudo without a password.
+    /// Fails if sudo asks for a password. The rule that `deploy.sh` writes for the unit's user has exactly these words.
     fn request(&self, action: &str) -> bool {
         let mut command = Command::new("systemctl");
         if !nix::unistd::geteuid().is_root() {

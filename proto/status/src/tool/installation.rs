@@ -6,9 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::console::env_var;
+use proto_runtime::process::runner::Service;
 
 use super::process::{ServerProcess, user_of};
-use super::{ConfigFile, Kind};
+use super::{ConfigFile, Kind, deployment};
 
 /// The file that the entry point of the broker's image writes at each start.
 pub(crate) const FILE_OF_IMAGE: &str = "/dev/shm/kafka/server.properties";
@@ -79,7 +80,8 @@ impl Installation {
         if Path::new("/opt/container/start").exists() && written.exists() {
             written.to_owned()
         } else {
-            self.kafka.join("config/server.properties")
+            let deployed = deployment::find_config(Service::Kafka, &self.kafka);
+            deployed.unwrap_or_else(|| self.kafka.join("config/server.properties"))
         }
     }
 
@@ -93,7 +95,11 @@ impl Installation {
         let folder =
             variable("ZOOCFGDIR").map_or_else(|| self.zookeeper.join("conf"), PathBuf::from);
         let named = folder.join(variable("ZOOCFG").as_deref().unwrap_or("zoo.cfg"));
-        if named.exists() { named } else { self.zookeeper.join("conf/zoo.cfg") }
+        let default = self.zookeeper.join("conf/zoo.cfg");
+        if named != default && named.exists() {
+            return named;
+        }
+        deployment::find_config(Service::ZooKeeper, &self.zookeeper).unwrap_or(default)
     }
 }
 

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `arguments` | command lines |
 //! | `config_file` | `zoo.cfg`, `server.properties` and `myid` |
+//! | `deployment` | the files of the servers on a machine of `deploy.sh` |
 //! | `installation` | the folders of both services |
 //! | `node` | the keys of a node with `process.roles` |
 //! | `process` | the servers that run on this machine |
@@ -13,6 +14,7 @@
 
 pub(crate) mod arguments;
 pub(crate) mod config_file;
+pub mod deployment;
 pub mod installation;
 mod node;
 pub mod process;

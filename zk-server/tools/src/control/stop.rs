@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use proto_runtime::process::runner::FIRST_PID;
-use proto_status::control::unit_of_main_process;
+use proto_status::control::{RunningServer, unit_of_main_process};
 
 use super::{Instance, POLL_INTERVAL, announce, fail};
 
@@ -16,10 +16,13 @@ const FAILED: &str = "FAILED TO STOP";
 
 pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     announce("Stopping zookeeper");
-    let Some(server) = instance.recorded_server() else {
-        return stop_unrecorded(instance);
-    };
+    match instance.recorded_server() {
+        Some(server) => stop_process(instance, &server),
+        None => stop_unrecorded(instance),
+    }
+}
 
+fn stop_process(instance: &Instance<'_>, server: &RunningServer) -> ExitCode {
     let pid = server.pid;
     if server.signal(Some(Signal::SIGTERM)).is_err() {
         let owner = server.owner();
@@ -53,7 +56,13 @@ fn stop_unrecorded(instance: &Instance<'_>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    let other = instance.find_server().map(|server| server.pid);
+    // The unit's own user needs no sudo for a signal, and the unit does not restart a server after a clean end.
+    let server = instance.find_server();
+    if let (Some(_), Some(server)) = (instance.unit(), &server) {
+        return stop_process(instance, server);
+    }
+
+    let other = server.map(|server| server.pid);
     if let Some(pid) = other {
         if let Some(unit) = unit_of_main_process(pid) {
             let reason = format!("process {pid} is a service of systemd: systemctl stop {unit}");

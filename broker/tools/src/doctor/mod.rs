@@ -21,13 +21,14 @@ use nix::unistd::{AccessFlags, access};
 use proto::escape;
 use proto::java::properties::Properties;
 use proto_client::zk_client::ClientConfig;
+use proto_runtime::process::runner::Service;
 use proto_status::doctor::certificates::Stores;
 use proto_status::doctor::checks::Check;
 use proto_status::doctor::facts::{ConfigFile, Deletion, Facts, Kind, SetAside, Stray, Unanswered};
 use proto_status::doctor::zookeeper::Quorum;
 use proto_status::doctor::{self, KafkaSupport, Options, Pending};
 use proto_status::findings::Level;
-use proto_status::tool::Program;
+use proto_status::tool::{Program, deployment};
 
 /// Pause between two questions of `--wait`.
 const WAIT_INTERVAL: Duration = Duration::from_secs(2);
@@ -108,7 +109,7 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
             _ => false,
         };
 
-        // Only the brokers are asked again.
+        // The voters of nodes are not asked again.
         let may_change = may_change && !checks::restart::ends_quorum(facts);
         let mut findings = doctor::checks::run(facts, Some(&Brokers)).into_iter();
         let error = findings.find(|finding| may_change && finding.level == Level::Error);
@@ -122,15 +123,24 @@ async fn wait_for_restart(facts: &mut Facts, options: &Options) {
         }
 
         tokio::time::sleep(WAIT_INTERVAL).await;
+        doctor::ask_ensemble_again(facts, options, &Brokers).await;
         ask_brokers(facts, options).await;
     }
 }
 
 /// Returns the client's file that `secure.sh` and `deploy.sh` install for a broker that needs it, if this user can read it.
-fn client_file_next_to(file: &ConfigFile) -> Option<String> {
-    let path = Path::new(&file.path).with_file_name("tls/client.properties");
-    let is_usable = servers::is_protected(file) && access(&path, AccessFlags::R_OK).is_ok();
-    is_usable.then(|| path.to_string_lossy().into_owned())
+fn find_client_file(file: &ConfigFile) -> Option<String> {
+    if !servers::is_protected(file) {
+        return None;
+    }
+
+    let mut paths = vec![Path::new(&file.path).with_file_name("tls/client.properties")];
+    let deployed_key = deployment::tls_file(Service::Kafka, "server.pem");
+    if file.value("ssl.keystore.location") == deployed_key.to_str() {
+        paths.push(deployment::tls_file(Service::Kafka, "client.properties"));
+    }
+    let path = paths.into_iter().find(|path| access(path, AccessFlags::R_OK).is_ok())?;
+    Some(path.to_string_lossy().into_owned())
 }
 
 async fn ask_brokers(facts: &mut Facts, options: &Options) {
@@ -154,7 +164,7 @@ async fn ask_brokers(facts: &mut Facts, options: &Options) {
         if !is_own {
             return None;
         }
-        facts.files(Kind::Broker).find_map(|(_, file)| client_file_next_to(file))
+        facts.files(Kind::Broker).find_map(|(_, file)| find_client_file(file))
     };
     facts.command_config = options.command_config.clone().or_else(installed);
 

@@ -17,8 +17,8 @@ use proto_runtime::process::runner::{Runner, Service};
 use proto_security::secrets::{HIDDEN, shown_value};
 
 use super::facts::{
-    ConfigFile, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort, ZOOKEEPER_MIN_FREE,
-    is_local,
+    ConfigFile, Ensemble, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort,
+    ZOOKEEPER_MIN_FREE, is_local,
 };
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
@@ -141,6 +141,20 @@ pub(super) async fn inspect(
     machine.unknown_hosts.sort();
     machine.unknown_hosts.dedup();
     Ok(machine)
+}
+
+/// Asks the servers of the first `zoo.cfg` among these files.
+pub(super) async fn ask_ensemble(
+    files: &[ConfigFile],
+    kafka: &dyn KafkaSupport,
+) -> Option<Ensemble> {
+    let file = files.iter().find(|file| file.kind == Kind::ZooKeeper)?;
+    let server = ServerProcess::with_file(&file.path);
+    let with_secrets = read_with_overrides(&file.path, server.as_ref()).ok()?;
+
+    let configs = files.iter().filter(|file| file.kind != Kind::MyId);
+    let paths = Vec::from_iter(configs.map(|file| file.path.clone()));
+    Some(zookeeper::inspect_ensemble(file, &paths, &with_secrets, Some(kafka)).await)
 }
 
 /// Packages keep the time of the build as the time of modification. The time of the last change of the inode is later.

@@ -216,6 +216,20 @@ fn inspect_host(host: &str) -> Result<Machine, Error> {
     Ok(machine)
 }
 
+/// Renews the facts about ZooKeeper's servers. A machine that cannot be read keeps its former ones.
+pub async fn ask_ensemble_again(facts: &mut Facts, options: &Options, kafka: &dyn KafkaSupport) {
+    let mut hosts = options.ssh.iter().flat_map(|all| remote::hosts(all));
+    for machine in &mut facts.machines {
+        let ensemble = match hosts.next() {
+            Some(host) => inspect_host(host).ok().map(|fresh| fresh.ensemble),
+            None => machine::ask_ensemble(&machine.files, kafka).await,
+        };
+        if let Some(ensemble) = ensemble {
+            machine.ensemble = ensemble;
+        }
+    }
+}
+
 async fn collect_facts(
     options: &Options,
     kafka: Option<&dyn KafkaSupport>,

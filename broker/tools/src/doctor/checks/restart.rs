@@ -1,7 +1,8 @@
 //! The check of `--restart`: whether a broker can stop now without stopping a partition.
 
-use proto_status::cluster::Server;
-use proto_status::doctor::facts::{Facts, Partition, Topic};
+use proto_status::cluster::outage::is_same_host;
+use proto_status::cluster::{Server, State};
+use proto_status::doctor::facts::{Facts, Kind, Partition, Topic, host_of};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -57,7 +58,47 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
         Rule::Restart.warning(sentence, add_replicas_command(facts, "TOPIC"))
     });
-    now.into_iter().chain(always).collect()
+    now.into_iter().chain(always).chain(check_ensemble(facts, id)).collect()
+}
+
+/// Returns the id of the ZooKeeper server on a broker's machine, or `None` if neither the files nor the names show it.
+fn find_neighbour(facts: &Facts, broker: i32, servers: &[Server]) -> Option<i64> {
+    let by_files = facts.files(Kind::ZooKeeper).find_map(|(machine, config)| {
+        let mut brokers = machine.files.iter().filter(|file| file.kind == Kind::Broker);
+        let has_broker = brokers.any(|file| file.number("broker.id") == Some(i64::from(broker)));
+        if has_broker { machine.server_id(config) } else { None }
+    });
+
+    let host = host_of(facts.kafka()?.brokers.get(&broker)?);
+    by_files.or_else(|| servers.iter().find(|server| is_same_host(&server.host, host))?.id)
+}
+
+/// A reboot of the broker's machine also stops the ZooKeeper server there.
+fn check_ensemble(facts: &Facts, broker: i32) -> Option<Finding> {
+    let (_, config) = facts.files(Kind::ZooKeeper).next()?;
+    let voter_count = config.voters().len();
+    let servers = facts.servers();
+
+    // A server that only refuses the doctor's questions would make the wait endless.
+    let may_vote = |server: &&Server| {
+        !matches!(server.state, State::Down | State::NotServing | State::ReadOnly | State::Observer)
+    };
+    let mut voting = servers.iter().filter(may_vote);
+    let mut remaining = voting.clone().count();
+
+    // An unknown neighbour may be any voter.
+    let neighbour = find_neighbour(facts, broker, &servers);
+    if voting.any(|server| neighbour.is_none() || server.id == neighbour) {
+        remaining -= 1;
+    }
+
+    let has_spare = voter_count > 2 && !servers.is_empty();
+    (has_spare && remaining * 2 <= voter_count).then(|| {
+        let sentence = format!(
+            "a reboot of the machine of broker {broker} may now leave ZooKeeper without a quorum: too few other servers serve"
+        );
+        Rule::Restart.error(sentence, "kafka-doctor.sh names the servers to start first")
+    })
 }
 
 /// Whether the quorum has no majority without the voter of the node of `--restart`, although it has voters to spare.

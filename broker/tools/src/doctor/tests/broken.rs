@@ -514,6 +514,15 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| (f.restart, kafka(f).unreachable) = (Some(2), [3].into()),
         "stopping broker 2 now stops acks=all on __consumer_offsets-0, test-0",
     ),
+    (
+        "restart",
+        |f| {
+            f.restart = Some(2);
+            let members = f.machines.iter_mut().filter_map(|one| one.ensemble.members.last_mut());
+            members.for_each(|third| (third.mode, third.is_waiting) = (None, true));
+        },
+        "may now leave ZooKeeper without a quorum",
+    ),
     ("restart", |f| f.restart = Some(9), "broker 9 is not registered"),
     ("restart", |f| (f.restart, kafka(f).is_cluster_forbidden) = (Some(2), true), "not checked"),
 ];

@@ -13,6 +13,7 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::brokers::{Brokers, call_fetch};
 use super::error::BackupError;
+use crate::shared::listing::is_stranded;
 
 const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
 
@@ -27,7 +28,8 @@ pub(super) async fn fetch(brokers: &mut Brokers, topics: &[&MetadataResponseTopi
         let name = topic.name.clone().unwrap_or_default();
         topic.partitions.iter().map(move |one| ((name.clone(), one.partition_index), one))
     });
-    let partitions: Vec<_> = partitions.collect();
+    let mut partitions: Vec<_> = partitions.collect();
+    partitions.retain(|(_, one)| !is_stranded(one.leader_id >= 0, &one.replica_nodes));
 
     let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
     for (name, partition) in &partitions {

@@ -19,6 +19,7 @@ use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::kafka_client::{CallError, Cluster, Connection};
 use proto_runtime::format::text::format_first_names;
+use proto_runtime::process::console::env_var;
 
 use crate::errors::Failure;
 
@@ -87,10 +88,22 @@ pub async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse,
     }
 }
 
-/// Counts the partitions of a topic that no running broker leads.
+/// Whether a partition has no leader, and all its replicas are on brokers that no machine has any more. Only `deploy.sh` knows
+/// these brokers, and lists them in a variable.
+pub fn is_stranded(has_leader: bool, replicas: &[i32]) -> bool {
+    if has_leader || replicas.is_empty() {
+        return false;
+    }
+    let former = env_var("DEPLOY_FORMER_BROKERS").unwrap_or_default();
+    replicas.iter().all(|id| former.split(' ').any(|word| word.parse() == Ok(*id)))
+}
+
+/// Counts the partitions of a topic that no running broker leads, and that are not stranded.
 pub(crate) fn count_leaderless(metadata: &MetadataResponse, topic: &str) -> usize {
     let found = metadata.topics.iter().filter(|one| one.name.as_deref() == Some(topic));
-    let leaders = found.flat_map(|one| &one.partitions).map(|one| one.leader_id);
+    let partitions = found.flat_map(|one| &one.partitions);
+    let awaited = partitions.filter(|one| !is_stranded(one.leader_id >= 0, &one.replica_nodes));
+    let leaders = awaited.map(|one| one.leader_id);
     leaders.filter(|id| metadata.brokers.iter().all(|broker| broker.node_id != *id)).count()
 }
 

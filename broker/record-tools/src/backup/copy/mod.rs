@@ -24,6 +24,7 @@ use super::manifest::{Backup, Partition, State, Topic};
 use super::ranges::{self, Ranges};
 use super::runs::{self, RunDetails};
 use super::{Options, census, prune, retention, segments, topic_list, verify};
+use crate::shared::listing::is_stranded;
 use crate::shared::options::TopicFilter;
 
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
@@ -511,6 +512,14 @@ impl Run<'_> {
         }
 
         for (index, partition) in partitions.iter().enumerate() {
+            if is_stranded(partition.leader_id >= 0, &partition.replica_nodes) {
+                // An empty range would make the records of earlier runs look lost.
+                let known = self.backup.newest_generation(name);
+                let saved = known.and_then(|known| known.partitions.get(index));
+                source.ranges.push(saved.is_none_or(|saved| saved.end_offset == 0).then_some(0..0));
+                continue;
+            }
+
             if partition.isr_nodes.len() < partition.replica_nodes.len().min(min_in_sync) {
                 progress::suspend(|| {
                     eprintln!(

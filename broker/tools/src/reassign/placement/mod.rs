@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
 use kafka_record_tools::errors::{self, Failure};
+use kafka_record_tools::shared::listing::is_stranded;
 use proto::kafka::ErrorCode;
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::admin::{AdminError, Resource};
@@ -484,8 +485,13 @@ impl Run {
         }
 
         self.throttle = None;
-        if !plan.skipped.is_empty() {
-            let lines = format_obstacles(&plan.skipped).join("\n");
+        let mut skipped = plan.skipped.clone();
+        skipped.retain(|(name, _)| {
+            let partition = snapshot.partitions.get(name);
+            !partition.is_some_and(|one| is_stranded(one.leader.is_some(), &one.replicas))
+        });
+        if !skipped.is_empty() {
+            let lines = format_obstacles(&skipped).join("\n");
             return fail(format!(
                 "Some partitions stay as they are. Repeat the command when they can move.\n{lines}"
             ));

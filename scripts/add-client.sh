@@ -7,10 +7,12 @@ unset CDPATH
 usage() {
   cat <<'TEXT'
 usage: add-client.sh [[USER@]HOST] NAME TOPIC [--read | --write] [--group GROUP]
+       add-client.sh [[USER@]HOST] NAME --renew
 Makes a certificate for User:CN=NAME, which may then create, write and read TOPIC. Another run adds a topic, and renews a
 certificate that ends within 30 days. The client's folder also gets settings for Java and librdkafka, and a Python example.
   HOST               any machine of the cluster (default: the first that deploy.sh has recorded)
   --read, --write    grants only that
+  --renew            only renews the certificate, and grants nothing
   --group GROUP      the consumer group that it may join (default: NAME)
   --keys DIR         the folder of the certificates (default: keys of this checkout)
   --ssh-config FILE  ssh's configuration, in the place of ~/.ssh/config
@@ -27,7 +29,7 @@ root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
 # shellcheck source=scripts/deploy/client_files.sh
 . "$root/scripts/deploy/client_files.sh"
 
-keys=$root/keys group='' reads=no writes=no words=()
+keys=$root/keys group='' reads=no writes=no renews=no words=()
 while [ $# -gt 0 ]; do
   case $1 in
     --keys=* | --group=* | --ssh-config=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
@@ -35,6 +37,7 @@ while [ $# -gt 0 ]; do
   case $1 in
     --read) reads=yes ;;
     --write) writes=yes ;;
+    --renew) renews=yes ;;
     --keys | --group | --ssh-config)
       [[ -n ${2:-} && $2 != --* ]] || fail "$1 needs a value" 2
       case $1 in
@@ -50,6 +53,8 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+[ $renews = no ] || [ "$reads$writes$group" = nono ] || fail "--renew changes no rights, so it takes no --read, --write or --group" 2
+[ $renews = no ] || words+=('')
 case ${#words[@]} in
   2) recall_machines ;;
   3) add_machine "${words[0]}" stays ;;
@@ -59,7 +64,7 @@ find_cluster_folder
 [ $reads$writes != nono ] || reads=yes writes=yes
 name=${words[-2]} topic=${words[-1]} group=${group:-${words[-2]}}
 check_client_name "$name"
-[[ $topic =~ ^[A-Za-z0-9._-]{1,249}$ ]] || fail "a topic's name has at most 249 letters, digits and . _ -" 2
+[[ $renews = yes || $topic =~ ^[A-Za-z0-9._-]{1,249}$ ]] || fail "a topic's name has at most 249 letters, digits and . _ -" 2
 
 prepare_ssh
 connect 0
@@ -76,19 +81,39 @@ own=$(cat "$keys"/{,users/}authority.pem 2> /dev/null) && [[ $trusted == *"$own"
   fail "${names[0]} does not trust the authorities in $keys. Name the cluster's folder with --keys, or run deploy.sh --secure again"
 [[ ";${setting[super.users]:-};" != *";User:CN=$name;"* ]] || fail "User:CN=$name is a super user, and may do everything. Choose another name"
 
+collect_revocations
+[ $renews = no ] || [ -e "$keys/users/$name/client.pem" ] || { is_known_client "$name" && [ ! -e "$keys/users/.removed/$name" ]; } ||
+  fail "$keys has no client $name. To add it, name its topic in the place of --renew"
 record_serial "$name"
 "$root/scripts/secure.sh" --users "$keys" "$name"
 record_serial "$name"
 # While the authority changes, a broker may show a certificate of either one. ZooKeeper's file has both, and none for clients.
 [ "$trusted" = "$own" ] || call 0 print_authorities zookeeper > "$keys/users/$name/authority.pem"
-grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
-[ $writes = no ] || grant+=(--producer)
-[ $reads = no ] || grant+=(--consumer "--group=$group")
-call 0 run_acls "$address" "${grant[@]}" > "$work/output" 2>&1 || fail "the ACLs were not added: $(cat "$work/output")"
 
 folder=$keys/users/$name
 servers=$(bootstrap_servers "${names[0]}" "$address")
 librdkafka_settings "$folder" "$servers" > "$folder/librdkafka.conf"
+if [ $renews = yes ]; then
+  echo "User:CN=$name keeps its rights. Its certificate in $folder ends on $(openssl x509 -in "$folder/client.pem" -noout -enddate | cut -d= -f2)."
+  exit 0
+fi
+
+# Prints a line such as "WRITE on TOPIC orders" for each right in the output of kafka-acls.sh.
+list_rights() {
+  awk -F '[=,]' -v user="principal=User:CN=$name," '/ResourcePattern/ { resource = $2 " " $4 }
+    index($0, user) && /=ALLOW/ { print $7 " on " resource }' "$work/output" | sort -u
+}
+
+call 0 run_acls "$address" --list > "$work/output" 2>&1 || fail "the ACLs cannot be read: $(cat "$work/output")"
+former_rights=$(list_rights)
+grant=(--add "--allow-principal=User:CN=$name" "--topic=$topic")
+[ $writes = no ] || grant+=(--producer)
+[ $reads = no ] || grant+=(--consumer "--group=$group")
+call 0 run_acls "$address" "${grant[@]}" > "$work/output" 2>&1 || fail "the ACLs were not added: $(cat "$work/output")"
+added_rights=$(list_rights | comm -23 - <(echo "$former_rights"))
+[ -z "$former_rights" ] || [ -z "$added_rights" ] ||
+  echo "Note: This has widened the rights of $name by ${added_rights//$'\n'/, }. To renew only its certificate, use --renew."
+
 # The user may have turned the example into a program.
 [ -e "$folder/example.py" ] || python_example "$servers" "$topic" "$group" $writes $reads > "$folder/example.py"
 

@@ -33,6 +33,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
   --remove HOST         moves all replicas away from a machine, and takes it out of the cluster
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
+  --accept-system-disk  lets a new card or a restore keep data on the system's disk, where the cluster has a separate one
   --reset-clones        gives each machine with a copy of another one's card its own ids and data
   --back-to-apache      removes the package and starts Apache's servers again, one machine at a time
   --uninstall           stops the cluster and removes the package. Data and configuration stay
@@ -54,7 +55,7 @@ done
 dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
 # The options for the planner, and those that add-client.sh needs too.
 wishes=() changes=() consents=() repeated_options=
-is_recalled=no backup='' backup_option='' changed_keys=' '
+accepts_system_disk=no is_recalled=no backup='' backup_option='' changed_keys=' '
 
 add_change() { # --set|--unset, its value
   local key=${2%%=*}
@@ -86,6 +87,7 @@ while [ $# -gt 0 ]; do
     --dry-run) dry_run=yes ;;
     --verbose) is_verbose=yes ;;
     --accept-loss) consents=("$1") ;;
+    --accept-system-disk) accepts_system_disk=yes ;;
     --notify) set_notified_address "${2:-}"; shift ;;
     --notify=*) set_notified_address "${1#*=}" ;;
     --secure | --close-plaintext | --new-authority | --drop-old-authority | --back-to-apache | --uninstall | --new-cluster | --reset-clones) wishes+=("$1") ;;
@@ -172,6 +174,11 @@ for n in "${!names[@]}"; do
     report "${names[n]}" "it does not answer, so it leaves without any change to it"
   elif is_wished --backup && is_off "$n"; then
     absent_machines+=("${names[n]}")
+  elif [ -n "$removed_client" ] && is_off "$n"; then
+    say "A revocation needs all machines. Until ${names[n]} is back or removed, take the client's rights away for each of its topics:" \
+      "  scripts/kafka-acls.sh --bootstrap-server HOST:9093 --command-config $(printf %q "$keys/client/client.properties") \\" \
+      "    --remove --force --allow-principal User:CN=$removed_client --producer --consumer --topic TOPIC --group GROUP"
+    fail_for_ssh "$n" "$work/ssh.errors"
   else
     connect "$n"
     inspect_system "$n"
@@ -191,6 +198,7 @@ run_plan
 
 if is_removal; then
   heading "The package is removed. The data and your configuration files are still on the machines"
+  say "Notifications are off, and a later installation needs --notify again."
   is_wished --uninstall || say "Apache's servers run on all machines, and all replicas are in sync."
   exit 0
 fi
@@ -203,6 +211,7 @@ has_errors=no
 print_verdict || has_errors=yes
 print_addresses
 if is_wished --restore; then
+  call 0 has_notifier || say "Notifications are off. To get alerts, run this with --notify URL."
   [ $has_missed_records = no ] || fail "the cluster serves the backup of $(< "$last_run/time"), but that backup has missed records: see above"
   heading "The backup of $(< "$last_run/time") is restored"
 fi

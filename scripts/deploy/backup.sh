@@ -44,7 +44,7 @@ list_topics_of() { sed 's/.* //; s/-[0-9]*$//' "$1/replicas" | sort -u; }
 run_kafka_backup() { # option...
   local status=0
   erase_status
-  "$tools_of_kafka/kafka-backup.sh" "$@" > "$work/tool.output" &
+  DEPLOY_FORMER_BROKERS=${former_brokers[*]} "$tools_of_kafka/kafka-backup.sh" "$@" > "$work/tool.output" &
   local_tool=$!
   wait $local_tool || status=$?
   local_tool=
@@ -97,7 +97,12 @@ reuse_files() { # number
 
 save_records() { # addresses, whether they have TLS
   local line saved previous=${last_run##*/} status=0 options=()
-  [ "$2" = false ] || options=(--command-config "$keys/client/client.properties")
+  if [ "$2" = true ]; then
+    # The administrator's file has the path that the folder had when it was made.
+    ln -sfn "$keys" "$work/keys"
+    sed -E "s#^(ssl.(key|trust)store.location=).*/(client/client|authority).pem#\1$work/keys/\3.pem#" "$keys/client/client.properties" > "$work/client.properties"
+    options=(--command-config "$work/client.properties")
+  fi
   [ -z "$skipped_topics" ] || options+=(--skip-records "$skipped_topics")
 
   show_progress records "fetching from $1"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Handles the folder of the keys, whose authorities never leave the user's computer. Sourced by deploy.sh and add-client.sh, never run.
 # Its file .clusters has one line for each cluster, and .targets has USER@NAME of each machine that was named with a user.
-# users/.issued and users/.revoked have one file of serial numbers for each client.
+# users/.issued and users/.revoked have one file of serial numbers for each client. .revoked/@cluster has those of the machines.
 # Each further cluster has such a folder of its own, in clusters/NAME.
 
 has_revocations=no
@@ -83,12 +83,56 @@ record_serial() { # client
   grep -qsx "$serial" "$keys/users/.issued/$1" || echo "$serial" >> "$keys/users/.issued/$1"
 }
 
-revoke_client() { # client
+# Keeps add-client.sh from handing a revoked certificate out again.
+set_client_aside() { # client
   record_serial "$1"
   mkdir -p "$keys"/users/{.revoked,.removed}
-  # Otherwise add-client.sh would hand the revoked certificate out again.
   [ ! -e "$keys/users/$1" ] || mv -T --backup=numbered "$keys/users/$1" "$keys/users/.removed/$1"
+}
+
+revoke_client() { # client
+  set_client_aside "$1"
   cat "$keys/users/.issued/$1" >> "$keys/users/.revoked/$1"
+}
+
+# Reads lists of revoked certificates, and records the serial numbers in those of our two authorities. Prints the other lists.
+import_revocations() { # their place
+  local line list='' folder text serial
+  while IFS= read -r line || [ -n "$line" ]; do
+    list+=$line$'\n'
+    [[ $line == *'END X509 CRL'* ]] || continue
+    text=$(openssl crl -noout -text <<< "$list") || break
+
+    for folder in "$keys" "$keys/users" ''; do
+      [ -n "$folder" ] || { printf %s "$list"; break; }
+      [[ $(openssl crl -noout -CAfile "$folder/authority.pem" <<< "$list" 2>&1) == *'verify OK'* ]] || continue
+      mkdir -p "$folder/.revoked"
+      while read -r serial; do
+        grep -qsx "$serial" "$folder"/.revoked/* || echo "$serial" >> "$folder/.revoked/@cluster"
+      done < <(sed -n 's/^ *Serial Number: //p' <<< "$text")
+      break
+    done
+    list=
+  done
+  [[ $list != *[![:space:]]* ]] || fail "the file tls/revoked.pem of $1 is damaged. Replace it with that of another machine"
+}
+
+# The cluster owns its revocations, because this folder may be an older copy, or that of a second computer.
+collect_revocations() {
+  local n file serial
+  for n in "${!sudo_commands[@]}"; do
+    call "$n" print_revocations > "$work/lists" || fail "${names[n]} does not print its revoked certificates"
+    import_revocations "${names[n]}" < "$work/lists" > /dev/null
+  done
+
+  [ -e "$keys/users/.revoked/@cluster" ] || return 0
+  for file in "$keys"/users/*/client.pem; do
+    [ -e "$file" ] || continue
+    serial=$(openssl x509 -in "$file" -noout -serial) file=${file%/*}
+    grep -qx "${serial#*=}" "$keys/users/.revoked/@cluster" || continue
+    set_client_aside "${file##*/}"
+    echo "Note: The cluster has revoked the certificate in $file, so that folder is now in users/.removed."
+  done
 }
 
 # Writes a list of revoked certificates for each authority, because a broker refuses a peer whose authority has none.

@@ -3,8 +3,8 @@
 
 # The version of the lines between these scripts and the planner.
 planner_protocol=2
-# The steps that these scripts know in addition. An older planner ignores this version.
-planner_additions=2.1
+# The steps that these scripts know in addition. An older planner ignores these versions.
+planner_additions=(2.1 2.2)
 
 problem() { problems+=("$*"); }
 
@@ -70,9 +70,23 @@ missing_packages() {
   done | sort -u
 }
 
+# A build overwrites the package, which the way back needs if the machines have it.
+keep_installed_package() { # architecture
+  local n checksum file=${package_file[$1]} folder=$root/target/packages/previous
+  [ -e "$file" ] || return 0
+  checksum=$(sha256sum < "$file")
+  for n in "${!names[@]}"; do
+    [ "${fact[$n.checksum]:-}" = "$checksum" ] || continue
+    mkdir -p "$folder" && cp -p "$file" "$folder" || fail "$folder cannot keep the installed package. No machine was changed"
+    say "To go back to the installed version, add: --packages $(realpath --relative-base=. "$folder")"
+    return
+  done
+}
+
 build_packages() {
   local architecture
   for architecture in $(missing_packages); do
+    keep_installed_package "$architecture"
     heading "Building the package for $architecture (the first time takes many minutes)"
     PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
     read_package "$architecture" || fail "package.sh has not written ${package_file[$architecture]}"

@@ -85,14 +85,26 @@ check_folders() { # number, broker id, folder...
   check "$1" check_restore "$restored_id" "$size" "${@:3}"
 }
 
+print_saved_revocations() { # name of a machine
+  local file=$last_run/machines/$1.tar member=./kafka/tls/revoked.pem
+  ! tar -tf "$file" $member &> /dev/null || tar -xOf "$file" $member
+}
+
 restore_keys() {
-  local folder servers
+  local folder name servers
   if [ ! -e "$keys/authority.pem" ]; then
     # The authority is last, so that an interrupted copy is repeated.
     (umask 077; mkdir -p "$keys")
     tar -C "$last_run/keys" -c --mode=go= --exclude=./{authority.pem,.clusters,.targets} . | tar -C "$keys" -x --backup=numbered
     install -m 600 "$last_run/keys/authority.pem" "$keys"
   fi
+
+  # The machines and the folder of the keys may know later revocations than the backup.
+  for name in "${names[@]}"; do
+    print_saved_revocations "$name" | import_revocations "the backup" > "$work/$name.other-lists"
+  done
+  collect_revocations
+  [ -z "$(cat "$keys"/{,users/}.revoked/* 2> /dev/null)" ] || make_revocations
 
   # The clients' settings have the path of the folder.
   for folder in "$keys"/users/*; do
@@ -110,6 +122,7 @@ restore_files() { # number folder...
   progress "$1" "restoring the settings and the znodes"
   ln -s "$last_run/machines/${names[$1]}.tar" "$work/given/settings.tar"
   ln -s "$last_run/zookeeper" "$work/given/znodes"
+  [ $has_revocations = no ] || cat "$work/revoked.pem" "$work/${names[$1]}.other-lists" > "$work/given/revoked.pem"
   change "$1" begin_restore "$restored_id" "${@:2}"
 }
 

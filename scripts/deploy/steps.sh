@@ -3,6 +3,8 @@
 # scripts/deploy/planner/src/script.rs describes the lines of both directions.
 
 has_begun=no has_set_up=no is_takeover=no
+# The brokers that have replicas, and that no machine has.
+former_brokers=()
 # By the number of a machine.
 is_touched=() is_finished=()
 # The steps that undo the change on trial, its machine, and whether that broker has answered a client before.
@@ -12,7 +14,7 @@ long_wait_seconds=45
 # The plan comes from one machine, which must not run any other command on the others.
 step_functions='(install|remove)_package|configure|set_members|(start|retire)_service|restart_services|start_apache'
 step_functions+='|replicate_topics|balance_replicas|drain_broker|remove_acls|set_clone_aside|end_restore'
-step_functions+='|send_test_message|(install|remove)_notifier'
+step_functions+='|send_test_message|(install|remove)_notifier|adopt_layout|permit_units|forward_scripts'
 
 stop_rollout() {
   [ ${#undo_steps[@]} = 0 ] || undo_change "$1"
@@ -64,7 +66,7 @@ ask_planner() { # plan|addresses
   for n in "${!jobs[@]}"; do wait "${jobs[n]}" || problems+=("${names[n]} could not be inspected"); done
   stop_for_problems
   {
-    [ "$planner_protocol" = 1 ] || printf 'protocol %s\n' "$planner_additions" "$planner_protocol"
+    [ "$planner_protocol" = 1 ] || printf 'protocol %s\n' "${planner_additions[@]}" "$planner_protocol"
     printf '%s\n' "${wishes[@]}" "${changes[@]}" "${consents[@]}" "target ${targets[0]}" "options $repeated_options"
     [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
@@ -93,7 +95,10 @@ run_steps() { # line...
     mkdir -p "$work/given"
     case $verb in
       problem) problems+=("$rest") ;;
-      heading) if [ $has_begun = no ]; then heading "$rest"; else detail '' "== $rest"; fi ;;
+      heading)
+        stop_for_problems
+        if [ $has_begun = no ]; then heading "$rest"; else detail '' "== $rest"; fi
+        ;;
       say) if [ "$dry_run" = yes ]; then say "$rest"; else detail "$rest"; fi ;;
       summary) summarize "$rest" ;;
       finished) finish_machine "$n" ;;
@@ -109,12 +114,14 @@ run_steps() { # line...
         is_removal || record_cluster
         ;;
       make-keys) has_set_up=yes; make_keys "${words[@]}" ;;
-      make-revocations) make_revocations ;;
+      make-revocations) collect_revocations; make_revocations ;;
       copy-keys) progress "$n" "copying the certificates"; give_keys "$n" "$rest"; change "$n" install_keys "$rest" ;;
       send) has_set_up=yes; send_package "$n" ;;
       give) printf '%s\n' "${rest#* }" > "$work/given/${words[0]##*/}" ;;
       change) change "$n" "${words[@]}" ;;
-      call) run_logged "${names[n]}" call "$n" "${words[@]}" || stop_rollout "${names[n]}: this step failed" ;;
+      former-brokers) former_brokers=("${words[@]}") ;;
+      check-layout) check_layout "$n" "${words[@]}" ;;
+      call) run_logged "${names[n]}" call "$n" "${words[@]}" "${former_brokers[@]}" || stop_rollout "${names[n]}: this step failed" ;;
       wait) wait_for "${words[@]}" ;;
       on-failure) undo_steps+=("$rest") ;;
       begin-trial) tried_machine=$n has_answered=yes; call "$n" ask_broker || has_answered=no ;;
@@ -178,6 +185,15 @@ check() { # number function argument...
     say "$line" | tee -a "$work/summary"
   done <<< "$output"
   rm -r "$work/given"
+}
+
+check_layout() { # number service user need...
+  local line lines needs=("${@:4}")
+  [ $accepts_system_disk = no ] || needs=("${needs[@]/#disk:/path:}")
+  lines=$(call "$1" list_unmet_needs "$2" "$3" "${needs[@]}") || lines="its layout could not be checked"
+  while IFS= read -r line; do
+    [[ -z $line || ${problems[*]} == *"${names[$1]}: $line"* ]] || problems+=("${names[$1]}: $line")
+  done <<< "$lines"
 }
 
 # Runs a step of machine/ with the files of $work/given, and empties that folder.

@@ -19,8 +19,9 @@ list_unsaved_files() {
   for service in zookeeper kafka; do
     find "${default_config[$service]%/*}/" -type l ! -path "${default_config[$service]}"
     find $units -type f -path "$units/$service.service*" ! -name deploy.conf ! -path '*.before-deploy*'
-    # A restore writes the lines about folders, user and file again, but no others.
-    grep -lsvE '^(#|\[|$|(RequiresMountsFor|ReadWritePaths|User|CapabilityBoundingSet|ExecStart)=)' $units/$service.service.d/deploy.conf || true
+    # A restore writes the lines about folders, user, file and exporter again, but no others.
+    grep -lsvE '^(#|\[|$|(RequiresMountsFor|ReadWritePaths|User|CapabilityBoundingSet|ExecStart)=|Environment=\w+=-javaagent:\S*$)' \
+      $units/$service.service.d/deploy.conf || true
   done
 }
 

@@ -56,3 +56,4 @@ print_secured_lines() {
 }
 
 print_authorities() { read_file "${tls[$1]}/authority.pem"; }
+print_revocations() { [ ! -e "${tls[kafka]}/revoked.pem" ] || read_file "${tls[kafka]}/revoked.pem"; }

@@ -48,7 +48,7 @@ run_doctor() {
   local options=()
   write_client_file
   # The doctor finds the client's file that deploy.sh has installed.
-  [ ! -s "$client_file" ] || [ -e "${server[kafka.config]%/*}/tls/client.properties" ] || options=(--command-config "$client_file")
+  [ ! -s "$client_file" ] || [ -e "${tls[kafka]}/client.properties" ] || options=(--command-config "$client_file")
   with_options_of kafka timeout 60 /opt/kafka/bin/kafka-doctor.sh --config "${server[zookeeper.config]}" "${server[kafka.config]}" "${options[@]}" |
     sed "s#$client_file#admin.properties#g"
   return "${PIPESTATUS[0]}"
@@ -59,14 +59,16 @@ run_tool() { # script option...
   flock $lock.tool "/opt/kafka/bin/$1" --bootstrap-server "${server[kafka.address]}" --command-config "$client_file" "${@:2}"
 }
 
-replicate_topics() {
+replicate_topics() { # former broker...
   local topics
+  export DEPLOY_FORMER_BROKERS=$*
   write_client_file
   topics=$(run_tool kafka-topics.sh --list)
   [ -z "$topics" ] || run_tool kafka-topics.sh --alter --topic '.*' --replication-factor 3
 }
 
-balance_replicas() {
+balance_replicas() { # former broker...
+  export DEPLOY_FORMER_BROKERS=$*
   write_client_file
   run_tool kafka-reassign-partitions.sh --balance --execute
 }

@@ -122,7 +122,7 @@ remove_package() {
   local service link
   for service in zookeeper kafka; do echo "${server[$service.user]}" | replace_file $state/$service.user; done
   run_dpkg --remove $package
-  rm -f $state/{package.sha256,package.deb,zookeeper.started,kafka.started}
+  rm -f $sudo_rules $state/{package.sha256,package.deb,zookeeper.started,kafka.started}
   # Apache's scripts do not work through the links of link_tools.
   for link in /usr/local/bin/{zk,kafka-}*.sh; do
     case $(readlink "$link") in /opt/zookeeper/bin/* | /opt/kafka/bin/*) rm "$link" ;; esac
@@ -139,7 +139,7 @@ is_sample() { # file
 
 # Applies the planner's files: SERVICE.new has all settings of a new file, SERVICE the changes of an existing one.
 configure() { # [joins]
-  local service file foreign own_id=
+  local service file foreign owner own_id=
   [ $# != 0 ] || [ ! -e "$given/myid" ] || own_id=$(< "$given/myid")
   for service in zookeeper kafka; do
     file=${server[$service.config]}
@@ -164,7 +164,10 @@ configure() { # [joins]
       [ -z "${server[$service.data]}" ] || check_config $service /opt "$given/next"
       [ -e "$state/$service.started" ] || config_checksum $service | replace_file "$state/$service.started"
     fi
-    replace_file "$file" < "$given/next"
+    # The user who runs both the server and this script has edited the file without sudo on the other machines.
+    owner=
+    [ ! -e "$given/$service.new" ] || [ "${server[$service.user]}" != "${SUDO_USER:-}" ] || owner=$SUDO_USER:
+    replace_file "$file" "$owner" < "$given/next"
   done
   find_servers
   write_myid
@@ -205,6 +208,7 @@ make_folders() { # service
         fail "${server[$1.config]} belongs to $user, who cannot write $folder. If that folder is right, run: sudo install -d -o $user $folder"
       continue
     fi
+    [ -e "$folder" ] || runuser -u "$user" -- mkdir -p "${folder%/*}" 2> /dev/null || true
     [ -e "$folder" ] || (enter_folder "$folder" && chmod 750 .)
     (
       enter_folder "$folder" || exit

@@ -73,3 +73,5 @@ remove_notifier() {
   rm -rf $units/$notifier.{timer,service} /run/$notifier{,.failed} $state/{notifier,notify.posted,notify.json}
   systemctl daemon-reload
 }
+
+has_notifier() { [ -e $state/notify.json ]; }

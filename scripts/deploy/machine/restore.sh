@@ -27,10 +27,10 @@ check_blank() { # id folder...
 }
 
 check_restore() { # id, MB of records, the log directory, further folders...
-  local folder=$3 free
+  local folder free
   check_blank "$1" "${@:3}"
 
-  while [ ! -e "$folder" ]; do folder=$(dirname "$folder"); done
+  folder=$(find_existing_folder "$3")
   free=$(df -Pk "$folder" | awk 'NR == 2 { print $4 }')
   [ ! -e "$3" ] || free=$((free + $(du -sk "$3/" | cut -f1)))
   [ $((free / 1024)) -ge $(($2 + restore_reserve_mb)) ] ||
@@ -53,13 +53,27 @@ restore_file() ( # service source target
 )
 
 restore_settings() { # service
-  local file saved=$given/settings/$1
+  local file target saved=$given/settings/$1
   restore_file "$1" "$saved.config" "${server[$1.config]}"
   [ -d "$saved" ] || return 0
   [ ! -d "$saved/tls" ] || (enter_folder "${tls[$1]}" && chmod 700 . && chown -R "${server[$1.user]}:" . "$saved/tls")
   while IFS= read -r -d '' file; do
-    restore_file "$1" "$saved/$file" "${default_config[$1]%/*}/$file"
+    target=${default_config[$1]%/*}/$file
+    [[ ! $1/$file =~ ^zookeeper/(java.env|zookeeper-env.sh)$ ]] || target=${server[$1.config]%/*}/$file
+    # Kafka's folder may have the file of ZooKeeper.
+    [[ $target = "${server[zookeeper.config]}" || $target = "${server[kafka.config]}" ]] || restore_file "$1" "$saved/$file" "$target"
   done < <(find "$saved" -type f -printf '%P\0')
+}
+
+# Puts the given revocations, which may be later than the backup, into the saved files of the broker.
+update_saved_revocations() {
+  local saved=$given/settings/kafka
+  [ -e "$given/revoked.pem" ] && [ -d "$saved/tls" ] || return 0
+  install -m 600 "$given/revoked.pem" "$saved/tls"
+
+  # While the authority changes, the former one has no list, and the broker would refuse all its certificates.
+  [ "$(grep -c 'BEGIN CERTIFICATE' "$saved/tls/authority.pem")" = 2 ] || return 0
+  grep -q '^\s*ssl.crl.location' "$saved.config" || printf '\n%s\n' "ssl.crl.location=${tls[kafka]}/revoked.pem" >> "$saved.config"
 }
 
 begin_restore() { # id folder...
@@ -74,6 +88,7 @@ begin_restore() { # id folder...
 
   mkdir "$given/settings"
   tar -C "$given/settings" -xf "$given/settings.tar"
+  update_saved_revocations
   for service in zookeeper kafka; do restore_settings $service; done
   configure
   for service in zookeeper kafka; do make_folders $service; done

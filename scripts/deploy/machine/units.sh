@@ -22,6 +22,8 @@ write_drop_in() { # service
   fi
   exporter=$(cat "$state/$1.exporter" 2> /dev/null) || exporter=
   [ "$1" = kafka ] || variable=SERVER_JVMFLAGS
+  # This line must not replace a variable of the user that has further options.
+  ! grep -qs -- "^Environment=.*$variable=.*-javaagent:" "${file%/*}"/*.conf || exporter=
   # The same option in java.env does no harm, because a server opens only one port for it.
   [ -z "$exporter" ] || text+=$'[Service]\n'"Environment=$variable=$exporter"$'\n'
   [ -n "$text" ] || return 0

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use proto_runtime::process::runner;
+use proto_status::tool::deployment;
 use serde::{Deserialize, Serialize};
 
 use crate::health::Cluster;
 use crate::holdings::Holdings;
 use crate::notify::NotifierConfig;
 use crate::saved::{SavedCluster, SavedRun};
-use crate::settings::{Changes, Settings};
+use crate::settings::{Changes, Settings, is_loopback};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
@@ -28,12 +30,16 @@ impl Service {
         }
     }
 
+    pub(crate) fn unit(self) -> runner::Service {
+        self.pick(runner::Service::ZooKeeper, runner::Service::Kafka)
+    }
+
     pub(crate) fn default_config(self) -> &'static str {
-        self.pick("/opt/zookeeper/conf/zoo.cfg", "/opt/kafka/config/server.properties")
+        deployment::samples(self.unit())[0]
     }
 
     pub(crate) fn tls_file(self, name: &str) -> String {
-        format!("{}/tls/{name}", self.pick("/opt/zookeeper/conf", "/opt/kafka/config"))
+        deployment::tls_file(self.unit(), name).display().to_string()
     }
 }
 
@@ -60,9 +66,40 @@ pub(crate) enum WayBack {
     Script,
 }
 
+/// The way in which a machine runs a server. The settings add the folders and the names. A new card and a restore get both.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ServerLayout {
+    pub user: String,
+    pub config: String,
+    /// The option `-javaagent` of Prometheus' JMX exporter.
+    pub exporter: Option<String>,
+    /// The start and stop scripts of an installation outside of the package's folders.
+    pub scripts: Vec<String>,
+    /// The data folders that are on another disk than the system.
+    pub mounted_folders: Vec<String>,
+}
+
+impl ServerLayout {
+    /// Returns the user who needs a rule of sudo for the unit. The package's accounts get none.
+    pub(crate) fn operator(&self) -> Option<&str> {
+        let user = self.user.as_str();
+
+        // sudo reads other words as aliases, groups or lists.
+        let is_name = user.contains(|c: char| c.is_ascii_lowercase())
+            && user.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+        (is_name && !["root", "zookeeper", "kafka"].contains(&user)).then_some(user)
+    }
+
+    pub(crate) fn is_of_package(&self, service: Service) -> bool {
+        self.user == service.to_string() && self.config == service.default_config()
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Server {
-    pub config: String,
+    #[serde(flatten)]
+    pub layout: ServerLayout,
     /// False if the file is missing, or is the unchanged sample of the package.
     pub has_file: bool,
     pub settings: Settings,
@@ -73,7 +110,11 @@ pub(crate) struct Server {
     /// A file with data in the package's folder.
     pub default_data: Option<String>,
     pub runs: Option<Runs>,
-    pub user: String,
+    /// The user whom the rule of `deploy.sh` for sudo lets start and stop the unit.
+    pub permitted_user: Option<String>,
+    /// True if a script of the layout does not call that of the package.
+    #[serde(default)]
+    pub has_former_scripts: bool,
     /// True if the program or the file is not the one of the last start by `deploy.sh`.
     pub is_stale: bool,
     /// True if the file has changed since the process began.
@@ -160,7 +201,7 @@ pub(crate) struct Facts {
     pub identity: String,
     pub time_s: i64,
     pub own_addresses: Vec<String>,
-    /// The address that each name of the command has on this machine.
+    /// The address that each name of the command, and each host of the settings, has on this machine.
     pub resolved: BTreeMap<String, String>,
     pub managed_hosts: Option<ManagedHosts>,
     /// Names and ports of servers that a firewall hides. Only a machine without an ensemble tries those of ZooKeeper's members.
@@ -181,6 +222,7 @@ pub(crate) struct Facts {
     pub restore: Option<RestoreMark>,
     pub notifier: Option<NotifierConfig>,
     pub has_curl: bool,
+    pub has_sudo: bool,
     pub is_serving: bool,
     pub is_leader: bool,
     pub cluster_id: Option<String>,
@@ -227,6 +269,16 @@ pub(crate) struct Machine {
     pub holdings: Holdings,
 }
 
+impl Machine {
+    /// Whether a name or an address leads to this machine, as the machine of `observer` resolves it.
+    pub(crate) fn has_host(&self, host: &str, observer: &Facts) -> bool {
+        let address =
+            observer.resolved.get(host).map_or(host.trim_matches(['[', ']']), String::as_str);
+        let mut own = self.facts.own_addresses.iter().chain(observer.resolved.get(&self.name));
+        host == self.name || (!is_loopback(address) && own.any(|own| own == address))
+    }
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Goal {
     #[default]
@@ -263,6 +315,8 @@ pub(crate) struct Options {
     pub wants_summary: bool,
     /// True if the script has named [`crate::ADDITIONS`].
     pub knows_additions: bool,
+    /// True if the script has named [`crate::LAYOUTS`].
+    pub knows_layouts: bool,
     /// True after a step `PlanAgain`.
     pub is_second_plan: bool,
     pub keys: String,

@@ -36,6 +36,11 @@ impl Cluster {
         self.partitions.iter().filter(move |partition| partition.replicas.contains(&id))
     }
 
+    /// Whether all replicas are on brokers that no machine has, and that are still not registered. No wait gives it a leader.
+    pub(crate) fn is_stranded(&self, partition: &Partition, former: &[i64]) -> bool {
+        partition.replicas.iter().all(|id| former.contains(id) && !self.brokers.contains_key(id))
+    }
+
     pub(crate) fn to_model(&self) -> model::Cluster {
         let mut cluster = model::Cluster::default();
         for id in self.brokers.keys() {
@@ -62,7 +67,7 @@ pub(crate) fn to_model_id(id: i64) -> i32 {
     i32::try_from(id).unwrap_or(-1)
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
     /// The machine's ZooKeeper server is in a quorum.
     Serving,
@@ -72,8 +77,9 @@ pub(crate) enum Condition {
     Unregistered,
     /// The package's units run both servers.
     InUnits,
-    /// All replicas are in sync, except for those of a broker that is gone for good.
-    InSync(Option<i64>),
+    /// All replicas are in sync, except for those of a broker that is gone for good, and the partitions that are stranded on
+    /// former brokers.
+    InSync { gone: Option<i64>, former: Vec<i64> },
     /// The broker is in sync in each of its partitions that has a leader.
     CaughtUp(i64),
     /// Each partition whose only replica is on this broker has a leader.
@@ -84,7 +90,7 @@ pub(crate) enum Condition {
 
 impl Condition {
     /// Returns the reason why the condition does not hold on a machine.
-    pub(crate) fn find_missing(self, facts: &Facts) -> Option<String> {
+    pub(crate) fn find_missing(&self, facts: &Facts) -> Option<String> {
         let unless = |holds: bool, reason: &str| (!holds).then(|| reason.to_owned());
         let is_registered = |cluster: &Cluster| {
             facts.broker_id().is_some_and(|id| cluster.brokers.contains_key(&id))
@@ -106,14 +112,18 @@ impl Condition {
                 facts.kafka.runs.is_some() && is_registered(cluster),
                 "the broker is not registered",
             ),
-            (Self::InSync(gone), Some(cluster)) => describe_lag(cluster, |_, id| Some(id) != gone),
-            (Self::CaughtUp(own), Some(cluster)) => {
+            (Self::InSync { gone, former }, Some(cluster)) => {
+                let mut awaited = cluster.clone();
+                awaited.partitions.retain(|one| !cluster.is_stranded(one, former));
+                describe_lag(&awaited, |_, id| Some(id) != *gone)
+            }
+            (&Self::CaughtUp(own), Some(cluster)) => {
                 describe_lag(cluster, |one, id| id == own && one.leader >= 0)
             }
-            (Self::Leads(own), Some(cluster)) => describe_lag(cluster, |one, id| {
+            (&Self::Leads(own), Some(cluster)) => describe_lag(cluster, |one, id| {
                 id == own && one.replicas.len() == 1 && one.leader < 0
             }),
-            (Self::Drained(id), Some(cluster)) => {
+            (&Self::Drained(id), Some(cluster)) => {
                 let Partition { topic, index, .. } = cluster.partitions_on(id).next()?;
                 Some(format!("broker {id} still has a replica of {topic}-{index}"))
             }

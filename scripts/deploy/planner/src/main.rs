@@ -26,6 +26,8 @@ use machine::Host;
 const PROTOCOL: &str = "2";
 /// A script that also names this version knows trials, notifiers and folders for further clusters. Older planners ignore it.
 const ADDITIONS: &str = "2.1";
+/// A script that also names this version knows the steps for layouts, and former brokers.
+const LAYOUTS: &str = "2.2";
 /// The version of a script that names none. This program serves it too.
 const FIRST_PROTOCOL: &str = "1";
 
@@ -108,7 +110,7 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
         ["replicas"] => Host::read()?.list_replicas()?,
         ["client-file"] => Host::read()?.client_lines(),
         ["missing", condition, seconds] => Vec::from_iter(machine::wait_for(
-            serde_json::from_str(condition)?,
+            &serde_json::from_str(condition)?,
             serde_json::from_str(seconds)?,
         )?),
         ["clients", since_s] => Host::read()?.list_clients(serde_json::from_str(since_s)?)?,

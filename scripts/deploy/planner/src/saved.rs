@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::Failure;
-use crate::facts::Service;
+use crate::facts::{ServerLayout, Service};
 use crate::settings::Settings;
 
 pub(crate) const VERSION: u32 = 1;
@@ -36,6 +36,8 @@ pub(crate) struct SavedServer {
     pub settings: Settings,
     /// The text of `tls/authority.pem`, without white space.
     pub trusts: String,
+    /// `None` in a backup of release 1.4.0 or earlier.
+    pub layout: Option<ServerLayout>,
 }
 
 /// A finished run in the folder of a backup.

@@ -5,10 +5,10 @@
 
 use serde_json::json;
 
-use crate::facts::{Goal, Machine, Options, Part, WayBack};
-use crate::plan::{self, Edit, Step, report, summary};
+use crate::facts::{Goal, Machine, Options, Part, ServerLayout, Service, WayBack};
+use crate::plan::{self, Edit, Needs, Step, report, summary};
 use crate::saved::SavedCluster;
-use crate::{ADDITIONS, Failure, PROTOCOL};
+use crate::{ADDITIONS, Failure, LAYOUTS, PROTOCOL};
 
 pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failure> {
     let mut machines = Vec::<Machine>::new();
@@ -41,6 +41,7 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             ("saved-run", _) => options.saved_runs.push(serde_json::from_str(value)?),
             ("saved", _) => options.saved = Some(SavedCluster::parse(value)?),
             ("protocol", _) if value == ADDITIONS => options.knows_additions = true,
+            ("protocol", _) if value == LAYOUTS => options.knows_layouts = true,
             ("protocol", _) => options.wants_summary = value == PROTOCOL,
             ("again", _) => options.is_second_plan = true,
             ("keys", _) => options.keys = value.into(),
@@ -108,6 +109,11 @@ pub(crate) fn answer(machines: &[Machine], options: &Options) -> Vec<String> {
         }
     }
 
+    if options.knows_layouts {
+        let ids = Vec::from_iter(plan.former_brokers.iter().map(i64::to_string));
+        lines.push(format!("former-brokers 0 {}", ids.join(" ")));
+    }
+
     lines.push("begin 0".into());
     let ends = Vec::from_iter((0..machines.len()).map(|n| find_end(&plan.steps, n, &machines[n])));
     for (at, (n, step)) in plan.steps.iter().enumerate() {
@@ -122,15 +128,37 @@ pub(crate) fn answer(machines: &[Machine], options: &Options) -> Vec<String> {
 
 /// Returns the index of the step after which a machine is finished: the wait that follows its last action.
 fn find_end(steps: &[(usize, Step)], n: usize, machine: &Machine) -> Option<usize> {
-    let last_action = steps
-        .iter()
-        .rposition(|(m, step)| *m == n && summary::name_action(step, machine).is_some());
+    // The steps for the owner's scripts follow those of all machines.
+    let last_action = steps.iter().rposition(|(m, step)| {
+        let is_for_scripts = matches!(step, Step::Permit(_) | Step::ForwardScripts(_));
+        *m == n && !is_for_scripts && summary::name_action(step, machine).is_some()
+    });
     let Some(last_action) = last_action else { return steps.len().checked_sub(1) };
 
     let is_in_trial = |at: usize| matches!(steps.get(at + 1), Some((_, Step::EndTrial)));
     let wait = (last_action..steps.len())
         .find(|at| matches!(steps[*at].1, Step::Wait(..)) && !is_in_trial(*at));
     Some(wait.unwrap_or(last_action))
+}
+
+fn encode_needs(n: usize, service: Service, needs: &Needs) -> String {
+    let mut line = format!("check-layout {n} {service} {}", needs.user);
+    for (kind, values) in [
+        ("path", needs.paths.as_slice()),
+        ("disk", needs.mounted_folders.as_slice()),
+        ("host", needs.hosts.as_slice()),
+        ("rules", needs.exporter_rules.as_slice()),
+        ("vacant", needs.vacant_file.as_slice()),
+    ] {
+        line.extend(values.iter().map(|value| format!(" {kind}:{value}")));
+    }
+    line
+}
+
+fn encode_adoption(service: Service, layout: &ServerLayout) -> String {
+    let ServerLayout { user, config, exporter, scripts, .. } = layout;
+    let exporter = exporter.as_deref().unwrap_or("none");
+    format!("adopt_layout {service} {user} {config} {exporter} {}", scripts.join(" "))
 }
 
 fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
@@ -160,6 +188,14 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
             &format!("installing {}", machines[n].offered.as_deref().unwrap_or_default()),
             "install_package",
         ),
+        Step::CheckLayout(service, needs) => vec![encode_needs(n, *service, needs)],
+        Step::Adopt(service, layout) => {
+            change("setting the layout", &encode_adoption(*service, layout))
+        }
+        Step::Permit(_) => change("writing the rule of sudo", "permit_units"),
+        Step::ForwardScripts(all) => {
+            change("forwarding the scripts", &format!("forward_scripts {}", all.join(" ")))
+        }
         Step::CopyKeys(keys) => vec![format!("copy-keys {n} {keys:?}")],
         Step::Configure(edit) => [give(edit), change("writing the settings", "configure")].concat(),
         Step::SetMembers(edit) => {

@@ -136,6 +136,17 @@ impl Settings {
         connect.find('/').map_or("", |at| &connect[at..])
     }
 
+    /// Returns the data folders that the file names.
+    pub(crate) fn data_folders(&self, service: Service) -> Vec<String> {
+        let folders = match service {
+            Service::ZooKeeper => {
+                ["dataDir", "dataLogDir"].iter().filter_map(|key| self.get(key)).collect()
+            }
+            Service::Kafka => self.broker().named_log_dirs().unwrap_or_default(),
+        };
+        folders.into_iter().map(Into::into).collect()
+    }
+
     pub(crate) fn client_port(&self) -> &str {
         self.get("clientPort").unwrap_or("2181")
     }

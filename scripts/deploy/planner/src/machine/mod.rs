@@ -3,6 +3,7 @@
 
 mod clients;
 mod hosts;
+mod layout;
 mod logs;
 mod notifier;
 mod peers;
@@ -23,19 +24,19 @@ use std::{fs, thread};
 use proto::java::properties::escape_value;
 use proto_client::four_letter::Srvr;
 use proto_status::cluster::State;
+use proto_status::tool::deployment::RECORDS as STATE;
 
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Facts, Listener, RestoreMark, Runs, SERVICES};
 use crate::health::Condition;
-use crate::settings::{is_loopback, join_address};
+use crate::plan::list_member_hosts;
+use crate::settings::{is_loopback, is_wildcard, join_address};
 
 pub(crate) use notifier::{run_round, send_test_message};
 use servers::Found;
 pub(crate) use servers::find_foreign_znodes;
 
-/// The folder of the records that let a later run continue.
-const STATE: &str = "/var/lib/zookeeper-kafka";
 const MAX_FILE_BYTES: u64 = 4 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The time in which a server that is only in an election finds its leader.
@@ -87,7 +88,7 @@ impl Host {
     }
 
     /// Returns the facts that a condition needs.
-    fn read_health(&self, condition: Condition) -> Facts {
+    fn read_health(&self, condition: &Condition) -> Facts {
         let mode = self.ask_zookeeper().and_then(|answer| Srvr::parse(&answer).mode);
         let state = mode.as_deref().map_or(State::Unknown, State::from_mode);
         let is_serving = state.is_serving();
@@ -95,7 +96,7 @@ impl Host {
             _ if !is_serving => None,
             Condition::Serving | Condition::InUnits => None,
             Condition::Registered | Condition::Unregistered => self.read_cluster(false),
-            Condition::InSync(_)
+            Condition::InSync { .. }
             | Condition::CaughtUp(_)
             | Condition::Leads(_)
             | Condition::Drained(_) => self.read_cluster(true),
@@ -121,8 +122,9 @@ impl Host {
             let process = found.process.as_ref();
             let mut add =
                 |name: &str, value: &str| lines.push(format!("{}.{name} {value}", found.service));
-            add("config", &server.config);
-            add("user", &server.user);
+            add("config", &server.layout.config);
+            add("user", &server.layout.user);
+            add("operator", server.layout.operator().unwrap_or_default());
             add("data", server.data.as_deref().unwrap_or_default());
             add("id", &server.stored_id.map(|id| id.to_string()).unwrap_or_default());
             add("pid", &process.map(|process| process.pid.to_string()).unwrap_or_default());
@@ -211,17 +213,19 @@ fn read_restore_mark() -> Result<Option<RestoreMark>, Failure> {
     Ok(Some(RestoreMark { id, is_copied, has_started }))
 }
 
+/// Returns a name with its address.
+fn resolve(name: &str) -> Option<(String, String)> {
+    let address = (name, 0).to_socket_addrs().ok()?.min_by_key(|address| address.is_ipv6())?;
+    Some((name.to_owned(), address.ip().to_string()))
+}
+
 pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
     let mut host = Host::read()?;
     if host.zookeeper.process.is_some() {
-        wait_for(Condition::Serving, ELECTION_WAIT_S)?;
+        wait_for(&Condition::Serving, ELECTION_WAIT_S)?;
     }
     host.zookeeper.read_details()?;
     host.kafka.read_details()?;
-    let resolved = names.iter().filter_map(|name| {
-        let address = (*name, 0).to_socket_addrs().ok()?.min_by_key(|address| address.is_ipv6())?;
-        Some((name.to_string(), address.ip().to_string()))
-    });
     let boot = read_text("/proc/sys/kernel/random/boot_id")?.unwrap_or_default();
     let mut facts = Facts {
         identity: format!("{boot} {}", fs::read_link("/proc/self/ns/net")?.display()),
@@ -231,18 +235,19 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
             .split_whitespace()
             .map(Into::into)
             .collect(),
-        resolved: resolved.collect(),
+        resolved: names.iter().copied().filter_map(resolve).collect(),
         managed_hosts: hosts::read_managed_hosts(names)?,
         apache_broker: host.kafka.find_apache_broker()?,
         restore: read_restore_mark()?,
         notifier: notifier::read_config(),
         has_curl: output("curl", &["--version"]).is_ok(),
+        has_sudo: Path::new("/etc/sudoers.d").is_dir() && output("visudo", &["--version"]).is_ok(),
         taken_ports: host.find_taken_ports()?,
         free_mb: host.measure_free_space(),
         obstacles: [host.zookeeper.find_obstacles(&host)?, host.kafka.find_obstacles(&host)?]
             .concat(),
         cluster_id: host.kafka.read_stored("cluster.id")?,
-        ..host.read_health(Condition::InSync(None))
+        ..host.read_health(&Condition::InSync { gone: None, former: Vec::new() })
     };
 
     let mut ports = peers::CLIENT_PORTS.to_vec();
@@ -252,6 +257,11 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
     let mut others = facts.resolved.clone();
     others.retain(|_, address| !is_loopback(address) && !facts.own_addresses.contains(address));
     facts.blocked_ports = peers::find_blocked_ports(&others, &ports);
+
+    let mut aliases = list_member_hosts(&facts.zookeeper.settings);
+    aliases.insert(facts.kafka.settings.tls_address("").0.to_owned());
+    aliases.retain(|alias| !is_wildcard(alias) && !names.contains(&alias.as_str()));
+    facts.resolved.extend(aliases.iter().filter_map(|alias| resolve(alias)));
 
     if facts.zookeeper.data.is_none() {
         let mut known = [host.zookeeper.folders.clone(), host.kafka.folders.clone()].concat();
@@ -270,7 +280,7 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
 }
 
 /// Returns the reason why the condition does not hold after some seconds.
-pub(crate) fn wait_for(condition: Condition, seconds: u64) -> Result<Option<String>, Failure> {
+pub(crate) fn wait_for(condition: &Condition, seconds: u64) -> Result<Option<String>, Failure> {
     let start = Instant::now();
     loop {
         let missing = condition.find_missing(&Host::read()?.read_health(condition));

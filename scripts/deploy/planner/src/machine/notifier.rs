@@ -18,6 +18,7 @@ use super::{Host, STATE, read_file};
 use crate::Failure;
 use crate::notify::request::Webhook;
 use crate::notify::{NotifierConfig, Observation, Round, Watch};
+use crate::plan::list_member_hosts;
 
 /// A folder in memory, so a round does not wear the card, and works when the card has become read-only.
 const RUNTIME: &str = "/run/zookeeper-kafka-notify";
@@ -52,6 +53,7 @@ pub(crate) fn run_round() -> Result<(), Failure> {
     watch.observe(&Round {
         findings: host.as_ref().and_then(Host::run_doctor),
         host_name: proto_runtime::net::names::host_name(),
+        members: host.as_ref().map(|host| list_member_hosts(&host.zookeeper.server.settings)),
         is_speaker: host.is_none_or(|host| host.is_speaker(&config)),
     });
     write_private(&recent, &serde_json::to_vec(&watch)?)?;
@@ -130,7 +132,7 @@ impl Host {
     fn run_doctor(&self) -> Option<Vec<Observation>> {
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", DOCTOR_TIMEOUT_S, DOCTOR, "--json", "--config"]);
-        command.args([&self.zookeeper.server.config, &self.kafka.server.config]);
+        command.args([&self.zookeeper.server.layout.config, &self.kafka.server.layout.config]);
         command.env(SKIP_SYNCS_VARIABLE, "1");
         for variable in self.kafka.process.iter().flat_map(|process| process.java_variables()) {
             command.envs(variable.split_once('='));

@@ -5,11 +5,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use super::layout::{find_config, find_user, is_plain};
 use super::processes::{Process, user_name};
 use super::{Host, STATE, is_same_file, output, read_file, read_text};
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{ApacheBroker, Runs, Server, Service, WayBack};
+use crate::facts::{ApacheBroker, Runs, Server, ServerLayout, Service, WayBack};
 use crate::settings::Settings;
 
 pub(super) struct Found {
@@ -26,30 +27,12 @@ fn read_settings(path: &str) -> Result<Settings, Failure> {
     Ok(Settings::parse(path, &read_file(path)?.unwrap_or_default())?)
 }
 
-fn read_record(service: Service, name: &str) -> Result<Option<String>, Failure> {
+pub(super) fn read_record(service: Service, name: &str) -> Result<Option<String>, Failure> {
     read_text(&format!("{STATE}/{service}.{name}"))
 }
 
 fn owner(path: &str) -> Option<u32> {
     fs::metadata(path).ok().map(|file| file.uid())
-}
-
-/// The service's user can make a file of root look like data, so the data counts only until the first start in a unit.
-fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Failure> {
-    if read_record(service, "started")?.is_some() {
-        let unit =
-            output("systemctl", &["show", "--property=User,LoadState", &service.to_string()])?;
-        let user = unit.lines().find_map(|line| line.strip_prefix("User="));
-        let is_loaded = unit.lines().any(|line| line == "LoadState=loaded");
-        match user {
-            Some("") if is_loaded => return Ok("root".into()),
-            Some(user) if is_loaded => return Ok(user.into()),
-            _ => {}
-        }
-    }
-
-    let file = data.and_then(|path| fs::symlink_metadata(path).ok());
-    Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
 }
 
 /// Any user can run a program with a server's name. That user would get a unit, folders and the machine's key.
@@ -126,13 +109,7 @@ impl Found {
         let (mut further, strangers): (Vec<_>, Vec<_>) =
             all.iter().filter(|one| one.service == service).cloned().partition(is_trusted);
         let process = further.pop();
-        let config = process
-            .as_ref()
-            .map(|process| process.config.clone())
-            .or(read_record(service, "config")?);
-        let config = config
-            .filter(|path| !is_same_file(path, service.default_config()))
-            .unwrap_or(service.default_config().into());
+        let config = find_config(service, process.as_ref())?;
         let mut settings = read_settings(&config)?;
         settings.expand_places();
         if let Some(dynamic) = settings.get("dynamicConfigFile").map(read_settings) {
@@ -141,21 +118,15 @@ impl Found {
 
         let folders = data_folders(service, &settings);
         let data = find_data(&folders)?;
-        let user = process
-            .as_ref()
-            .map(|process| user_name(process.uid))
-            .or(read_record(service, "user")?);
-        let user = match user {
-            Some(user) => user,
-            None => find_stopped_user(service, data.as_deref())?,
-        };
+        let user = find_user(service, process.as_ref(), data.as_deref())?;
+        let layout = ServerLayout { user, config, ..ServerLayout::default() };
 
         let runs = process.as_ref().map(|process| match process {
             _ if process.is_java => Runs::Apache,
             _ if process.is_managed() => Runs::Unit,
             _ => Runs::Other,
         });
-        let server = Server { config, settings, data, runs, user, ..Server::default() };
+        let server = Server { layout, settings, data, runs, ..Server::default() };
         let mut found = Self { service, server, folders, process, further, strangers };
         let id = match service {
             ZooKeeper => read_text(&format!("{}/myid", found.folders[0]))?,
@@ -176,6 +147,8 @@ impl Found {
 
     /// Reads the facts that only a plan needs.
     pub(super) fn read_details(&mut self) -> Result<(), Failure> {
+        self.complete_layout()?;
+
         let service = self.service;
         let server = &mut self.server;
         server.default_data = find_data(&[format!("/opt/{service}_data")])?;
@@ -185,19 +158,20 @@ impl Found {
             .collect();
         server.has_own_unit = Path::new(&format!("/etc/systemd/system/{service}.service")).exists();
         server.way_back = find_way_back(service, self.process.as_ref())?;
-        let Some(file) = fs::metadata(&server.config).ok().filter(|file| file.is_file()) else {
+        let Some(file) = fs::metadata(&server.layout.config).ok().filter(|file| file.is_file())
+        else {
             return Ok(());
         };
 
         let sum = |program| {
-            output(program, &[&server.config])
+            output(program, &[&server.layout.config])
                 .map(|line| line.split(' ').take(1).collect::<String>())
         };
         let samples =
             output("dpkg-query", &["--show", "--showformat", "${Conffiles}", "zookeeper-kafka"]);
         server.has_file = !samples.unwrap_or_default().contains(&format!(
             " {} {}",
-            server.config,
+            server.layout.config,
             sum("md5sum")?
         ));
         let Some(process) = &self.process else { return Ok(()) };
@@ -237,7 +211,7 @@ impl Found {
 
     pub(super) fn find_obstacles(&self, host: &Host) -> Result<Vec<String>, Failure> {
         let service = self.service;
-        let Server { config, settings, .. } = &self.server;
+        let Server { layout: ServerLayout { config, .. }, settings, .. } = &self.server;
         let mut found = Vec::new();
         if read_file(config)?.is_some_and(|text| text.contains(&0)) {
             found.push(format!("{config} is saved as UTF-16. Save it as UTF-8"));
@@ -279,7 +253,7 @@ impl Found {
     /// Returns the reasons why a unit cannot take the place of the running server.
     fn check_takeover(&self, process: &Process, host: &Host) -> Result<Vec<String>, Failure> {
         let service = self.service;
-        let Server { config, user, .. } = &self.server;
+        let ServerLayout { config, user, .. } = &self.server.layout;
         let mut found = Vec::new();
         let mut kept = String::new();
         if service == ZooKeeper {
@@ -310,8 +284,7 @@ impl Found {
             }
         }
 
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._+-:=[]@".contains(c);
-        if let Some(option) = process.exporter_option().filter(|one| !one.chars().all(is_plain)) {
+        if let Some(option) = process.exporter_option().filter(|one| !is_plain(one)) {
             found.push(format!(
                 "a unit cannot have {option}: it needs paths of letters, digits and . _ + -"
             ));

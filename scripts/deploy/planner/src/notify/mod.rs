@@ -131,6 +131,8 @@ pub(crate) struct Round {
     pub findings: Option<Vec<Observation>>,
     /// The name of this machine in the findings.
     pub host_name: String,
+    /// The hosts of ZooKeeper's members, or `None` if their file cannot be read.
+    pub members: Option<BTreeSet<String>>,
     pub is_speaker: bool,
 }
 
@@ -145,6 +147,12 @@ struct Alert {
     /// The finding is about this machine, so its end can be seen while other machines are down.
     #[serde(default)]
     is_local: bool,
+    /// The findings about lost servers that all rounds of an outage have had.
+    #[serde(default)]
+    lost_servers: BTreeSet<String>,
+    /// The hosts of the members that an outage names.
+    #[serde(default)]
+    hosts: BTreeSet<String>,
     brokers: BTreeSet<i64>,
     seen_rounds: u32,
     /// The rounds in a row that have seen it as an error.
@@ -164,6 +172,15 @@ enum News {
 impl Alert {
     fn is_outage(&self) -> bool {
         !self.details.is_empty()
+    }
+
+    /// Corrects the end of an outage whose machine has left the cluster, and so is not back.
+    fn follow_members(&mut self, members: &BTreeSet<String>) {
+        let is_named = |host: &&String| self.text.split([' ', ',']).any(|word| word == *host);
+        self.hosts.extend(members.iter().filter(is_named).cloned());
+        if let Some(host) = self.hosts.difference(members).next() {
+            self.end = Some(format!("{host} is no longer a member of the cluster."));
+        }
     }
 
     fn format_lines(&self, news: News) -> Vec<String> {
@@ -220,8 +237,15 @@ impl Watch {
                 || known.is_some_and(|alert| alert.seen_rounds >= LASTING_ROUNDS);
             let has_room = known.is_some() || self.alerts.len() < MAX_ALERTS;
             if is_responsible && has_room && seen.insert(key.clone()) {
+                if finding.cause.is_some() {
+                    self.continue_outage(&key, findings);
+                }
                 self.count(key, finding, is_local, findings);
             }
+        }
+        if let Some(members) = &round.members {
+            let outages = self.alerts.values_mut().filter(|alert| alert.is_outage());
+            outages.for_each(|alert| alert.follow_members(members));
         }
 
         // An outage hides the findings among its details, those of the lost machines, and a smaller outage.
@@ -247,12 +271,37 @@ impl Watch {
         });
     }
 
+    /// Keeps the rounds of an outage whose description changes before it is posted, if the same server is still lost.
+    fn continue_outage(&mut self, key: &str, findings: &[Observation]) {
+        let is_loss =
+            |one: &&Observation| one.has_rule(Rule::ServerDown) || one.has_rule(Rule::BrokerDown);
+        let losses = findings.iter().filter(is_loss);
+        let lost = BTreeSet::from_iter(
+            losses.map(|one| Observation { cause: None, ..one.clone() }.identify()),
+        );
+
+        // A server that a posted outage names is no news, so it must not shorten the wait of another one.
+        let lasting = self.alerts.values().filter(|alert| alert.seen_rounds >= LASTING_ROUNDS);
+        let lost = lasting.fold(lost, |lost, alert| &lost - &alert.lost_servers);
+        if self.alerts.contains_key(key) {
+            return;
+        }
+
+        let earlier = self.alerts.iter().find(|(_, alert)| !alert.lost_servers.is_disjoint(&lost));
+        let earlier = earlier.map(|(key, _)| key.clone());
+        let alert = match earlier.and_then(|key| self.alerts.remove(&key)) {
+            Some(alert) => Alert { lost_servers: &alert.lost_servers & &lost, ..alert },
+            None => Alert { lost_servers: lost, ..Alert::default() },
+        };
+        self.alerts.insert(key.to_owned(), alert);
+    }
+
     fn count(&mut self, key: String, finding: &Observation, is_local: bool, all: &[Observation]) {
         // In a rolling restart replicas are behind all the time, but on one broker after the other.
         let alert = self.alerts.entry(key).or_default();
         let brokers = finding.list_brokers();
         let has_moved = !brokers.is_empty() && brokers.is_disjoint(&alert.brokers);
-        if has_moved && alert.seen_rounds < LASTING_ROUNDS {
+        if has_moved && finding.cause.is_none() && alert.seen_rounds < LASTING_ROUNDS {
             *alert = Alert::default();
         }
 

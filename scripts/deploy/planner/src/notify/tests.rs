@@ -53,7 +53,12 @@ fn find(state: char, minute: usize) -> Option<Vec<Observation>> {
 /// Returns for each minute the first letter of its news. Posts fail before the minute `online_from`.
 fn play(watch: &mut Watch, states: &str, is_speaker: bool, online_from: usize) -> String {
     let letters = states.chars().enumerate().map(|(minute, state)| {
-        watch.observe(&Round { findings: find(state, minute), host_name: "pi".into(), is_speaker });
+        watch.observe(&Round {
+            findings: find(state, minute),
+            host_name: "pi".into(),
+            members: None,
+            is_speaker,
+        });
         match watch.compose("pi") {
             Some(message) if minute >= online_from => {
                 watch.mark_posted();
@@ -70,6 +75,7 @@ fn lasting_finding_is_posted_once_and_so_is_its_end() {
     for (case, states, expected) in [
         ("a dead machine", "2222222....", "...E....O.."),
         ("an outage that grows and shrinks", "AAAABBBBAAAA..", "...E...E...E.O"),
+        ("an outage whose description changes", "AABBAA..", "...E...O"),
         ("two restarts", "222..222...", "..........."),
         ("a rolling restart", "111222333..", "..........."),
         ("a broker that ends again and again", "2.2.2.2.2..", "......E...O"),
@@ -134,8 +140,12 @@ fn one_machine_speaks_with_any_one_or_two_off() {
 fn many_findings_fit_one_message() {
     let findings = (0..500)
         .map(|n| finding("one-copy", "warning", &format!("t{n} has\nOver: {}", "é&".repeat(900))));
-    let round =
-        Round { findings: Some(findings.collect()), host_name: "pi".into(), is_speaker: true };
+    let round = Round {
+        findings: Some(findings.collect()),
+        host_name: "pi".into(),
+        members: None,
+        is_speaker: true,
+    };
     let mut watch = Watch::default();
     (0..LASTING_ROUNDS).for_each(|_| watch.observe(&round));
 
@@ -189,4 +199,22 @@ fn names_stay_text() {
 
     let request = Webhook::parse("https://host.invalid/a").unwrap().format_request(text);
     assert_eq!(request.lines().last(), Some(r#"data-raw = "<!channel> @all _a_ & \"\\\nb""#));
+}
+
+#[test]
+fn removed_machine_is_not_back() {
+    let mut watch = Watch::default();
+    let mut messages = String::new();
+    for state in "AAAA..".chars() {
+        let members = Some(["pi".into(), state.into()].into());
+        watch.observe(&Round {
+            findings: find(state, 0),
+            host_name: "pi".into(),
+            members,
+            is_speaker: true,
+        });
+        messages.extend(watch.compose("pi"));
+        watch.mark_posted();
+    }
+    assert!(messages.contains("Over: A is no longer a member"), "{messages}");
 }

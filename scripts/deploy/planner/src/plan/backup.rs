@@ -36,7 +36,9 @@ impl Layout<'_> {
                 "ZooKeeper does not serve. To start the cluster, run this without --backup";
             return self.problems.push(problem.into());
         };
-        let mut owners = cluster.partitions.iter().flat_map(|partition| &partition.replicas);
+        let absent = self.find_absent_brokers();
+        let served = cluster.partitions.iter().filter(|one| !cluster.is_stranded(one, &absent));
+        let mut owners = served.flat_map(|partition| &partition.replicas);
         if let Some(id) = owners.find(|id| !self.broker_ids.contains(&Some(**id))) {
             self.problems.push(format!(
                 "broker {id} has replicas, and is on none of these machines. {BY_HAND}"
@@ -94,7 +96,7 @@ impl Layout<'_> {
         }
     }
 
-    fn find_saved(&self, n: usize) -> Option<&SavedMachine> {
+    pub(super) fn find_saved(&self, n: usize) -> Option<&SavedMachine> {
         self.options.saved.as_ref()?.machine(self.name(n))
     }
 
@@ -161,7 +163,11 @@ impl Layout<'_> {
 
             let [zookeeper, kafka] = SERVICES.map(|service| {
                 let server = machine.facts.server(service);
-                SavedServer { settings: server.settings.clone(), trusts: server.trusts.clone() }
+                SavedServer {
+                    settings: server.settings.clone(),
+                    trusts: server.trusts.clone(),
+                    layout: Some(server.layout.clone()),
+                }
             });
             Some(SavedMachine {
                 name: machine.name.clone(),

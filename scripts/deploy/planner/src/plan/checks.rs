@@ -23,7 +23,7 @@ pub(super) fn refuse_nodes(machines: &[Machine]) -> Result<(), Problems> {
         format!(
             "{}: {} has process.roles, and deploy.sh manages only brokers with zookeeper.connect. Start and back up such a node \
              with its own scripts",
-            machine.name, machine.facts.kafka.config
+            machine.name, machine.facts.kafka.layout.config
         )
     }));
     if problems.is_empty() { Ok(()) } else { Err(problems) }
@@ -55,8 +55,10 @@ impl Layout<'_> {
         }
         self.check_firewalls();
         for n in self.remaining() {
+            self.check_restored_hosts(n);
             self.check_managed_hosts(n);
             self.check_apaches_key(n);
+            self.note_missing_way_back(n);
         }
         if self.options.goal == Goal::BackToApache {
             self.check_way_back();
@@ -92,7 +94,7 @@ impl Layout<'_> {
             facts.broker_id().zip(kafka.stored_id).filter(|(one, other)| one != other)
         {
             self.refuse(n, format!("{} has broker.id={written}, and its data is that of broker {stored}. \
-                 If that data is this machine's own, write broker.id={stored}. If you have swapped two disks, swap them back", kafka.config));
+                 If that data is this machine's own, write broker.id={stored}. If you have swapped two disks, swap them back", kafka.layout.config));
         }
 
         if kafka.settings.has(START_EMPTY_KEY, "true") {
@@ -266,7 +268,7 @@ impl Layout<'_> {
         for n in self.all() {
             self.check_stopped_server(n);
             let list = members::read(self.settings(n, ZooKeeper));
-            let config = &self.server(n, ZooKeeper).config;
+            let config = &self.server(n, ZooKeeper).layout.config;
             if let Some(caller) = &self.machines[n].facts.caller {
                 self.refuse(n, format!(
                     "the ZooKeeper server at {caller} has it in its cluster, and this command would found a second one. \
@@ -339,7 +341,7 @@ impl Layout<'_> {
     fn check_written_id(&mut self, n: usize) {
         let Some((cluster, id)) = self.cluster.zip(self.broker_ids[n]) else { return };
         let is_empty = self.part(n) == Part::Stays && self.server(n, Kafka).data.is_none();
-        let absent = self.find_absent_brokers();
+        let absent = self.find_missed_brokers();
         if is_empty && cluster.partitions_on(id).next().is_none() && !absent.is_empty() {
             self.refuse(n, format!(
                 "broker {id} has no replicas, while the brokers {absent:?} have replicas and do not run. \
@@ -371,7 +373,7 @@ impl Layout<'_> {
             || (has_data && self.machines[n].installed.is_none());
         for service in SERVICES {
             let server = self.server(n, service);
-            let config = &server.config;
+            let config = &server.layout.config;
             match &server.data {
                 Some(data)
                     if !server.has_file
@@ -512,6 +514,17 @@ impl Layout<'_> {
             if !self.notes.contains(&note) {
                 self.notes.push(note);
             }
+        }
+    }
+
+    fn note_missing_way_back(&mut self, n: usize) {
+        let mut servers = SERVICES.into_iter().map(|service| self.server(n, service));
+        if servers.any(|server| server.runs == Some(Runs::Apache) && server.way_back.is_none()) {
+            self.notes.push(format!(
+                "{}: --back-to-apache will refuse, because a server of Apache has neither a unit nor its scripts in /opt. \
+                 To go back, use --uninstall, and start Apache's servers yourself.",
+                self.name(n)
+            ));
         }
     }
 

@@ -4,7 +4,7 @@ use super::{Preparation, Problems, Step, members};
 use crate::facts::{Machine, Part, SERVICES, Server};
 
 fn advertises(machine: &Machine, other: &Machine) -> bool {
-    machine.facts.kafka.settings.tls_address(&machine.name).0 == other.name
+    other.has_host(machine.facts.kafka.settings.tls_address(&machine.name).0, &machine.facts)
 }
 
 /// Whether a machine's files show that their ids are not its own. The user may have corrected some of them.
@@ -13,7 +13,7 @@ fn has_foreign_ids(machine: &Machine, other: &Machine) -> bool {
     let list = members::read(&facts.zookeeper.settings);
     let member = facts.zookeeper.stored_id.and_then(|id| list.get(&id));
 
-    member.is_some_and(|member| member.host == other.name)
+    member.is_some_and(|member| other.has_host(&member.host, facts))
         || advertises(machine, other)
         || facts.broker_id() != facts.kafka.stored_id
         || !facts.kafka.has_file
@@ -74,11 +74,7 @@ impl Preparation {
         ));
         for service in SERVICES {
             let server = facts.server_mut(service);
-            *server = Server {
-                config: server.config.clone(),
-                user: server.user.clone(),
-                ..Server::default()
-            };
+            *server = Server { layout: server.layout.clone(), ..Server::default() };
         }
         facts.is_serving = false;
         facts.is_leader = false;

@@ -129,7 +129,7 @@ impl<'a> Layout<'a> {
 
             // A broker that cannot open its port for metrics only warns.
             let service = if keys::broker_key(key).is_some() { Kafka } else { ZooKeeper };
-            if port < FIRST_USER_PORT && self.server(n, service).user != "root" {
+            if port < FIRST_USER_PORT && self.server(n, service).layout.user != "root" {
                 self.refuse(
                     n,
                     format!(

@@ -43,17 +43,22 @@ impl Layout<'_> {
 
         // The probes went to the name of the command. A server may use another network.
         let name = self.name(to);
+        let resolved = &self.machines[from].facts.resolved;
+        let is_probed = |host: &str| {
+            let address = resolved.get(host).map_or(host, String::as_str);
+            host == name || resolved.get(name).is_some_and(|probed| probed == address)
+        };
         let zookeeper = self.settings(to, ZooKeeper);
         let broker = self.settings(to, Kafka);
         let mut ports = Vec::new();
 
         // A single server that grows has no quorum until it reaches the second one.
         let member = self.server_ids[to].and_then(|id| self.wanted_members.get(&id));
-        if let Some(member) = member.filter(|member| is_new_path && member.host == name) {
+        if let Some(member) = member.filter(|member| is_new_path && is_probed(&member.host)) {
             ports.extend(member.ports.split(':'));
         }
 
-        if self.member_host(to) == name {
+        if is_probed(self.member_host(to)) {
             if begins_plain && !zookeeper.get("clientPortAddress").is_some_and(is_loopback) {
                 ports.push(zookeeper.client_port());
             }
@@ -64,10 +69,10 @@ impl Layout<'_> {
 
         let plain_address = broker.plain_address(name);
         let tls_address = broker.tls_address(name);
-        if begins_plain && broker.plain_listener().is_some() && plain_address.0 == name {
+        if begins_plain && broker.plain_listener().is_some() && is_probed(plain_address.0) {
             ports.push(plain_address.1);
         }
-        if begins_tls && tls_address.0 == name {
+        if begins_tls && is_probed(tls_address.0) {
             ports.push(tls_address.1);
         }
         ports

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::Problems;
 use super::members::{self, Member, Members};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Machine, Options, Part, Server, Service};
+use crate::facts::{Machine, Options, Part, Server, ServerLayout, Service};
 use crate::health::Cluster;
 use crate::settings::{Settings, is_wildcard};
 
@@ -54,6 +54,7 @@ impl<'a> Layout<'a> {
                 layout.read_lists();
                 layout.choose_members(first_member);
                 layout.find_server_ids();
+                layout.match_members();
                 layout.check_named_members(first_member);
                 layout.choose_wanted_members();
                 layout.find_broker_ids();
@@ -122,7 +123,8 @@ impl<'a> Layout<'a> {
 
     /// Returns the host of a machine in the lines `server.N`.
     pub(super) fn member_host(&self, n: usize) -> &str {
-        let member = self.server_ids[n].and_then(|id| self.members.get(&id));
+        let member = self.server_ids[n]
+            .and_then(|id| self.members.get(&id).or(self.wanted_members.get(&id)));
         member.map_or(self.name(n), |member| &member.host)
     }
 
@@ -208,7 +210,7 @@ impl<'a> Layout<'a> {
                 "{} and {} list different members in {}. Repeat an interrupted --add or --remove, or correct the lines server.N",
                 self.name(first_member),
                 self.name(*n),
-                self.server(*n, ZooKeeper).config
+                self.server(*n, ZooKeeper).layout.config
             )),
         }
     }
@@ -218,7 +220,9 @@ impl<'a> Layout<'a> {
         for n in self.select(|n| self.server_ids[n].is_none()) {
             let list = self.lists[n].as_ref().unwrap_or(&self.members);
             let line = list.iter().find(|(_, member)| member.host == self.name(n));
-            let stored = if self.part(n) == Part::Stays {
+            let stored = if self.machines[n].is_unreachable {
+                self.find_saved(n).and_then(|saved| saved.myid)
+            } else if self.part(n) == Part::Stays {
                 self.server(n, ZooKeeper).stored_id
             } else {
                 None
@@ -231,7 +235,8 @@ impl<'a> Layout<'a> {
     fn check_named_members(&mut self, first_member: usize) {
         let has_stranger =
             self.all().any(|n| self.part(n) == Part::Stays && !self.is_in(n, &self.members));
-        let Server { data, config, .. } = self.server(first_member, ZooKeeper);
+        let Server { data, layout: ServerLayout { config, .. }, .. } =
+            self.server(first_member, ZooKeeper);
         if self.members.len() == 1 && has_stranger {
             self.refuse(first_member, format!(
                 "{} is data of a single server, and {config} lists no others. To keep the data, write --add before each new machine",
@@ -253,7 +258,7 @@ impl<'a> Layout<'a> {
         self.wanted_members = self.members.clone();
         for n in self.select(|n| self.part(n) == Part::Joins) {
             let id = self.server_ids[n].unwrap_or_else(|| self.find_free_id());
-            let member = Member::new(self.name(n));
+            let member = Member::new(&self.choose_member_host(n));
             self.server_ids[n] = Some(id);
             self.wanted_members.entry(id).or_insert(member);
         }
@@ -298,10 +303,13 @@ impl<'a> Layout<'a> {
             self.broker_ids[n] =
                 self.machines[n].facts.broker_id().filter(|id| !is_sample || *id != 0);
         }
+        for n in self.select(|n| self.machines[n].is_unreachable) {
+            self.broker_ids[n] = self.find_saved(n).map(|saved| saved.broker_id);
+        }
         self.infer_missing_broker_ids();
     }
 
-    /// Gives a broker without a file the id of its ZooKeeper server, or that of the only absent broker. A wrong id would leave
+    /// Gives a broker without a file the id of its ZooKeeper server, or that of the only missed broker. A wrong id would leave
     /// replicas without a broker, so any other case is refused.
     fn infer_missing_broker_ids(&mut self) {
         let uses_server_ids =
@@ -314,6 +322,9 @@ impl<'a> Layout<'a> {
         let unknown = self.select(|n| self.is_new(n, Kafka) && self.broker_ids[n].is_none());
         let lost_count = unknown.iter().filter(|n| self.part(**n) != Part::Joins).count();
         let absent = self.find_absent_brokers();
+
+        // A broker with only stranded partitions may be a former id of any machine.
+        let missed = self.find_missed_brokers();
         for n in unknown {
             // Replicas of another id without a machine may be those of this machine's former disk.
             let is_ambiguous = !uses_server_ids
@@ -325,7 +336,7 @@ impl<'a> Layout<'a> {
                 || (uses_server_ids && has_replicas)
             {
                 self.broker_ids[n] = self.server_ids[n];
-            } else if let (1, [id]) = (lost_count, &absent[..]) {
+            } else if let (1, [id]) = (lost_count, &missed[..]) {
                 self.broker_ids[n] = Some(*id);
             } else if self.cluster.is_none()
                 && !self.options.is_second_plan
@@ -333,7 +344,7 @@ impl<'a> Layout<'a> {
             {
                 // The second plan reads the replicas, and only that one writes the broker's file.
             } else if self.part(n) == Part::Stays {
-                let config = &self.server(n, Kafka).config;
+                let config = &self.server(n, Kafka).layout.config;
                 self.refuse(n, format!("its broker.id does not follow from the others. The brokers {absent:?} have replicas and do not run. Create {config} there, with only the line broker.id"));
             } else if self.cluster.is_none() || !unowned_ids.is_empty() {
                 self.refuse(n, "its broker.id does not follow from the others. First run kafka-reassign-partitions.sh --drain for it");

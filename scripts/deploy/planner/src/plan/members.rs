@@ -39,6 +39,10 @@ pub(super) fn read(settings: &Settings) -> Members {
     lines.collect()
 }
 
+pub(crate) fn list_member_hosts(settings: &Settings) -> BTreeSet<String> {
+    read(settings).into_values().map(|member| member.host).collect()
+}
+
 pub(super) fn describe(members: &Members) -> String {
     Vec::from_iter(members.iter().map(|(id, one)| format!("server.{id}={}", one.value()))).join(" ")
 }

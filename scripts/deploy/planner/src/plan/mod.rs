@@ -9,6 +9,7 @@
 //! - The stages of TLS on the machines differ by at most one.
 //! - A restore writes only to machines without data, and a backup only notes its time on them.
 
+mod adoption;
 mod backup;
 mod changes;
 mod checks;
@@ -16,6 +17,7 @@ mod clones;
 mod effects;
 mod firewall;
 mod folders;
+mod hosts;
 mod layout;
 mod losses;
 mod members;
@@ -25,19 +27,22 @@ pub(crate) mod report;
 mod restore;
 mod rollout;
 mod security;
+mod stranded;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 mod undo;
 
-use crate::facts::{Goal, Machine, Options, Service, WayBack};
+use crate::facts::{Goal, Machine, Options, ServerLayout, Service, WayBack};
 use crate::health::Condition;
 use crate::notify::NotifierConfig;
 use crate::saved::SavedCluster;
 use crate::settings::Changes;
 
+pub(crate) use adoption::Needs;
 pub(crate) use folders::needs_own_folder;
 use layout::Layout;
+pub(crate) use members::list_member_hosts;
 
 /// The reasons for a refusal. Each names a way out.
 pub(crate) type Problems = Vec<String>;
@@ -49,6 +54,8 @@ pub(crate) struct Plan {
     /// Each step, with the index of its machine.
     pub steps: Vec<(usize, Step)>,
     pub notes: Vec<String>,
+    /// The brokers that have replicas, and that no machine has.
+    pub former_brokers: Vec<i64>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -61,6 +68,13 @@ pub(crate) enum Step {
     /// Copies the package, whose programs must accept the machine's files.
     Send,
     Install,
+    CheckLayout(Service, Needs),
+    /// Gives a server without data the layout of the other machines, or of a backup.
+    Adopt(Service, ServerLayout),
+    /// Lets these users start and stop their own units through sudo, and no others.
+    Permit(Vec<String>),
+    /// Lets the start and stop scripts of another installation call those of the package.
+    ForwardScripts(Vec<String>),
     CopyKeys(Keys),
     Configure(Edit),
     /// Edits the files and restarts ZooKeeper. No interruption separates the two.
@@ -212,6 +226,13 @@ pub(crate) fn plan(machines: &[Machine], options: &Options) -> Result<Plan, Prob
         steps = layout.add_trials(steps);
         layout.add_notifiers(&mut steps);
     }
-    notes.extend(layout.notes);
-    Ok(Plan { checks, steps, notes })
+    if options.knows_layouts && options.goal == Goal::Run {
+        layout.add_adoptions(&mut checks, &mut steps);
+        layout.add_owners_scripts(&mut steps);
+    }
+
+    notes.extend(layout.describe_stranded());
+    notes.extend(layout.describe_second_outage(&steps));
+    notes.append(&mut layout.notes);
+    Ok(Plan { checks, steps, notes, former_brokers: layout.find_absent_brokers() })
 }

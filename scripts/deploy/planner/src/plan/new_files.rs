@@ -53,7 +53,7 @@ pub(super) fn is_own(key: &str) -> bool {
 
 impl Layout<'_> {
     /// Returns the machines whose settings count. A new server copies those of the first.
-    fn donors(&self, service: Service) -> Vec<usize> {
+    pub(super) fn donors(&self, service: Service) -> Vec<usize> {
         let mut donors = self.select(|n| self.part(n) == Part::Stays && !self.is_new(n, service));
         donors.sort_by_key(|n| (self.server(*n, service).data.is_none(), self.stage(*n, service)));
         donors
@@ -122,11 +122,7 @@ impl Layout<'_> {
         let mut settings = donor.clone();
         settings.0.retain(|key, _| !is_own(key));
 
-        // The machine's own name may stand for 127.0.1.1 there.
-        let mut seen =
-            self.machines.iter().filter_map(|other| other.facts.resolved.get(self.name(n)));
-        let address =
-            seen.find(|address| !is_loopback(address)).map_or(self.name(n), String::as_str);
+        let address = self.find_address(n).unwrap_or(self.name(n));
         let adapt = |host| if is_wildcard(host) || is_loopback(host) { host } else { address };
         for (key, host) in ADDRESS_KEYS.iter().filter_map(|key| Some((key, donor.get(key)?))) {
             settings.set(key, adapt(host));
@@ -147,8 +143,9 @@ impl Layout<'_> {
         }
 
         let Ok(stage) = security::read_stage(Kafka, settings) else { return };
-        let plain = format!("PLAINTEXT://{}", join_address(settings.plain_address(self.name(n))));
-        let tls = format!("SSL://{}", join_address(settings.tls_address(self.name(n))));
+        let own = self.find_advertised_host(n).unwrap_or(self.name(n).to_owned());
+        let plain = format!("PLAINTEXT://{}", join_address(settings.plain_address(&own)));
+        let tls = format!("SSL://{}", join_address(settings.tls_address(&own)));
         let advertised = match stage {
             Stage::Plain => plain,
             Stage::Accepts | Stage::Uses => format!("{plain},{tls}"),
@@ -160,8 +157,7 @@ impl Layout<'_> {
             for (name, host, _) in self.settings(donor, Kafka).added_listeners(ADVERTISED_KEY) {
                 let Some((_, port)) = settings.listener("listeners", name) else { continue };
                 if settings.listener(ADVERTISED_KEY, name).is_none() {
-                    let host =
-                        if is_loopback(host) { host } else { settings.tls_address(self.name(n)).0 };
+                    let host = if is_loopback(host) { host } else { settings.tls_address(&own).0 };
                     advertised.push(join_listener(name, host, port));
                 }
             }
@@ -202,7 +198,7 @@ impl Layout<'_> {
                     "{other} advertises the listener {name} as {}, and its address for this machine is unknown. \
                      Write {ADVERTISED_KEY}={name}://HOST:PORT into {} there",
                     join_address(address),
-                    broker.config
+                    broker.layout.config
                 ));
             }
         }
@@ -237,6 +233,7 @@ impl Layout<'_> {
             }
 
             let own = if self.is_new(n, Kafka) {
+                self.check_advertised_host(n);
                 self.check_added_listeners(n, donor);
                 self.new_settings(n, Kafka)
             } else {
@@ -264,7 +261,7 @@ impl Layout<'_> {
             {
                 self.refuse(n, format!(
                     "the other brokers differ in {DISK_LIMIT_KEY}. Write that line into {} there, with -1 for no limit",
-                    broker.config
+                    broker.layout.config
                 ));
             }
 
@@ -275,7 +272,7 @@ impl Layout<'_> {
                     n,
                     format!(
                         "the other brokers have a broker.rack. Write that line into {} there",
-                        broker.config
+                        broker.layout.config
                     ),
                 );
             }

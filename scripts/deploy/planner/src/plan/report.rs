@@ -5,7 +5,7 @@ use super::security::{Stage, read_stage};
 use super::summary::{merge_machines, name_action, name_common_action};
 use super::{Edit, Keys, Plan, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Machine, Options, Runs, Server, Service};
+use crate::facts::{Machine, Options, Runs, Server, ServerLayout, Service};
 use crate::settings::join_address;
 
 pub(crate) fn describe_plan(plan: &Plan, machines: &[Machine], options: &Options) -> Vec<String> {
@@ -61,6 +61,10 @@ fn describe_step(step: &Step, machine: &mut Machine) -> Vec<String> {
                 former.unwrap_or_default()
             )
         }
+        Step::Adopt(service, layout) => {
+            machine.facts.server_mut(*service).layout.clone_from(layout);
+            return Vec::from_iter(name_action(step, machine));
+        }
         Step::CopyKeys(Keys::Trust) => "copy the new authority".into(),
         Step::CopyKeys(_) => "copy the certificates".into(),
         Step::Configure(edit) => return describe_edit(edit, machine),
@@ -85,7 +89,8 @@ fn describe_step(step: &Step, machine: &mut Machine) -> Vec<String> {
 }
 
 fn describe_restart(service: Service, server: &mut Server) -> String {
-    let kept = format!("with its data, its user {} and {}", server.user, server.config);
+    let kept =
+        format!("with its data, its user {} and {}", server.layout.user, server.layout.config);
     match server.runs.replace(Runs::Unit) {
         Some(Runs::Apache) => format!("replace Apache's {service}, {kept}"),
         Some(Runs::Other) => format!("restart {service} in a unit, {kept}"),
@@ -97,7 +102,7 @@ fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
     let texts = edit.files.iter().map(|(service, changes)| {
         let server = machine.facts.server(*service);
         let had_file = !edit.new_files.contains(service);
-        let config = &server.config;
+        let config = &server.layout.config;
         let identity = match service {
             ZooKeeper => edit.myid.map(|id| format!("server {id}")),
             Kafka => {
@@ -124,7 +129,7 @@ fn describe_edit(edit: &Edit, machine: &Machine) -> Vec<String> {
 
 pub(crate) fn describe_addresses(machines: &[Machine], options: &Options) -> Vec<String> {
     let layout = Layout::read(machines, options);
-    let Server { config, settings, .. } = layout.server(0, Kafka);
+    let Server { layout: ServerLayout { config, .. }, settings, .. } = layout.server(0, Kafka);
     let stage = layout.first_stage();
     if read_stage(Kafka, settings).is_err() {
         return vec![format!("The listeners are those of {config}.")];

@@ -4,14 +4,17 @@
 //! server of the cluster has started, and no server starts before all machines have their files.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
+use super::adoption::{Needs, order_adoption};
+use super::hosts::is_address;
 use super::layout::Layout;
 use super::new_files::DISK_LIMIT_KEY;
-use super::{Edit, Preparation, Problems, Step};
+use super::{Edit, Preparation, Problems, Step, members};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Facts, Machine, SERVICES, Service};
 use crate::saved::{SavedCluster, SavedMachine};
-use crate::settings::Settings;
+use crate::settings::{Settings, is_loopback};
 
 const MAKE_BLANK: &str = "see \"Restore over a cluster\" in docs/reference/deploy.md";
 
@@ -72,7 +75,6 @@ impl Preparation {
              The backup keeps them."
                 .into(),
         );
-        self.notes.push("A backup has no address for notifications. If you had one, run this with --notify afterwards.".into());
         for n in 0..self.machines.len() {
             if let Some(own) = saved.machine(&self.machines[n].name) {
                 self.restore_machine(n, own);
@@ -159,13 +161,31 @@ impl Preparation {
         settings
     }
 
+    fn restore_layouts(&mut self, n: usize, saved: &SavedMachine) {
+        for service in SERVICES {
+            let saved = saved.server(service);
+            let own = &mut self.machines[n].facts.server_mut(service).layout;
+            let wanted = saved.layout.as_ref().unwrap_or(own).clone();
+
+            // The backup has the files next to the package's samples.
+            let mut needs = Needs::new(service, &wanted, &saved.settings);
+            let mut folders =
+                SERVICES.iter().filter_map(|one| Path::new(one.default_config()).parent());
+            needs
+                .exporter_rules
+                .take_if(|file| folders.any(|folder| Path::new(file).starts_with(folder)));
+
+            self.checks.push((n, Step::CheckLayout(service, needs)));
+            self.steps.extend(order_adoption(service, own, &wanted).map(|step| (n, step)));
+            *own = wanted;
+        }
+    }
+
     fn restore_machine(&mut self, n: usize, saved: &SavedMachine) {
         let broker = self.apply_changes(Kafka, &complete_broker_settings(saved));
-        let zookeeper = &self.apply_changes(ZooKeeper, &saved.zookeeper.settings);
-        let mut folders = Vec::from_iter(broker.broker().log_dirs().into_iter().map(str::to_owned));
-        folders.extend(
-            ["dataDir", "dataLogDir"].iter().filter_map(|key| zookeeper.get(key)).map(Into::into),
-        );
+        let zookeeper = &self
+            .apply_changes(ZooKeeper, &complete_zookeeper_settings(saved, &self.machines[n].facts));
+        let folders = [broker.data_folders(Kafka), zookeeper.data_folders(ZooKeeper)].concat();
         self.checks
             .push((n, Step::CheckFolders { broker_id: saved.broker_id, folders: folders.clone() }));
 
@@ -179,6 +199,10 @@ impl Preparation {
             self.steps.extend([(n, Step::Send), (n, Step::Install)]);
         }
 
+        if self.options.knows_layouts {
+            self.restore_layouts(n, saved);
+        }
+
         let mut files = vec![(Kafka, saved.kafka.settings.changes_to(&broker))];
         if *zookeeper != saved.zookeeper.settings {
             files.push((ZooKeeper, saved.zookeeper.settings.changes_to(zookeeper)));
@@ -187,6 +211,7 @@ impl Preparation {
         self.steps.push((n, Step::RestoreFiles { edit, folders }));
         self.steps.push((n, Step::RestoreRecords(saved.broker_id)));
 
+        let machine = &mut self.machines[n];
         for service in SERVICES {
             let server = machine.facts.server_mut(service);
             server.settings = service.pick(zookeeper, &broker).clone();
@@ -208,6 +233,21 @@ fn list_retention(settings: &Settings) -> Vec<String> {
         format!("retention.bytes={}", number("bytes").unwrap_or(-1)),
         format!("cleanup.policy={}", policy.replace(' ', "")),
     ]
+}
+
+/// A new card gives its own name a loopback address, on which no other member would reach the server.
+fn complete_zookeeper_settings(saved: &SavedMachine, facts: &Facts) -> Settings {
+    let mut settings = saved.zookeeper.settings.clone();
+    let has_loopback_name = facts.resolved.get(&saved.name).is_some_and(|own| is_loopback(own));
+    let member = saved.myid.and_then(|id| members::read(&settings).remove(&id));
+
+    // The machine has resolved only the name of the command.
+    if member
+        .is_some_and(|own| !is_address(&own.host) && (has_loopback_name || own.host != saved.name))
+    {
+        settings.set_default("quorumListenOnAllIPs", "true");
+    }
+    settings
 }
 
 /// Adds what the broker had only in its data folder, or by default.

@@ -150,7 +150,8 @@ impl Rollout<'_> {
         let mut conditions = Vec::from_iter(self.present().into_iter().map(|n| (n, condition(n))));
         let is_gone = |n| layout.is_new(n, Kafka) || !layout.is_in(n, &layout.members);
         let gone = layout.all().find(|n| layout.part(*n) == Part::Leaves && is_gone(*n));
-        conditions.push((0, Condition::InSync(gone.and_then(|n| layout.broker_ids[n]))));
+        let gone = gone.and_then(|n| layout.broker_ids[n]);
+        conditions.push((0, Condition::InSync { gone, former: layout.find_absent_brokers() }));
         self.wait(Timeout::Full, conditions);
     }
 
@@ -158,12 +159,7 @@ impl Rollout<'_> {
         let layout = self.layout;
         self.begin("Preparing");
         if layout.uses_keys() {
-            let hosts = layout.remaining().into_iter().map(|n| {
-                let (advertised, _) = layout.settings(n, Kafka).tls_address(layout.name(n));
-                [layout.name(n), layout.member_host(n), advertised]
-                    .join(",")
-                    .replace(['[', ']'], "")
-            });
+            let hosts = layout.remaining().into_iter().map(|n| layout.list_certified_hosts(n));
             self.push(0, Step::MakeKeys(hosts.collect()));
             if layout.uses_revocations() {
                 self.push(0, Step::MakeRevocations);
@@ -247,7 +243,11 @@ impl Rollout<'_> {
                 members::write(&list, id.unwrap_or_default(), settings);
             }
         });
-        if list.len() > 1 && std::mem::replace(&mut self.server(n, ZooKeeper).stored_id, id) != id {
+
+        // A new file may name another folder than the one with the stored id.
+        let is_moved = is_first && layout.is_new(n, ZooKeeper);
+        if list.len() > 1 && (self.server(n, ZooKeeper).stored_id != id || is_moved) {
+            self.server(n, ZooKeeper).stored_id = id;
             edit.myid = id;
         }
         edit

@@ -262,7 +262,7 @@ impl Layout<'_> {
     pub(super) fn check_security(&mut self) {
         let own = self.servers().find_map(|(n, service)| {
             let key = read_stage(service, self.settings(n, service)).err()?;
-            Some((n, format!("{} has {key}", self.server(n, service).config)))
+            Some((n, format!("{} has {key}", self.server(n, service).layout.config)))
         });
         match own {
             Some((n, own)) if self.options.is_secure => self.refuse(n, format!(

@@ -43,6 +43,22 @@ pub(crate) fn name_action(step: &Step, machine: &Machine) -> Option<String> {
         Step::Install => {
             format!("install version {}", machine.offered.as_deref().unwrap_or_default())
         }
+        Step::Adopt(service, layout) => {
+            format!("give {service} the user {} and {}", layout.user, layout.config)
+        }
+        Step::Permit(users) if users.is_empty() => "remove the rule of sudo for the units".into(),
+        Step::Permit(users) => {
+            format!(
+                "let {} start and stop the units through sudo without a password",
+                users.join(" and ")
+            )
+        }
+        Step::ForwardScripts(scripts) => {
+            let mut folders =
+                Vec::from_iter(scripts.iter().filter_map(|path| Some(path.rsplit_once('/')?.0)));
+            folders.dedup();
+            format!("let the start and stop scripts in {} call ours", folders.join(" and "))
+        }
         Step::CopyKeys(_) => "copy the certificates".into(),
         Step::Configure(_) => "write the settings".into(),
         Step::SetMembers(_) => "change ZooKeeper's members".into(),

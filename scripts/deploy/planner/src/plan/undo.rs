@@ -52,5 +52,5 @@ impl Layout<'_> {
 
 fn waits_for_replicas(step: &Step) -> bool {
     let Step::Wait(_, conditions) = step else { return false };
-    conditions.iter().any(|(_, condition)| matches!(condition, Condition::InSync(_)))
+    conditions.iter().any(|(_, condition)| matches!(condition, Condition::InSync { .. }))
 }

@@ -1,5 +1,6 @@
 //! Tables of states, each with its refusal or its steps.
 
+mod migrated;
 mod model;
 mod one_command;
 mod random;

@@ -29,13 +29,15 @@ impl Pi {
         let mut facts = Facts {
             identity: n.to_string(),
             has_curl: true,
+            has_sudo: true,
             own_addresses: vec![format!("10.0.0.{n}")],
             ..Facts::default()
         };
         facts.resolved =
             (0..MACHINE_COUNT).map(|m| (format!("pi{m}"), format!("10.0.0.{m}"))).collect();
         for service in SERVICES {
-            facts.server_mut(service).config = service.default_config().into();
+            facts.server_mut(service).layout.config = service.default_config().into();
+            facts.server_mut(service).layout.user = service.to_string();
             facts.server_mut(service).way_back = Some(WayBack::Script);
         }
         Self {
@@ -281,7 +283,8 @@ impl World {
 
     /// Runs the command, and interrupts it after some steps. Returns whether it has reached its end.
     pub(super) fn run(&mut self, options: &Options, max_steps: usize) -> Result<bool, Problems> {
-        let options = Options { authority: self.authority.clone(), ..options.clone() };
+        let options =
+            Options { authority: self.authority.clone(), knows_layouts: true, ..options.clone() };
         for (count, (index, step)) in
             plan(&self.machines(), &options)?.steps.into_iter().enumerate()
         {
@@ -314,6 +317,13 @@ impl World {
                 }
             }
             Step::Uninstall => self.pis[n].machine.installed = None,
+            Step::Adopt(service, layout) => self.facts(n).server_mut(service).layout = layout,
+            Step::Permit(_) => {
+                for service in SERVICES {
+                    let server = self.facts(n).server_mut(service);
+                    server.permitted_user = server.layout.operator().map(Into::into);
+                }
+            }
             Step::CopyKeys(keys) => self.copy_keys(n, keys),
             Step::Configure(edit) => self.configure(n, edit),
             Step::SetMembers(edit) => {

@@ -1,0 +1,114 @@
+//! Derives the layout of a server from its process, or else from the records of `deploy.sh`.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use proto_status::tool::deployment;
+
+use super::processes::{Process, user_name};
+use super::servers::{Found, read_record};
+use super::{is_same_file, output, read_text};
+use crate::Failure;
+use crate::facts::Service;
+
+/// `scripts/deploy/machine/layout.sh` writes these two.
+const SUDO_RULES: &str = "/etc/sudoers.d/zzzz-zookeeper-kafka";
+const FORWARDER_MARK: &str = "# Written by deploy.sh";
+/// The folders of configuration files in an installation of Apache or Confluent.
+const CONFIG_FOLDERS: [&str; 3] = ["conf", "config", "etc"];
+
+/// Whether a unit and a line of a plan can have this path or option without quotes.
+pub(super) fn is_plain(word: &str) -> bool {
+    word.chars().all(|c| c.is_ascii_alphanumeric() || "/._+-:=[]@".contains(c))
+}
+
+pub(super) fn find_config(service: Service, process: Option<&Process>) -> Result<String, Failure> {
+    let config = match process {
+        Some(process) => process.config.clone(),
+        None => deployment::read_config_path(service.unit())?.display().to_string(),
+    };
+    let default = service.default_config();
+    Ok(if is_same_file(&config, default) { default.into() } else { config })
+}
+
+pub(super) fn find_user(
+    service: Service,
+    process: Option<&Process>,
+    data: Option<&str>,
+) -> Result<String, Failure> {
+    let running = process.map(|process| user_name(process.uid));
+    match running.or(read_record(service, "user")?) {
+        Some(user) => Ok(user),
+        None => find_stopped_user(service, data),
+    }
+}
+
+/// The service's user can make a file of root look like data, so the data counts only until the first start in a unit.
+fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Failure> {
+    if read_record(service, "started")?.is_some() {
+        let unit =
+            output("systemctl", &["show", "--property=User,LoadState", &service.to_string()])?;
+        let user = unit.lines().find_map(|line| line.strip_prefix("User="));
+        let is_loaded = unit.lines().any(|line| line == "LoadState=loaded");
+        match user {
+            Some("") if is_loaded => return Ok("root".into()),
+            Some(user) if is_loaded => return Ok(user.into()),
+            _ => {}
+        }
+    }
+
+    let file = data.and_then(|path| fs::symlink_metadata(path).ok());
+    Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
+}
+
+/// Returns the start and stop scripts of the installation that has this file, unless the package replaces them.
+fn find_scripts(service: Service, config: &str) -> Vec<String> {
+    let mut folders = Path::new(config).ancestors().skip(1).take(2);
+    let folder = folders.find(|folder| CONFIG_FOLDERS.iter().any(|name| folder.ends_with(name)));
+    let Some(home) = folder.and_then(Path::parent) else { return Vec::new() };
+    let is_system = ["/", "/usr", "/usr/local"].iter().any(|own| home == Path::new(own));
+    if is_system || deployment::is_package_home(home) {
+        return Vec::new();
+    }
+
+    let ends = ["start", "start.sh", "stop", "stop.sh"];
+    let mut names = Vec::from(ends.map(|end| format!("{service}-server-{end}")));
+    names.extend(service.pick(Some("zkServer.sh".into()), None));
+
+    // A link leads to another script of the list, or to a file that other software owns.
+    let paths = names.iter().map(|name| home.join("bin").join(name));
+    let files = paths.filter(|path| path.is_file() && !path.is_symlink());
+    files.map(|path| path.display().to_string()).collect()
+}
+
+fn is_on_own_disk(folder: &str) -> bool {
+    let device = |path: &str| fs::metadata(path).ok().map(|file| file.dev());
+    device(folder).is_some_and(|own| Some(own) != device("/"))
+}
+
+impl Found {
+    /// Adds the parts of the layout that only a plan needs.
+    pub(super) fn complete_layout(&mut self) -> Result<(), Failure> {
+        let service = self.service;
+        let layout = &mut self.server.layout;
+        let exporter = match &self.process {
+            Some(process) => process.exporter_option(),
+            None => read_record(service, "exporter")?,
+        };
+        layout.exporter = exporter.filter(|option| is_plain(option));
+        layout.mounted_folders =
+            self.folders.iter().filter(|folder| is_on_own_disk(folder)).cloned().collect();
+
+        layout.scripts = find_scripts(service, &layout.config);
+        for script in &layout.scripts {
+            let text = read_text(script)?.unwrap_or_default();
+            self.server.has_former_scripts |= !text.contains(FORWARDER_MARK);
+        }
+
+        let rules = read_text(SUDO_RULES)?.unwrap_or_default();
+        let rule = rules.lines().find(|line| line.ends_with(&format!(" stop {service}")));
+        self.server.permitted_user = rule.and_then(|line| line.split(' ').next()).map(Into::into);
+        Ok(())
+    }
+}

@@ -2,6 +2,8 @@
 //!
 //! Each indented block of a page runs in a shell on the user's PC, in a clone, and must succeed. A comment before the block can
 //! have directions, as in `<!-- test: slow; prints hello -->`. `Block::direct` lists them.
+//!
+//! The reader begins with the layout of an [`Origin`], and sudo asks for a password. Each run of `deploy.sh` must keep all records.
 
 use std::fs;
 use std::net::TcpStream;
@@ -10,17 +12,26 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use harness::peers::python;
-use harness::proc::{Process, binary, repo_root, skipped, wait_until};
+use harness::peers::{Java, java, python};
+use harness::proc::{Process, binary, repo_root, run, skipped, wait_until};
 use harness::zk::http_get;
 
-use super::pis::{ALL_NAMES, Pis, shell};
+use super::assert_installed_programs_run;
+use super::origin::{Origin, PASSWORD, prepare_card, try_single_broker};
+use super::pis::{ALL_NAMES, NAMES, Pis, shell};
+use super::producer::connection;
+
+const ADMIN: &str = "clone/keys/client/client.properties";
+/// The guide's examples need three replicas and the status page, which the tutorials do not have.
+const GUIDE_LINES: &str = "default.replication.factor=3 offsets.topic.replication.factor=3 min.insync.replicas=2 \
+    transaction.state.log.replication.factor=3 metrics.http.port=7071 metrics.http.host=127.0.0.1";
 
 /// Something that the reader does by hand before a block.
 enum Preparation {
     NewCard(usize),
     FourthMachine,
     LostKeys,
+    NewVersion,
 }
 
 #[derive(Default)]
@@ -33,6 +44,8 @@ struct Block {
     port: Option<u16>,
     is_left_out: bool,
     is_slow: bool,
+    /// The long form of each tutorial has this block, although it is slow.
+    is_for_each_origin: bool,
     /// The doctor's exit code 1 is a success too.
     may_warn: bool,
 }
@@ -54,6 +67,8 @@ impl Block {
             match direction {
                 "fourth machine" => self.preparations.push(Preparation::FourthMachine),
                 "keys are lost" => self.preparations.push(Preparation::LostKeys),
+                "new version" => self.preparations.push(Preparation::NewVersion),
+                "each layout" => self.is_for_each_origin = true,
                 "slow" => self.is_slow = true,
                 "may warn" => self.may_warn = true,
                 _ => panic!("{}: unknown direction \"{direction}\"", self.page),
@@ -104,11 +119,18 @@ struct Reader {
     pis: Pis,
     /// The value of `PATH` on the PC.
     search_path: String,
+    origin: Origin,
+    /// The records of the topic `ledger`, and those that the last backup has.
+    ledger: String,
+    saved_ledger: String,
+    /// The output of the migration.
+    notes: String,
 }
 
 impl Reader {
-    fn new(pis: Pis, python: &Path) -> Self {
+    fn new(pis: Pis, python: &Path, origin: Origin) -> Self {
         pis.pack();
+        (0..NAMES.len()).for_each(|n| prepare_card(&pis, n));
 
         // deploy.sh builds nothing if the package has the clone's version, and is newer than the sources.
         let make_clone = format!(
@@ -141,12 +163,20 @@ impl Reader {
             python.parent().unwrap().display(),
             std::env::var("PATH").unwrap()
         );
-        Self { pis, search_path }
+        Self {
+            pis,
+            search_path,
+            origin,
+            ledger: String::new(),
+            saved_ledger: String::new(),
+            notes: String::new(),
+        }
     }
 
     fn spawn(&self, program: &str, arguments: &[&str]) -> Process {
-        let mut command = Command::new(program);
-        command.args(arguments);
+        let mut command = Command::new("python3");
+        command.arg(repo_root().join("integration-tests/packages/terminal.py"));
+        command.args([PASSWORD, program]).args(arguments);
 
         let mut command = self.pis.with_names(&command);
         command.current_dir(self.pis.path("clone"));
@@ -156,13 +186,24 @@ impl Reader {
 
     fn prepare(&mut self, preparation: &Preparation) {
         match *preparation {
-            Preparation::NewCard(machine) => self.pis.replace_disk(machine),
-            Preparation::FourthMachine => self.pis.boot_up_to(4),
+            Preparation::NewCard(machine) => {
+                self.pis.replace_disk(machine);
+                prepare_card(&self.pis, machine);
+            }
+            Preparation::FourthMachine => {
+                self.pis.boot_up_to(4);
+                prepare_card(&self.pis, 3);
+            }
+            Preparation::NewVersion => {
+                // The packages exist already, so a copy stands in for the build.
+                let pull = r#"sed -i s/1/2/ Cargo.toml; echo 'cp ../2/*.deb "$PACKAGE_DIR"' > scripts/package.sh"#;
+                shell(pull, &self.pis.path("clone"));
+            }
             Preparation::LostKeys => fs::remove_dir_all(self.pis.path("clone/keys")).unwrap(),
         }
     }
 
-    fn run(&mut self, block: &Block) {
+    fn run(&mut self, block: &Block) -> String {
         let start = Instant::now();
         println!("---- {}\n{}", block.page, block.commands);
         for preparation in &block.preparations {
@@ -170,15 +211,137 @@ impl Reader {
         }
 
         let process = self.spawn("bash", &["-eo", "pipefail", "-c", &block.commands]);
-        match block.port {
-            Some(port) => assert_serves(port, process),
-            None => assert_succeeds(block, process, &self.pis.path("clone/logs/deploy.log")),
+        if let Some(port) = block.port {
+            assert_serves(port, process);
+            return String::new();
         }
+        let output = assert_succeeds(block, process, &self.pis.path("clone/logs/deploy.log"));
         println!("({} s)", start.elapsed().as_secs());
+
+        if block.commands.contains("deploy.sh --backup") {
+            self.saved_ledger.clone_from(&self.ledger);
+        } else if block.commands.contains("deploy.sh --restore") {
+            self.ledger.clone_from(&self.saved_ledger);
+        }
+        if block.commands.contains("deploy.sh") && !block.commands.contains("--uninstall") {
+            self.assert_layout();
+            self.continue_ledger();
+        }
+        output
+    }
+
+    fn type_in(&mut self, commands: String) -> String {
+        self.run(&Block { page: format!("{:?}", self.origin), commands, ..Block::default() })
+    }
+
+    fn tool(&self, name: &str, keys_option: &str, line: &str) -> Command {
+        let keys = self.pis.path(ADMIN).exists().then_some(ADMIN);
+        self.pis.tool(&format!("{name} {} --topic ledger {line}", connection(keys_option, keys)))
+    }
+
+    /// Writes a record, and reads it together with all earlier ones.
+    fn continue_ledger(&mut self) {
+        let topics = |line| run(self.tool("kafka-topics", "--command-config", line), b"");
+        if self.ledger.is_empty() {
+            wait_until("three brokers", || {
+                topics("--create --if-not-exists --replication-factor 3").status.success()
+            });
+        }
+        wait_until("three replicas in sync", || {
+            let text = topics("--describe").stdout;
+            text.split_once("Isr: ").is_some_and(|(_, rest)| rest.matches(',').count() == 2)
+        });
+
+        let count = self.ledger.lines().count() + 1;
+        let record = format!("record {count}\n");
+        let options = "--sync --request-required-acks all --message-send-max-retries 1000";
+        run(self.tool("kafka-console-producer", "--producer.config", options), record.as_bytes())
+            .success();
+        self.ledger += &record;
+
+        let options = format!("--partition 0 --offset earliest --max-messages {count}");
+        let read = run(self.tool("kafka-console-consumer", "--consumer.config", &options), b"");
+        assert_eq!(read.success(), self.ledger);
+    }
+
+    /// Checks that each machine has one server of each kind, in its unit, with the user and the file of the origin.
+    fn assert_layout(&self) {
+        assert_installed_programs_run(&self.pis);
+        let script = format!(
+            "grep -qF {} /proc/$(pgrep -x broker)/cmdline; [ $(stat -c %a /home/pi) = 700 ]
+             ps -o user:20= -C java,broker,zk-server --sort comm",
+            self.origin.broker_file()
+        );
+        assert_eq!(self.pis.on_each(&script), [self.origin.users(); 3]);
+
+        let permitted = "cat /etc/sudoers.d/*zookeeper-kafka | grep -c '^[^#]' || true";
+        let count = if self.origin.users().starts_with("pi") { "2\n" } else { "0\n" };
+        assert_eq!(self.pis.on_each(permitted), [count; 3]);
+        if self.origin == Origin::Tutorial004 {
+            self.pis.on_each(&format!(
+                "grep '^advertised.listeners=[A-Z]*://10.77' {}",
+                self.origin.broker_file()
+            ));
+        }
+    }
+
+    fn run_owners_script(&mut self, action: &str, services: &[&str]) {
+        let lines = services
+            .iter()
+            .flat_map(|service| NAMES.map(|name| self.origin.command(action, service, name)));
+        let commands = Vec::from_iter(lines).join("\n");
+        self.type_in(commands);
+    }
+
+    fn start_zookeeper(&mut self) {
+        self.run_owners_script("start", &["zookeeper"]);
+        let ask = "exec 3<> /dev/tcp/127.0.0.1/2181; echo srvr >&3; grep Mode: <&3";
+        wait_until("a quorum", || (0..3).all(|n| self.pis.try_on(n, ask).status.success()));
+    }
+
+    /// Stops and starts the cluster as its owner does. In between, it follows the advice for a topic of broker 0.
+    fn restart_as_owner(&mut self, stranded_topic: &str) {
+        self.run_owners_script("stop", &["kafka", "zookeeper"]);
+        let states = "systemctl is-active zookeeper kafka || true";
+        wait_until("the end of all servers", || {
+            self.pis.on_each(states) == ["inactive\ninactive\n"; 3]
+        });
+
+        let sample = self.pis.try_on(0, "zkServer.sh start zoo_sample.cfg");
+        assert!(!sample.status.success() && sample.stderr.contains("unused sample"), "{sample:?}");
+        self.start_zookeeper();
+        self.pis.on(0, "zkServer.sh status");
+        if self.origin == Origin::Tutorial000 {
+            let cure =
+                self.notes.split('"').find(|part| part.ends_with(&format!("/{stranded_topic}")));
+            self.pis.on(0, cure.unwrap());
+        }
+
+        self.run_owners_script("start", &["kafka"]);
+        wait_until("the brokers' units", || self.pis.on_each(states) == ["active\nactive\n"; 3]);
+        self.continue_ledger();
+        self.assert_layout();
+    }
+
+    fn migrate(&mut self, java: Option<Java>) {
+        self.origin.install(&self.pis, java);
+        self.start_zookeeper();
+        if self.origin == Origin::Tutorial000 {
+            try_single_broker(&self.pis);
+        }
+        self.run_owners_script("start", &["kafka"]);
+        self.continue_ledger();
+
+        self.notes = self.type_in(format!("scripts/deploy.sh {}", NAMES.join(" ")));
+        if java.is_some() {
+            self.type_in("scripts/deploy.sh --backup ~/first-backup".into());
+        }
+        self.pis.on_each(&format!("printf '\\n%s' {GUIDE_LINES} >> {}", self.origin.broker_file()));
+        self.restart_as_owner("__consumer_offsets");
     }
 }
 
-fn assert_succeeds(block: &Block, mut process: Process, deploy_log: &Path) {
+fn assert_succeeds(block: &Block, mut process: Process, deploy_log: &Path) -> String {
     // The time limit is for each step, and deploy.sh writes most steps only to its log.
     let progress =
         |process: &Process| process.log() + &fs::read_to_string(deploy_log).unwrap_or_default();
@@ -197,6 +360,7 @@ fn assert_succeeds(block: &Block, mut process: Process, deploy_log: &Path) {
     for text in &block.expected_texts {
         assert!(output.contains(text), "{}: no \"{text}\" from\n{}", block.page, block.commands);
     }
+    output
 }
 
 fn assert_serves(port: u16, mut process: Process) {
@@ -214,7 +378,7 @@ fn assert_serves(port: u16, mut process: Process) {
     });
 }
 
-fn run_guide(is_chosen: impl Fn(&Block) -> bool) {
+fn run_guide(origin: Origin, java: Option<Java>, is_chosen: impl Fn(&Block) -> bool) {
     let blocks: Vec<Block> = guide_pages().iter().flat_map(|page| read_blocks(page)).collect();
     let python = match python("confluent-kafka-2.4.0", &["confluent_kafka==2.4.0"]) {
         Ok(python) => python,
@@ -222,19 +386,60 @@ fn run_guide(is_chosen: impl Fn(&Block) -> bool) {
     };
     let Some(pis) = Pis::boot() else { return };
 
-    let mut reader = Reader::new(pis, &python);
+    let mut reader = Reader::new(pis, &python, origin);
+    if origin != Origin::Founded {
+        reader.migrate(java);
+    }
     for block in blocks.iter().filter(|block| !block.is_left_out && is_chosen(block)) {
         reader.run(block);
+
+        // All cards are new by now. The later pages expect a doctor without errors, so the topic of broker 0 goes here.
+        if block.commands.contains("deploy.sh --restore") {
+            reader.restart_as_owner("test");
+            reader.type_in("python3 keys/users/importer/example.py".into());
+        }
+    }
+
+    if java.is_some() {
+        reader.type_in(format!("scripts/deploy.sh {} --uninstall", NAMES.join(" ")));
+        reader.pis.on_each("! grep -rs 'Written by deploy.sh' /etc/sudoers.d /home/pi");
+    }
+}
+
+fn run_long_form(origin: Origin) {
+    match java() {
+        Ok(java) => {
+            run_guide(origin, Some(java), |block| !block.is_slow || block.is_for_each_origin)
+        }
+        Err(reason) => skipped(&reason),
     }
 }
 
 #[test]
 fn reader_of_the_guide_sends_records_replaces_a_card_and_restores_a_backup() {
-    run_guide(|block| !block.is_slow);
+    run_guide(Origin::Tutorial000, None, |block| !block.is_slow);
 }
 
 #[test]
 #[ignore = "further ways through deploy.sh"]
 fn slow_commands_of_the_guide_work_too() {
-    run_guide(|_| true);
+    run_guide(Origin::Founded, None, |_| true);
+}
+
+#[test]
+#[ignore = "six Java machines"]
+fn cluster_of_tutorial_000_follows_the_guide() {
+    run_long_form(Origin::Tutorial000);
+}
+
+#[test]
+#[ignore = "six Java machines"]
+fn cluster_of_tutorial_002_follows_the_guide() {
+    run_long_form(Origin::Tutorial002);
+}
+
+#[test]
+#[ignore = "six Java machines"]
+fn cluster_of_tutorial_004_follows_the_guide() {
+    run_long_form(Origin::Tutorial004);
 }

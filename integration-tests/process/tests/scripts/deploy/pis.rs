@@ -204,6 +204,14 @@ impl Pis {
         self.pack_tree();
     }
 
+    /// Puts the programs into a machine's `/opt`, without the package's users and units.
+    pub(super) fn unpack_programs(&self, n: usize) {
+        let root = self.file(n, "/");
+        let unpack =
+            format!("dpkg-deb --fsys-tarfile 1/*.deb | tar -x -C {} ./opt", root.display());
+        shell(&unpack, self.dir.path());
+    }
+
     /// Makes packages with only the planner, for runs that install nothing.
     pub(super) fn pack_nothing(&self) {
         let control = "mkdir -p tree/DEBIAN; printf '%s\\n' 'Package: zookeeper-kafka' 'Version: 0' 'Maintainer: none' \

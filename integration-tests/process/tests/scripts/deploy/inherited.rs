@@ -1,0 +1,92 @@
+//! State that a run inherits from the cluster or from a backup: revocations and layouts.
+
+use harness::proc::{run, wait_until};
+
+use super::pis::{Pis, shell};
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn revocation_outlasts_older_keys_and_a_restore_over_the_cluster() {
+    let Some(pis) = Pis::boot_some(1) else { return };
+    pis.pack();
+    let deploy = |options: &str| pis.deploy_line(&format!("pi-node13 --packages 1 {options}"), 0);
+    let add_client = |line: &str| run(pis.script("add-client.sh", line), b"");
+    deploy("--secure");
+    add_client("laptop orders --read").success();
+    assert!(add_client("laptop --renew").success().contains("keeps its rights"));
+    assert!(add_client("laptop orders").success().contains("WRITE on TOPIC orders"));
+
+    let save = "cp -a keys/users/laptop lost; sed -i s#keys/users/laptop#lost# lost/client.properties; mv keys older";
+    shell(save, &pis.path(""));
+    deploy("--keys older --backup backup");
+    shell("cp -a older keys", &pis.path(""));
+    deploy("--remove-client laptop");
+
+    shell("rm -r keys; cp -a older keys", &pis.path(""));
+    deploy("--secure");
+    pis.on(
+        0,
+        "openssl storeutl -noout -text -crls /opt/kafka/config/tls/revoked.pem | grep Serial",
+    );
+    assert!(add_client("laptop --renew").stderr.contains("has no client laptop"));
+
+    shell("rm -r keys", &pis.path(""));
+    pis.on(0, "systemctl disable --now kafka zookeeper; find /opt/{kafka,zookeeper}_data -mindepth 1 -delete");
+    assert!(deploy("--restore backup").contains("Notifications are off"));
+    let list = "kafka-topics --bootstrap-server pi-node13:9093 --command-config lost/client.properties --list";
+    assert!(!run(pis.tool(list), b"").status.success());
+    wait_until("the reason", || {
+        pis.on(0, "journalctl -u kafka").contains("was revoked, according to")
+    });
+}
+
+const PREPARE_CARD: &str =
+    "useradd -m anna; chmod 700 /home/anna; mkdir /mnt/ssd; mount -t tmpfs -o uid=anna ssd /mnt/ssd
+    printf '%s\\n' 'httpServre: {}' > /srv/rules.yml";
+
+const START_BY_HAND: &str = "cd /home/anna; mkdir conf; install -d /opt/{kafka,zookeeper}/logs
+    printf '%s\\n' dataDir=$PWD/znodes clientPort=2181 > conf/zoo.cfg
+    echo SERVER_JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok,srvr > conf/java.env
+    printf '%s\\n' broker.id=1 log.dirs=/mnt/ssd/kafka zookeeper.connect=pi-node13:2181 > conf/broker.properties
+    chown -R anna: . /opt/{kafka,zookeeper}
+    runuser -u anna -- zkServer.sh --config $PWD/conf start
+    export KAFKA_OPTS=-javaagent:/srv/jmx_prometheus_javaagent-1.0.jar=9404:/srv/rules.yml
+    kafka-server-start.sh --check conf/broker.properties 2>&1 | grep 'no section httpServre'
+    runuser -u anna -- kafka-server-start.sh -daemon $PWD/conf/broker.properties";
+
+#[test]
+#[ignore = "further ways through deploy.sh"]
+fn restore_names_the_missing_parts_of_a_layout_and_then_has_all_of_it() {
+    let Some(mut pis) = Pis::boot_some(1) else { return };
+    pis.pack();
+    let deploy = |pis: &Pis, options: &str, code| {
+        pis.deploy_line(&format!("pi-node13 --packages 1 {options}"), code)
+    };
+    pis.unpack_programs(0);
+    pis.on(0, PREPARE_CARD);
+    pis.on(0, START_BY_HAND);
+    pis.on(0, "kafka-topics.sh --bootstrap-server localhost:9092 --create --topic orders");
+    deploy(&pis, "", 0);
+    deploy(&pis, "--backup backup", 0);
+
+    pis.replace_disk(0);
+    let log = deploy(&pis, "--restore backup", 1);
+    for need in [
+        "adduser anna",
+        "/mnt/ssd/kafka on a separate disk",
+        "needs /srv/rules.yml",
+        "nothing was changed",
+    ] {
+        assert!(log.contains(need), "{need}");
+    }
+    assert!(!deploy(&pis, "--restore backup --accept-system-disk", 1).contains("separate disk"));
+
+    pis.on(0, PREPARE_CARD);
+    deploy(&pis, "--restore backup", 0);
+    assert_eq!(pis.on(0, "ps -o user= -C broker,zk-server"), "anna\nanna\n");
+    pis.on(0, "test -d /mnt/ssd/kafka/orders-0; exec 3<> /dev/tcp/127.0.0.1/2181; echo ruok >&3; grep imok <&3");
+    wait_until("the exporter", || {
+        pis.try_on(0, "curl -sf http://127.0.0.1:9404/metrics").status.success()
+    });
+    assert!(!pis.try_on(0, "runuser -u anna -- sudo -n systemctl restart kafka").status.success());
+}
